@@ -125,11 +125,8 @@ static bool may_tell(struct agent *agent, const Brood__ChildStatus *status)
 static void forget_record(struct agent *agent, const char *name)
 {
     g_autoptr(GError) error = NULL;
-    if (store_forget(agent->store, name, &error)) {
-        g_hash_table_remove(agent->unsaved, name);
-    } else {
-        note_unsaved(agent, name, error->message);
-    }
+    if (store_forget(agent->store, name, &error)) g_hash_table_remove(agent->unsaved, name);
+    else note_unsaved(agent, name, error->message);
 }
 
 static void carry_out_forget(struct agent *agent, const char *name)
@@ -262,11 +259,8 @@ void agent_save_again(void *data)
     for (guint i = 0; i < names->len; i++) {
         const char *saved = g_ptr_array_index(names, i);
         const Brood__ChildStatus *status = supervisor_status(agent->supervisor, saved);
-        if (status == NULL) {
-            forget_record(agent, saved);
-        } else if (save_or_note(agent, saved)) {
-            put_report(agent, status);
-        }
+        if (status == NULL) forget_record(agent, saved);
+        else if (save_or_note(agent, saved)) put_report(agent, status);
     }
     session_report(agent->session, 0);
 }

@@ -130,11 +130,8 @@ static void on_answer(enum channel_outcome outcome, const struct channel_line *l
     struct errand *errand = data;
     errand->call = NULL;
     errand->look_ms = clock_boot_ms(); /* to be freed */
-    if (outcome == CHANNEL_DONE) {
-        take_answer(errand, line);
-    } else {
-        answer_nothing(errand, outcome);
-    }
+    if (outcome == CHANNEL_DONE) take_answer(errand, line);
+    else answer_nothing(errand, outcome);
     wake_again(errand->agent);
 }
 
@@ -283,15 +280,10 @@ static void look_at(struct errand *errand, uint64_t now_ms)
 {
     errand->look_ms = UINT64_MAX;
     if (errand->over || errand->call != NULL) return;
-    if (errand->begun != CHANNEL_DONE) {
-        if (errand->gives) {
-            look_whether_sent(errand);
-        } else {
-            answer_nothing(errand, errand->begun);
-        }
-    } else if (errand->gives) {
-        look_whether_read(errand, now_ms);
-    }
+    if (errand->begun != CHANNEL_DONE)
+        if (errand->gives) look_whether_sent(errand);
+        else answer_nothing(errand, errand->begun);
+    else if (errand->gives) look_whether_read(errand, now_ms);
 }
 
 void agent_handoff_look(void *data)
@@ -302,10 +294,9 @@ void agent_handoff_look(void *data)
         struct errand *errand = agent->errands->pdata[i];
         if (errand->look_ms <= now_ms) look_at(errand, now_ms);
     }
-    for (guint i = agent->errands->len; i > 0; i--) {
+    for (guint i = agent->errands->len; i > 0; i--)
         if (((struct errand *)agent->errands->pdata[i - 1])->over)
             g_ptr_array_remove_index(agent->errands, i - 1);
-    }
     wake_again(agent);
 }
 

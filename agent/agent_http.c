@@ -226,11 +226,8 @@ static void drive(struct agent_http *http)
     uv_timer_stop(&http->timer);
     MHD_run(http->daemon);
     if (MHD_get_timeout(http->daemon, &wait_ms) != MHD_YES) return;
-    if (wait_ms == 0) {
-        uv_idle_start(&http->again, on_again);
-    } else {
-        uv_timer_start(&http->timer, on_timer, wait_ms, 0);
-    }
+    if (wait_ms == 0) uv_idle_start(&http->again, on_again);
+    else uv_timer_start(&http->timer, on_timer, wait_ms, 0);
 }
 
 static void on_timer(uv_timer_t *timer)

@@ -49,7 +49,7 @@ struct agent {
     char cgroup[WARDEN_CGROUP_SIZE]; /* where the children's are */
     bool ready;                      /* the warden has told what lives */
     bool leaving, telling;           /* a clean leave; its last report is under way */
-    bool restarting; /* it ends alone: the warden starts another one */
+    bool restarting;                 /* it ends alone: the warden starts another one */
     bool warden_lost, finished;
 };
 

@@ -282,11 +282,9 @@ bool agent_empty_leftovers(struct agent *agent)
     uint64_t end_ms = clock_boot_ms() + EMPTY_LIMIT_MS;
     for (;;) {
         unsigned left = 0;
-        if (!agent->weak && agent->cgroup[0] != '\0') {
+        if (!agent->weak && agent->cgroup[0] != '\0')
             left = empty_cgroups(agent->cgroup, CGROUP_DEPTH);
-        } else {
-            supervisor_each(agent->supervisor, kill_group, &left);
-        }
+        else supervisor_each(agent->supervisor, kill_group, &left);
         if (left == 0) return true;
         if (clock_boot_ms() >= end_ms) return false;
         g_usleep(EMPTY_STEP_MS * 1000);

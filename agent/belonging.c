@@ -40,9 +40,8 @@ static bool has_by_cgroup(const struct belonging *belonging, pid_t pid)
     g_autofree char *text = NULL;
     if (!g_file_get_contents(file, &text, NULL, NULL)) return false;
     g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
-    for (char **line = lines; *line != NULL; line++) {
+    for (char **line = lines; *line != NULL; line++)
         if (g_str_has_prefix(*line, "0::")) return belonging_has_cgroup(belonging, *line + 3);
-    }
     return false;
 }
 

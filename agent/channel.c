@@ -308,11 +308,8 @@ static void watch(struct connection *connection)
     bool paused = g_hash_table_contains(connection->channels->paused, connection);
     int events =
         (paused ? 0 : UV_READABLE) | (g_queue_is_empty(&connection->outgoing) ? 0 : UV_WRITABLE);
-    if (events == 0) {
-        uv_poll_stop(&connection->poll);
-    } else {
-        uv_poll_start(&connection->poll, events, on_poll);
-    }
+    if (events == 0) uv_poll_stop(&connection->poll);
+    else uv_poll_start(&connection->poll, events, on_poll);
 }
 
 static struct outgoing *enqueue(struct connection *connection, GBytes *line)
@@ -443,9 +440,8 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
 {
     struct connection *connection = connection_of(channels, name, epoch, incarnation);
     if (connection == NULL) return;
-    for (unsigned i = 0; i < LAST_WORDS_READS && !connection->closing; i++) {
+    for (unsigned i = 0; i < LAST_WORDS_READS && !connection->closing; i++)
         if (read_once(connection) != GOT_BYTES) break;
-    }
     connection_close(connection);
 }
 

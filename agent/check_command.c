@@ -79,10 +79,9 @@ static void kill_all(const struct check_command *command)
 
 static void reap(void)
 {
-    for (guint i = unreaped != NULL ? unreaped->len : 0; i > 0; i--) {
+    for (guint i = unreaped != NULL ? unreaped->len : 0; i > 0; i--)
         if (waitpid(g_array_index(unreaped, pid_t, i - 1), NULL, WNOHANG) != 0)
             g_array_remove_index_fast(unreaped, i - 1);
-    }
 }
 
 /* It was killed: it is reaped when the next one begins, or is let go of. */

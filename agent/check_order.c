@@ -43,11 +43,8 @@ static void after_work(uv_work_t *work, int status)
 {
     struct check_order *order = work->data;
     (void)status;
-    if (order->is_unwanted) {
-        dispose(order);
-    } else {
-        finish(order);
-    }
+    if (order->is_unwanted) dispose(order);
+    else finish(order);
 }
 
 static void on_account(const struct account *account, const struct start_failure *failure,
@@ -94,11 +91,8 @@ check_order_begin(uv_loop_t *loop, struct launch *launch, struct account_lookups
     order->found = found;
     order->data = data;
     order->work.data = order;
-    if (user != NULL) {
-        order->lookup = account_lookup_begin(accounts, user, on_account, order);
-    } else {
-        uv_queue_work(loop, &order->work, prepare, after_work);
-    }
+    if (user != NULL) order->lookup = account_lookup_begin(accounts, user, on_account, order);
+    else uv_queue_work(loop, &order->work, prepare, after_work);
     return order;
 }
 

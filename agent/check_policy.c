@@ -188,9 +188,8 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
         bool watchdog = check->phase == CHECK_HEALTH;
         check->limit_ms = now_ms + (watchdog ? check->patience_ms : GRACE_MS);
     }
-    if (check->limit_ms <= now_ms) {
+    if (check->limit_ms <= now_ms)
         return check->phase == CHECK_READINESS ? fail_start(check) : fail_watchdog(check, false);
-    }
     if (check->next_ms <= now_ms) {
         check->next_ms = NEVER;
         check->begun_ms = now_ms;

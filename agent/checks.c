@@ -220,11 +220,8 @@ static void on_deadline(void *data)
         settle(checks, &identity);
     }
     uint64_t now_ms = clock_boot_ms();
-    if (now_ms < end_ms) {
-        rest(checks);
-    } else {
-        deadline_set(&checks->timer, now_ms + PAUSE_MS);
-    }
+    if (now_ms < end_ms) rest(checks);
+    else deadline_set(&checks->timer, now_ms + PAUSE_MS);
 }
 
 /* ---------------------------------------------------------------- probes */
@@ -245,10 +242,9 @@ static struct belonging belonging_of(const struct subject *subject,
 
 static uint32_t port_of(const struct supervisor_watched *watched, const char *port)
 {
-    for (size_t i = 0; port != NULL && i < watched->status->n_ports; i++) {
+    for (size_t i = 0; port != NULL && i < watched->status->n_ports; i++)
         if (strcmp(watched->status->ports[i]->key, port) == 0)
             return watched->status->ports[i]->value;
-    }
     return port != NULL ? spec_port_number(port) : 0;
 }
 

@@ -61,11 +61,8 @@ void deadline_set(struct deadline *deadline, uint64_t due_ms)
 {
     if (deadline->due_ms == due_ms) return;
     deadline->due_ms = due_ms;
-    if (due_ms == UINT64_MAX) {
-        uv_timer_stop(&deadline->timer);
-    } else {
-        arm(deadline);
-    }
+    if (due_ms == UINT64_MAX) uv_timer_stop(&deadline->timer);
+    else arm(deadline);
 }
 
 void deadline_close(struct deadline *deadline)

@@ -9,10 +9,9 @@
 /* The value of `name` (of `length` bytes) among "NAME=value" strings, or NULL. */
 static const char *find_value(char *const *variables, size_t count, const char *name, size_t length)
 {
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         if (strncmp(variables[i], name, length) == 0 && variables[i][length] == '=')
             return variables[i] + length + 1;
-    }
     return NULL;
 }
 
@@ -50,9 +49,8 @@ static void add(GPtrArray *variables, const char *format, ...)
 static void add_port(GPtrArray *variables, const Brood__PortEntry *port)
 {
     g_autofree char *label = g_ascii_strup(port->key, -1);
-    for (char *at = label; *at != '\0'; at++) {
+    for (char *at = label; *at != '\0'; at++)
         if (!g_ascii_isalnum(*at)) *at = '_';
-    }
     add(variables, PREFIX "PORT_%s=%u", label, port->value);
 }
 

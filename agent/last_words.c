@@ -35,17 +35,15 @@ static const char *const errors[] = {
 
 static bool begins_with(const char *line, const char *const *beginnings, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         if (strncmp(line, beginnings[i], strlen(beginnings[i])) == 0) return true;
-    }
     return false;
 }
 
 static bool has_words(const char *line)
 {
-    for (; *line != '\0'; line++) {
+    for (; *line != '\0'; line++)
         if (g_ascii_isalnum(*line) || (*line & 0x80) != 0) return true;
-    }
     return false;
 }
 
@@ -96,17 +94,11 @@ static void take_indented(struct last_words *words, const char *line)
     const char *text = line + strspn(line, " \t");
     bool is_frame = strncmp(text, "at ", 3) == 0 || strncmp(text, "from ", 5) == 0;
     bool of_group = text[0] == '|' && text[1] == ' ' && text[2] != ' '; /* Python's */
-    if (words->next == WORDS_CAUSE) {
-        note_cause(words, text);
-    } else if (of_group && words->next == WORDS_ERROR) {
-        note_error(words, text + 2);
-    } else if (of_group && words->error[0] != '\0' && words->later == 0) {
-        keep(words->cause, text + 2);
-    } else if (is_frame && words->follows) {
-        note_error(words, words->last);
-    } else if (words->last[0] == '\0') {
-        keep(words->last, text);
-    }
+    if (words->next == WORDS_CAUSE) note_cause(words, text);
+    else if (of_group && words->next == WORDS_ERROR) note_error(words, text + 2);
+    else if (of_group && words->error[0] != '\0' && words->later == 0) keep(words->cause, text + 2);
+    else if (is_frame && words->follows) note_error(words, words->last);
+    else if (words->last[0] == '\0') keep(words->last, text);
 }
 
 /* True: it is an ordinary line. */
@@ -159,9 +151,8 @@ void last_words_add(struct last_words *words, const char *bytes, size_t size)
         size_t part = (size_t)((newline != NULL ? newline : end) - bytes);
         size_t room = sizeof words->line - 1 - words->size;
         memcpy(words->line + words->size, bytes, MIN(part, room));
-        for (size_t i = 0; i < MIN(part, room); i++, words->size++) {
+        for (size_t i = 0; i < MIN(part, room); i++, words->size++)
             if (words->line[words->size] == '\0') words->line[words->size] = ' ';
-        }
         bytes += part;
         if (newline == NULL) return;
         end_line(words);
@@ -178,9 +169,8 @@ static void add_clean(GString *text, const char *line)
     if (cut && !g_utf8_validate(line, (gssize)size, &end) && end + 4 > line + size)
         size = (size_t)(end - line);
     g_autofree char *valid = g_utf8_make_valid(line, (gssize)size);
-    for (char *at = valid; *at != '\0'; at++) {
+    for (char *at = valid; *at != '\0'; at++)
         if (g_ascii_iscntrl(*at)) *at = ' ';
-    }
     g_string_append(text, g_strstrip(valid));
     if (cut) g_string_append(text, "…");
 }

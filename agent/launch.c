@@ -65,9 +65,8 @@ static unsigned choose_port(struct launch *launch, const char *name, const char 
 
 static uint32_t port_in_status(const Brood__ChildStatus *status, const char *label)
 {
-    for (size_t i = 0; i < status->n_ports; i++) {
+    for (size_t i = 0; i < status->n_ports; i++)
         if (strcmp(status->ports[i]->key, label) == 0) return status->ports[i]->value;
-    }
     return 0;
 }
 

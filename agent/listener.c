@@ -106,9 +106,8 @@ static GArray *find_inodes(const struct sockaddr_storage *address)
 
 static bool has_inode(const GArray *inodes, unsigned long inode)
 {
-    for (guint i = 0; i < inodes->len; i++) {
+    for (guint i = 0; i < inodes->len; i++)
         if (g_array_index(inodes, unsigned long, i) == inode) return true;
-    }
     return false;
 }
 

@@ -42,9 +42,8 @@ static void write_line(const char *level, const char *format, va_list arguments)
     char time[25];
     json_format_time(clock_wall_ms(), time);
     g_autofree char *text = g_strdup_vprintf(format, arguments);
-    for (char *at = text; *at != '\0'; at++) {
+    for (char *at = text; *at != '\0'; at++)
         if ((unsigned char)*at < ' ') *at = ' ';
-    }
     g_autofree char *line = g_strdup_printf("%s agent %s: %s\n", time, level, text);
     static unsigned dropped;
     if (dropped > 0) {

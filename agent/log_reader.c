@@ -127,11 +127,8 @@ static void take_piece(struct log_reader *reader, const struct log_line *piece, 
     line->begun = true;
     line->hidden = hidden;
     g_string_append_len(line->text, text, (gssize)size);
-    if (!piece->continued) {
-        end_line(reader, (int)piece->stream);
-    } else if (line->text->len > LINE_BYTES && !hidden) {
-        show_text(reader, (int)piece->stream);
-    }
+    if (!piece->continued) end_line(reader, (int)piece->stream);
+    else if (line->text->len > LINE_BYTES && !hidden) show_text(reader, (int)piece->stream);
 }
 
 bool log_reader_show_open_lines(struct log_reader *reader)
@@ -190,11 +187,9 @@ bool log_reader_open(struct log_reader *reader, uint64_t lines)
         if (fd < 0 && number > 0) break;
         if (fd < 0) continue;
         /* It was rotated between the two looks. */
-        if (reader->files->len > 0 && is_same_file(fd, g_array_index(reader->files, int, 0))) {
+        if (reader->files->len > 0 && is_same_file(fd, g_array_index(reader->files, int, 0)))
             close(fd);
-        } else {
-            g_array_prepend_val(reader->files, fd);
-        }
+        else g_array_prepend_val(reader->files, fd);
     }
     if (reader->files->len == 0) return false;
     struct log_tail tail = log_tail_find(reader->files, &reader->options.filter, lines);
@@ -296,11 +291,8 @@ static bool next_file(struct log_reader *reader)
     close(g_array_index(reader->files, int, 0));
     g_array_remove_index(reader->files, 0);
     reader->offset = 0;
-    if (reader->from.file > 0) {
-        reader->from.file -= 1;
-    } else {
-        reader->from.offset = 0;
-    }
+    if (reader->from.file > 0) reader->from.file -= 1;
+    else reader->from.offset = 0;
     g_string_truncate(reader->block, 0); /* what a crash of the machine has cut */
     return true;
 }

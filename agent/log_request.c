@@ -136,11 +136,8 @@ static void after_reading(uv_work_t *work, int status)
     turns.reading -= 1;
     give_turns();
     request->busy = false;
-    if (request->closed) {
-        request_free(request);
-    } else {
-        resume(request);
-    }
+    if (request->closed) request_free(request);
+    else resume(request);
 }
 
 static void give_turns(void)

@@ -92,11 +92,9 @@ static bool is_end(const struct log_line *line, const struct next next[static 2]
 
 static void remember(const struct log_line *line, struct next next[static 2])
 {
-    if (line->stream == LOG_BROOD) { /* what was not at its end before it will never be */
+    if (line->stream == LOG_BROOD) /* what was not at its end before it will never be */
         next[LOG_STDOUT].known = next[LOG_STDERR].known = false;
-    } else {
-        next[line->stream] = (struct next){true, *line};
-    }
+    else next[line->stream] = (struct next){true, *line};
 }
 
 /* A line that ends behind `from` may have begun long before it, with those of the other stream in

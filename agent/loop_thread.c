@@ -42,11 +42,8 @@ bool loop_thread_run(struct loop_thread *thread, GError **error)
 
 void loop_thread_join(struct loop_thread *thread)
 {
-    if (thread->runs) {
-        uv_thread_join(&thread->thread);
-    } else {
-        uv_run(&thread->loop, UV_RUN_DEFAULT);
-    }
+    if (thread->runs) uv_thread_join(&thread->thread);
+    else uv_run(&thread->loop, UV_RUN_DEFAULT);
     uv_loop_close(&thread->loop);
     g_free(thread);
 }

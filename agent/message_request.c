@@ -155,11 +155,8 @@ static void start(struct recipient *recipient, struct json_text body)
     };
     recipient->call = request->is_call ? channel_call(request->hooks.channels, &order, &refusal)
                                        : channel_send(request->hooks.channels, &order, &refusal);
-    if (recipient->call != NULL) {
-        request->awaited += 1;
-    } else {
-        conclude(recipient, refusal, NULL);
-    }
+    if (recipient->call != NULL) request->awaited += 1;
+    else conclude(recipient, refusal, NULL);
 }
 
 /* ---------------------------------------------------------------- reading the request */

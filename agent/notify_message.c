@@ -18,9 +18,8 @@ static void take_text(struct notify_message *message, const char *bytes, size_t 
     size_t kept = whole_letters(valid, MIN(strlen(valid), (size_t)NOTIFY_TEXT_SIZE));
     memcpy(message->text, valid, kept);
     message->text[kept] = '\0';
-    for (char *letter = message->text; *letter != '\0'; letter++) {
+    for (char *letter = message->text; *letter != '\0'; letter++)
         if (g_ascii_iscntrl(*letter)) *letter = ' ';
-    }
     message->has_text = true;
 }
 

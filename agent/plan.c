@@ -85,8 +85,7 @@ void plan_from_registration(struct plan *plan, const Brood__AgentRegistered *ans
                                          .epoch = answer->conflict[i]->epoch};
         if (event.name != NULL) g_array_append_val(plan->events, event);
     }
-    for (size_t i = 0; i < answer->n_kill; i++) {
+    for (size_t i = 0; i < answer->n_kill; i++)
         if (answer->kill[i]->name != NULL)
             add_disown(plan, answer->kill[i]->name, answer->kill[i]->epoch);
-    }
 }

@@ -128,9 +128,8 @@ static void look(struct port_owners *owners)
     read_sockets(owners, "/proc/net/tcp6");
     g_autoptr(GDir) processes = g_dir_open("/proc", 0, NULL);
     const char *pid;
-    while (processes != NULL && (pid = g_dir_read_name(processes)) != NULL) {
+    while (processes != NULL && (pid = g_dir_read_name(processes)) != NULL)
         if (g_ascii_isdigit(pid[0])) read_descriptors(owners, pid, &links);
-    }
     int64_t ended_us = g_get_monotonic_time();
     owners->fresh_until_us = ended_us + FRESH_TIMES * (ended_us - began_us);
 }
@@ -143,9 +142,8 @@ static char *child_of(unsigned pid)
     g_autofree char *text = NULL;
     gsize size = 0;
     if (!g_file_get_contents(path, &text, &size, NULL)) return NULL;
-    for (const char *at = text; at < text + size; at += strlen(at) + 1) {
+    for (const char *at = text; at < text + size; at += strlen(at) + 1)
         if (g_str_has_prefix(at, variable)) return g_strdup(at + strlen(variable));
-    }
     return NULL;
 }
 

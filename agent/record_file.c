@@ -124,13 +124,9 @@ static GTree *index_records(const char *text, size_t size, size_t *end)
     const char *name;
     struct found found;
     *end = 0;
-    while (read_record(text, size, end, &name, &found)) {
-        if (found.mark == GONE) {
-            g_tree_remove(index, name);
-        } else {
-            g_tree_replace(index, (gpointer)(uintptr_t)name, g_memdup2(&found, sizeof found));
-        }
-    }
+    while (read_record(text, size, end, &name, &found))
+        if (found.mark == GONE) g_tree_remove(index, name);
+        else g_tree_replace(index, (gpointer)(uintptr_t)name, g_memdup2(&found, sizeof found));
     return index;
 }
 

@@ -242,11 +242,8 @@ static void on_ordered(uv_async_t *async)
 static void give_order(struct renewer *renewer, uint64_t session, const struct lease *lease)
 {
     renewer->begun = session;
-    if (session != 0) {
-        uv_ref((uv_handle_t *)&renewer->heard);
-    } else {
-        uv_unref((uv_handle_t *)&renewer->heard); /* nothing is to be heard any more */
-    }
+    if (session != 0) uv_ref((uv_handle_t *)&renewer->heard);
+    else uv_unref((uv_handle_t *)&renewer->heard); /* nothing is to be heard any more */
     g_mutex_lock(&renewer->mutex);
     renewer->order.given = true;
     renewer->order.session = session;

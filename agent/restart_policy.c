@@ -13,9 +13,8 @@ void restart_history_clear(struct restart_history *history)
 /* What the kernel killed for want of memory has not ended well, whatever signals may mean. */
 static bool signal_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit)
 {
-    for (size_t i = 0; i < spec->n_success_signals && exit->oom == WARDEN_OOM_NONE; i++) {
+    for (size_t i = 0; i < spec->n_success_signals && exit->oom == WARDEN_OOM_NONE; i++)
         if (signal_from_name(spec->success_signals[i]) == exit->signal) return true;
-    }
     return false;
 }
 
@@ -24,9 +23,8 @@ bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_ex
     if (!exit->known || !exit->started) return false;
     if (exit->signal != 0) return signal_is_success(spec, exit);
     if (exit->code == 0) return true;
-    for (size_t i = 0; i < spec->n_success_exit_codes; i++) {
+    for (size_t i = 0; i < spec->n_success_exit_codes; i++)
         if (spec->success_exit_codes[i] == exit->code) return true;
-    }
     return false;
 }
 

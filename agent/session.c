@@ -64,10 +64,9 @@ void session_take_servers(struct session *session, char **servers, size_t count)
 static void try_again(struct session *session)
 {
     struct exchange *const exchanges[] = {&session->reporting, &session->polling};
-    for (size_t i = 0; i < G_N_ELEMENTS(exchanges); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(exchanges); i++)
         if (exchanges[i]->call == NULL && exchanges[i]->next.due_ms != UINT64_MAX)
             exchange_later(exchanges[i], 0);
-    }
 }
 
 static void on_granted(const struct lease *lease, const Brood__LeaseGrant *grant,

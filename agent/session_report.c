@@ -42,20 +42,15 @@ static void on_reported(const struct client_answer *answer, void *data)
     exchange->call = NULL;
     if (answer_has_status(answer, 200)) {
         reported(session, answer);
-        if (session->leaving && reports_idle(session->reports)) {
-            session_finish_leave(session);
-        } else {
-            session_report(session, 0);
-        }
+        if (session->leaving && reports_idle(session->reports)) session_finish_leave(session);
+        else session_report(session, 0);
         return;
     }
     reports_failed(session->reports);
     if (answer_has_status(answer, 409)) {
-        if (session->leaving && session->told) {
+        if (session->leaving && session->told)
             session_finish_leave(session); /* the first batch has ended the session */
-        } else {
-            session_lost(session, "a report was refused");
-        }
+        else session_lost(session, "a report was refused");
         return;
     }
     uint64_t wait_ms = exchange_failed(exchange, "a report", answer);

@@ -13,11 +13,8 @@ static void on_signal(int number, siginfo_t *info, void *context)
 {
     (void)number;
     (void)context;
-    if (info->si_pid == getppid()) {
-        of_warden = 1;
-    } else {
-        of_others = 1;
-    }
+    if (info->si_pid == getppid()) of_warden = 1;
+    else of_others = 1;
     uv_async_send(&waker.async);
 }
 

@@ -15,8 +15,7 @@ bool process_is_stuck(void)
 {
     g_autoptr(GDir) threads = g_dir_open("/proc/self/task", 0, NULL);
     const char *thread;
-    while (threads != NULL && (thread = g_dir_read_name(threads)) != NULL) {
+    while (threads != NULL && (thread = g_dir_read_name(threads)) != NULL)
         if (thread_is_stuck(thread)) return true;
-    }
     return threads == NULL;
 }

@@ -260,7 +260,7 @@ static bool is_same(const struct child *child, const struct supervisor_event *ev
 static bool is_dealt_with(const struct child *child, const struct supervisor_event *event)
 {
     if (child == NULL) return false;
-    if (is_same(child, event)) { return child->state != CHILD_RECALLED || child->had_ended; }
+    if (is_same(child, event)) return child->state != CHILD_RECALLED || child->had_ended;
     return event->epoch < child->live_epoch ||
            (event->epoch == child->live_epoch && event->incarnation < child->live_incarnation);
 }
@@ -356,11 +356,9 @@ static void step_timer(struct supervisor *supervisor)
 {
     while (supervisor_deadline_ms(supervisor) <= supervisor->now_ms) {
         struct child *child = g_tree_node_value(g_tree_node_first(supervisor->deadlines));
-        if (child->state == CHILD_BACKOFF) {
+        if (child->state == CHILD_BACKOFF)
             supervisor_move(supervisor, child, supervisor_ask_start(supervisor, child));
-        } else {
-            supervisor_move(supervisor, child, LIFE_READY);
-        }
+        else supervisor_move(supervisor, child, LIFE_READY);
     }
 }
 

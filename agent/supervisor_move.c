@@ -112,11 +112,9 @@ void supervisor_move(struct supervisor *supervisor, struct child *child, enum li
     child->state = rule->next;
     if (child_state_is_alive(child->state)) supervisor->alive += 1;
     if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
-    if (child->state == CHILD_BACKOFF) {
-        supervisor_set_deadline(supervisor, child, child->retry_ms);
-    } else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0) {
+    if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
+    else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
         supervisor_set_deadline(supervisor, child, NO_DEADLINE);
-    }
     act(supervisor, child, rule->actions);
     bool lives = was_alive || child_state_is_alive(child->state);
     bool checked = child_is_checked(child);

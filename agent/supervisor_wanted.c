@@ -132,11 +132,8 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
                                  "an index lower than one seen");
     if (known != NULL && assignment->index == known->index && assignment->want == known->want)
         return true;
-    if (child->state != CHILD_DISOWNED) {
-        change_epoch(supervisor, child, assignment);
-    } else if (child->next != NULL) {
-        replace_epoch(supervisor, child, assignment);
-    }
+    if (child->state != CHILD_DISOWNED) change_epoch(supervisor, child, assignment);
+    else if (child->next != NULL) replace_epoch(supervisor, child, assignment);
     return true;
 }
 

@@ -122,11 +122,8 @@ static void dispatch_notify(struct warden_link *link, const void *message, int *
     int notify = descriptors[0];
     descriptors[0] = -1;
     close_all(descriptors, DESCRIPTORS_MAX);
-    if (notify >= 0) {
-        link->hooks.notify(message, notify, link->hooks.data);
-    } else {
-        g_warning("no descriptor for the notices of a child: %s", g_strerror(errno));
-    }
+    if (notify >= 0) link->hooks.notify(message, notify, link->hooks.data);
+    else g_warning("no descriptor for the notices of a child: %s", g_strerror(errno));
 }
 
 /* Hands `descriptors` on with the kinds that have them, and closes them with the others. */
@@ -196,9 +193,8 @@ enum sent { SENT, SENT_NOT_YET, SENT_NEVER };
 static enum sent send_bytes(struct warden_link *link, const void *message, size_t size)
 {
     if (send(link->socket, message, size, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return SENT;
-    if (errno == EAGAIN || errno == EINTR || errno == ENOBUFS || errno == ENOMEM) {
+    if (errno == EAGAIN || errno == EINTR || errno == ENOBUFS || errno == ENOMEM)
         return SENT_NOT_YET;
-    }
     return SENT_NEVER; /* the end of the socket will be read, and `lost` be called, in the loop */
 }
 
@@ -227,11 +223,8 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
         }
     }
     GBytes *bytes = g_bytes_new(message, size);
-    if (urgent) {
-        g_queue_push_head(link->waiting, bytes);
-    } else {
-        g_queue_push_tail(link->waiting, bytes);
-    }
+    if (urgent) g_queue_push_head(link->waiting, bytes);
+    else g_queue_push_tail(link->waiting, bytes);
     watch(link);
     return true;
 }
@@ -254,9 +247,8 @@ static void on_poll(uv_poll_t *poll, int status, int events)
         lose(link);
         return;
     }
-    for (unsigned i = 0; events & UV_READABLE && i < MESSAGES_PER_TURN; i++) {
+    for (unsigned i = 0; events & UV_READABLE && i < MESSAGES_PER_TURN; i++)
         if (!receive(link) || link->lost || link->closing) break;
-    }
     if (link->lost || link->closing) return;
     if (events & UV_WRITABLE) {
         send_waiting(link);

@@ -118,16 +118,14 @@ static bool parse(int argc, char **argv, int *exit_code)
     }
     if (!command_line_parse(&line, argc, argv, exit_code)) return false;
     *exit_code = EXIT_USAGE;
-    if (!check_options() || !option_duration("stop-within", option_stop_within, &stop_within_ms)) {
+    if (!check_options() || !option_duration("stop-within", option_stop_within, &stop_within_ms))
         return false;
-    }
     make_absolute(&option_data_dir);
     make_absolute(&option_agent_pid_file);
     make_absolute(&option_warden_pid_file);
     make_absolute(&option_watchdog);
-    if (option_warden_pid_file == NULL) {
+    if (option_warden_pid_file == NULL)
         option_warden_pid_file = g_build_filename(option_data_dir, "warden.pid", NULL);
-    }
     return true;
 }
 
@@ -176,9 +174,8 @@ static char **warden_arguments(const char *warden, const char *program)
     add(arguments, "--data-dir", option_data_dir);
     add(arguments, "--http", option_http);
     add(arguments, "--advertise", option_advertise);
-    for (char **label = option_labels; label != NULL && *label != NULL; label++) {
+    for (char **label = option_labels; label != NULL && *label != NULL; label++)
         add(arguments, "--label", *label);
-    }
     add(arguments, "--stop-within", option_stop_within);
     g_autofree char *weight = g_strdup_printf("%d", option_weight);
     add(arguments, "--weight", weight);
@@ -208,9 +205,8 @@ int agent_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     char **arguments = NULL;
     if (!parse(argc, argv, &exit_code)) return exit_code;
-    if (g_mkdir_with_parents(option_data_dir, 0711) != 0) {
+    if (g_mkdir_with_parents(option_data_dir, 0711) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", option_data_dir, g_strerror(errno));
-    }
     if (!make_warden_arguments(&arguments)) return EXIT_FAILED;
     execv(arguments[0], arguments);
     exit_code = command_fail(EXIT_FAILED, "start %s: %s", arguments[0], g_strerror(errno));

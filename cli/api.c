@@ -162,9 +162,8 @@ char *problem_sentence(const struct reply *reply, const char *field)
 {
     const char *code = json_text(reply->json, "code"), *detail = json_text(reply->json, "detail");
     if (detail == NULL || *detail == '\0') detail = json_text(reply->json, "title");
-    if (detail == NULL || code == NULL) {
+    if (detail == NULL || code == NULL)
         return g_strdup_printf("the server answered with status %u", reply->status);
-    }
     if (field == NULL || *field == '\0') return g_strdup_printf("%s (%s)", detail, code);
     return g_strdup_printf("%s (%s, field %s)", detail, code, field);
 }
@@ -315,11 +314,8 @@ static bool try_in_turn(struct api *api, const struct question *question, struct
     bool perhaps_done = false;
     for (;;) {
         api_try(api, question, attempt, reply);
-        if (is_unknown(attempt, reply)) {
-            perhaps_done = true; /* and it says so itself */
-        } else if (perhaps_done) {
-            heed_earlier_try(question, reply);
-        }
+        if (is_unknown(attempt, reply)) perhaps_done = true; /* and it says so itself */
+        else if (perhaps_done) heed_earlier_try(question, reply);
         if (!is_worth_another_try(question, attempt, reply)) {
             endpoints_answered(api->endpoints);
             return perhaps_done;
@@ -366,9 +362,8 @@ bool api_ask(struct api *api, const struct question *question, struct reply *rep
     g_autofree char *key = NULL;
     g_autoptr(GPtrArray) headers = g_ptr_array_new();
     if (strcmp(question->method, "POST") == 0 && !question->once) {
-        for (size_t i = 0; question->headers != NULL && question->headers[i] != NULL; i++) {
+        for (size_t i = 0; question->headers != NULL && question->headers[i] != NULL; i++)
             g_ptr_array_add(headers, (char *)question->headers[i]);
-        }
         g_autofree char *uuid = g_uuid_string_random();
         key = g_strconcat("Idempotency-Key: ", uuid, NULL);
         g_ptr_array_add(headers, key);

@@ -47,14 +47,11 @@ static int ask_and_print(struct api *api, const struct question *question)
 {
     struct reply reply = {0};
     struct printed printed = {0};
-    if (strcmp(question->method, "GET") == 0) {
+    if (strcmp(question->method, "GET") == 0)
         api_stream(api, question, print_bytes, &printed, &reply);
-    } else {
-        api_ask(api, question, &reply);
-    }
-    if (reply.exit_code != EXIT_DONE || strcmp(question->method, "GET") != 0) {
+    else api_ask(api, question, &reply);
+    if (reply.exit_code != EXIT_DONE || strcmp(question->method, "GET") != 0)
         print_bytes(reply.body, reply.size, &printed);
-    }
     if (printed.is_json && printed.last != '\n') putchar('\n');
     fflush(stdout);
     int exit_code = reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
@@ -74,9 +71,8 @@ int api_command(int argc, char **argv)
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     g_autofree char *method = g_ascii_strup(line.arguments[0], -1);
     const char *path = line.arguments[1], *body = line.arguments[2];
-    if (!g_strv_contains(methods, method)) {
+    if (!g_strv_contains(methods, method))
         return command_fail(EXIT_USAGE, "'%s' is no method: GET, PUT, POST, PATCH, DELETE", method);
-    }
     g_autofree char *full_path = path[0] == '/' ? g_strdup(path) : g_strconcat("/", path, NULL);
     g_autoptr(GString) input = NULL;
     if (body != NULL && strcmp(body, "-") == 0) {

@@ -150,11 +150,9 @@ static int await_step(struct api *api, cJSON *step, struct wait *wait)
     if (!wait_child(api, name, wait, &reply)) {
         if (reply.exit_code == EXIT_FAILED) reply.exit_code = EXIT_ROLLOUT_FAILED;
         /* A child that somebody stopped stays so; that is no failure of this manifest. */
-        if (reply.exit_code != EXIT_CONFLICT || !wait_stays_down(reply.json)) {
+        if (reply.exit_code != EXIT_CONFLICT || !wait_stays_down(reply.json))
             exit_code = reply_fail(&reply);
-        } else if (is_chatty()) {
-            printf("%s\n", reply.error);
-        }
+        else if (is_chatty()) printf("%s\n", reply.error);
     }
     note_result(step, reply.json);
     reply_clear(&reply);
@@ -271,9 +269,8 @@ static int try_manifests(struct api *api, const struct given *given)
     {
         struct reply reply = {0};
         int exit_code = EXIT_DONE;
-        if (!post_manifest(api, manifest, true, &reply)) {
+        if (!post_manifest(api, manifest, true, &reply))
             exit_code = refuse(given, manifest, &reply);
-        }
         reply_clear(&reply);
         if (exit_code != EXIT_DONE) return exit_code;
     }
@@ -321,9 +318,8 @@ static bool read_manifests(const struct given *given)
 {
     g_autoptr(GError) error = NULL;
     bool good = true;
-    for (char **file = option_files; good && *file != NULL; file++) {
+    for (char **file = option_files; good && *file != NULL; file++)
         good = manifests_read(given->manifests, given->files, *file, &error);
-    }
     if (!good || !manifests_join(given->manifests, given->files, &error)) {
         command_fail(EXIT_USAGE, "%s", error->message);
         return false;

@@ -16,10 +16,13 @@ static char *option_node;
 #define WAIT_OPTIONS                                                                               \
     {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until it is so (the default)", NULL},  \
         {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return at once", NULL},             \
-    {                                                                                              \
-        "timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,                                 \
-            "Wait so long (30s, beside its own time to stop and to become ready)", "DURATION"      \
-    }
+        {"timeout",                                                                                \
+         't',                                                                                      \
+         0,                                                                                        \
+         G_OPTION_ARG_FILENAME,                                                                    \
+         &option_timeout,                                                                          \
+         "Wait so long (30s, beside its own time to stop and to become ready)",                    \
+         "DURATION"}
 
 static const GOptionEntry wait_options[] = {WAIT_OPTIONS, {NULL, 0, 0, 0, NULL, NULL, NULL}};
 static const GOptionEntry move_options[] = {
@@ -53,13 +56,9 @@ static void print_outcome(const struct reply *reply, const char *name,
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: break;
     }
-    if (option_no_wait) {
-        printf("%s: %s\n", name, request->asked);
-    } else if (request->goal == WAIT_REMOVED) {
-        printf("%s: removed\n", name);
-    } else {
-        show_state_line(name, reply->json);
-    }
+    if (option_no_wait) printf("%s: %s\n", name, request->asked);
+    else if (request->goal == WAIT_REMOVED) printf("%s: removed\n", name);
+    else show_state_line(name, reply->json);
 }
 
 static char *path_of(const char *name, const char *action)
@@ -79,11 +78,8 @@ static int ask_child(struct api *api, const char *name, const struct request *re
                                 .body = body,
                                 .body_size = body == NULL ? 0 : strlen(body)};
     int exit_code = EXIT_DONE;
-    if (!api_ask(api, &question, &reply)) {
-        exit_code = reply_fail(&reply);
-    } else if (option_no_wait) {
-        print_outcome(&reply, name, request);
-    }
+    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    else if (option_no_wait) print_outcome(&reply, name, request);
     *index = reply.index;
     reply_clear(&reply);
     return exit_code;
@@ -113,11 +109,8 @@ static int await_child(struct api *api, const char *name, const struct request *
 {
     struct reply reply = {0};
     int exit_code = EXIT_DONE;
-    if (wait_child(api, name, wait, &reply)) {
-        print_outcome(&reply, name, request);
-    } else {
-        exit_code = reply_fail(&reply);
-    }
+    if (wait_child(api, name, wait, &reply)) print_outcome(&reply, name, request);
+    else exit_code = reply_fail(&reply);
     reply_clear(&reply);
     return exit_code;
 }
@@ -157,9 +150,8 @@ static int request_command(const struct request *request, int argc, char **argv)
                                 .arguments_max = takes_node ? 2 : -1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (takes_node && line.count == 2) {
-        if (option_node != NULL) {
+        if (option_node != NULL)
             return command_fail(EXIT_USAGE, "give the node once: as the second word, or by --to");
-        }
         option_node = g_strdup(line.arguments[1]);
         line.count = 1;
     }
@@ -259,13 +251,9 @@ int signal_command(int argc, char **argv)
     struct reply reply = {0};
     struct question question = {
         .method = "POST", .path = path, .body = text, .body_size = strlen(text)};
-    if (!api_ask(api, &question, &reply)) {
-        exit_code = reply_fail(&reply);
-    } else if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply.body);
-    } else {
-        printf("%s: %s sent\n", name, signal);
-    }
+    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
+    else printf("%s: %s sent\n", name, signal);
     reply_clear(&reply);
     api_close(api);
     return exit_code;

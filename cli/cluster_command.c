@@ -22,15 +22,11 @@ static int print_state(bool (*get)(struct api *api, struct reply *reply),
     if (api == NULL) return exit_code;
     struct reply reply = {0};
     const cJSON *item = NULL;
-    if (!get(api, &reply)) {
-        exit_code = reply_fail(&reply);
-    } else if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply.body);
-    } else if (global_options.output == OUTPUT_NAME && pages_items(&reply) != NULL) {
+    if (!get(api, &reply)) exit_code = reply_fail(&reply);
+    else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
+    else if (global_options.output == OUTPUT_NAME && pages_items(&reply) != NULL)
         cJSON_ArrayForEach(item, pages_items(&reply)) printf("%s\n", json_text(item, "name"));
-    } else {
-        print(&reply);
-    }
+    else print(&reply);
     reply_clear(&reply);
     api_close(api);
     return exit_code;
@@ -63,11 +59,8 @@ static void add_node(struct table *table, const cJSON *node)
     table_add_coloured(table, state, state_colour(state));
     table_add(table, json_text(node, "address"));
     table_add_format(table, "%.0f", json_number(node, "children"));
-    if (cJSON_IsNumber(lease)) {
-        table_add_format(table, "%.1fs", lease->valuedouble / 1000);
-    } else {
-        table_add(table, NULL);
-    }
+    if (cJSON_IsNumber(lease)) table_add_format(table, "%.1fs", lease->valuedouble / 1000);
+    else table_add(table, NULL);
     table_add(table, json_true(node, "eligible") ? "yes" : "no");
     table_add(table, labels);
     table_add(table, json_text(node, "containment"));
@@ -146,15 +139,11 @@ static void print_supervisors(const struct reply *reply)
         const cJSON *max = cJSON_GetObjectItemCaseSensitive(supervisor, "max_children");
         table_add(table, json_text(supervisor, "name"));
         table_add(table, json_text(supervisor, "strategy"));
-        if (cJSON_IsNumber(max)) {
-            table_add_format(table, "%.0f", max->valuedouble);
-        } else {
-            table_add(table, NULL);
-        }
+        if (cJSON_IsNumber(max)) table_add_format(table, "%.0f", max->valuedouble);
+        else table_add(table, NULL);
         add_limit(table, supervisor);
-        for (size_t i = 0; i < G_N_ELEMENTS(counted); i++) {
+        for (size_t i = 0; i < G_N_ELEMENTS(counted); i++)
             table_add_format(table, "%.0f", json_number(counts, counted[i]));
-        }
         add_reason(table, supervisor);
     }
     print_table(table);
@@ -185,7 +174,7 @@ static void print_cluster(const struct reply *reply)
     double leader_id = json_number(leader, "id");
     double era = json_number(reply->json, "era");
     printf("cluster %s, ", cluster_id == NULL ? "-" : cluster_id);
-    if (era > 1) { printf("era %.0f, ", era); }
+    if (era > 1) printf("era %.0f, ", era);
     printf("term %.0f, index %.0f\n", json_number(reply->json, "term"),
            json_number(reply->json, "index"));
     if (json_true(reply->json, "settling")) {
@@ -230,11 +219,8 @@ static bool get_cluster(struct api *api, struct reply *reply)
 
     if (api_get(api, "/v1/cluster", reply)) return true;
     if (reply->status == 503 && api_get(api, "/v1/cluster?stale", &known)) {
-        if (global_options.output == OUTPUT_JSON) {
-            printf("%s\n", known.body);
-        } else {
-            print_cluster(&known);
-        }
+        if (global_options.output == OUTPUT_JSON) printf("%s\n", known.body);
+        else print_cluster(&known);
         fflush(stdout);
     }
     reply_clear(&known);
@@ -291,9 +277,8 @@ static int change_cluster(char **arguments)
         return command_fail(EXIT_USAGE, "cluster '%s': add, remove, replace or upgrade is expected",
                             request.verb);
     }
-    if (option_no_wait && strcmp(request.verb, "replace") == 0) {
+    if (option_no_wait && strcmp(request.verb, "replace") == 0)
         return command_fail(EXIT_USAGE, "cluster replace waits between its steps");
-    }
     if (!option_duration("timeout", option_timeout, &request.timeout_ms)) return EXIT_USAGE;
     return members_change(&request);
 }

@@ -87,9 +87,8 @@ int global_options_end(int argc, char *const *argv)
     while (words < argc && argv[words][0] == '-' && argv[words][1] != '\0') {
         static const char *const with_value[] = {"-s", "--server", "-o", "--output"};
         bool takes_next = false;
-        for (size_t i = 0; i < G_N_ELEMENTS(with_value); i++) {
+        for (size_t i = 0; i < G_N_ELEMENTS(with_value); i++)
             takes_next = takes_next || strcmp(argv[words], with_value[i]) == 0;
-        }
         words += takes_next && words + 1 < argc ? 2 : 1;
     }
     return words;

@@ -15,9 +15,8 @@ static char what[32]; /* of which kind the last word is, as the usage says: "NAM
 
 static void offer(const char *text, const char *description)
 {
-    if (g_str_has_prefix(text, last)) {
+    if (g_str_has_prefix(text, last))
         printf("%s\t%s\n", text, description == NULL ? "" : description);
-    }
 }
 
 static void offer_options(const GOptionEntry *options)
@@ -38,9 +37,8 @@ static bool is_option(const GOptionEntry *option, const char *word)
 
 static bool takes_value(const GOptionEntry *options, const char *word)
 {
-    for (; options != NULL && options->long_name != NULL; options++) {
+    for (; options != NULL && options->long_name != NULL; options++)
         if (is_option(options, word)) return options->arg != G_OPTION_ARG_NONE;
-    }
     return false;
 }
 
@@ -85,11 +83,9 @@ static void offer_commands(const char *first)
     for (const struct command *command = commands; command->name != NULL; command++) {
         const char *name = command->name, *space = strchr(name, ' ');
         if (command->summary == NULL || (space != NULL) != (first != NULL)) continue;
-        if (first == NULL) {
-            offer(name, command->summary);
-        } else if (strncmp(name, first, size) == 0 && name[size] == ' ') {
+        if (first == NULL) offer(name, command->summary);
+        else if (strncmp(name, first, size) == 0 && name[size] == ' ')
             offer(space + 1, command->summary);
-        }
     }
 }
 
@@ -117,11 +113,8 @@ int complete_command(int argc, char **argv)
     last = argv[argc - 1];
     int first = global_options_end(argc, argv), command_words, ignored;
     if (first >= argc - 1) {
-        if (last[0] == '-') {
-            offer_options(global_entries);
-        } else {
-            offer_commands(NULL);
-        }
+        if (last[0] == '-') offer_options(global_entries);
+        else offer_commands(NULL);
         return EXIT_DONE;
     }
     global_options_parse(first, argv, "", &ignored); /* the names are those of --server */

@@ -13,7 +13,7 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
     for (guint i = 0; lines[i] != NULL; i++) {
         char *line = g_strstrip(lines[i]);
         char *equals = strchr(line, '=');
-        if (line[0] == '\0' || line[0] == '#') { continue; }
+        if (line[0] == '\0' || line[0] == '#') continue;
         if (equals == NULL || equals == line) {
             g_set_error(error, CONFIG_FILE_ERROR, 0,
                         "line %u of the file is not of the form 'name = value': %s", i + 1, line);
@@ -30,9 +30,8 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
         }
         g_ptr_array_add(flags, g_strdup_printf("--%s=%s", line, g_strchug(equals + 1)));
     }
-    for (int i = 1; i < argc; i++) {
+    for (int i = 1; i < argc; i++)
         g_ptr_array_add(flags, g_strdup(argv[i]));
-    }
     g_ptr_array_add(flags, NULL);
     return (char **)g_ptr_array_free(flags, FALSE);
 }

@@ -7,10 +7,8 @@
 
 /* What --config is among a command's options. */
 #define CONFIG_FILE_OPTION                                                                         \
-    {                                                                                              \
-        "config", 0, 0, G_OPTION_ARG_FILENAME, &config_file,                                       \
-            "Read 'name = value' lines; flags win", "FILE"                                         \
-    }
+    {"config", 0, 0, G_OPTION_ARG_FILENAME, &config_file, "Read 'name = value' lines; flags win",  \
+     "FILE"}
 extern char *config_file;
 
 /* The lines `name = value` of a file as flags (`--name=value`) before those of argv[1…], so that

@@ -308,9 +308,8 @@ static void dev_start(struct dev *dev, const char *program)
         say("%-10s pid %-8d http://127.0.0.1:%-6u log %s", unit->name, (int)unit->pid,
             dev_http_port(settings, unit->kind, unit->number), unit->log);
     }
-    if (dev->phase == PHASE_UP) {
+    if (dev->phase == PHASE_UP)
         say("dashboard  http://127.0.0.1:%u/   (ctrl-C stops it all)", settings->http_port);
-    }
 }
 
 static void dev_watch_signals(struct dev *dev)
@@ -351,9 +350,8 @@ static int dev_run(const struct dev_settings *settings, const char *program)
     dev_watch_signals(&dev);
     dev_start(&dev, program);
     if (dev.phase != PHASE_DOWN) uv_run(&dev.loop, UV_RUN_DEFAULT);
-    if (!dev_process_kill_rest()) {
+    if (!dev_process_kill_rest())
         dev.exit_code = command_fail(EXIT_FAILED, "some processes could not be killed");
-    }
     uv_walk(&dev.loop, close_handle, NULL);
     uv_run(&dev.loop, UV_RUN_DEFAULT);
     uv_loop_close(&dev.loop);
@@ -420,9 +418,8 @@ int dev_command(int argc, char **argv)
     g_autofree char *directory = temporary ? g_dir_make_tmp("brood-dev-XXXXXX", &error)
                                            : g_canonicalize_filename(option_data_dir, NULL);
     if (directory == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    if (g_mkdir_with_parents(directory, 0755) != 0) {
+    if (g_mkdir_with_parents(directory, 0755) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", directory, g_strerror(errno));
-    }
     struct dev_settings settings = {.servers = (unsigned)option_servers,
                                     .agents = (unsigned)option_agents,
                                     .http_port = (unsigned)option_http_port,
@@ -430,8 +427,7 @@ int dev_command(int argc, char **argv)
                                     .directory = directory,
                                     .restarts = !option_no_restart};
     exit_code = dev_run(&settings, program);
-    if (temporary && !dev_remove_directory(directory, &error)) {
+    if (temporary && !dev_remove_directory(directory, &error))
         command_fail(EXIT_FAILED, "%s", error->message);
-    }
     return exit_code;
 }

@@ -92,11 +92,8 @@ char **dev_unit_arguments(const struct dev_settings *settings, enum dev_kind kin
 {
     GPtrArray *arguments = g_ptr_array_new();
     g_ptr_array_add(arguments, g_strdup(program));
-    if (kind == DEV_SERVER) {
-        add_server(arguments, settings, number);
-    } else {
-        add_agent(arguments, settings, number);
-    }
+    if (kind == DEV_SERVER) add_server(arguments, settings, number);
+    else add_agent(arguments, settings, number);
     g_ptr_array_add(arguments, NULL);
     return (char **)g_ptr_array_free(arguments, FALSE);
 }
@@ -206,9 +203,8 @@ pid_t dev_process_leftover(const char *pid_file, const char *word)
     if (!g_ascii_string_to_unsigned(text, 10, 2, G_MAXINT, &pid, NULL)) return 0;
     g_autofree char *path = g_strdup_printf("/proc/%d/cmdline", (int)pid);
     if (!g_file_get_contents(path, &line, &size, NULL)) return 0;
-    for (const char *at = line; at < line + size; at += strlen(at) + 1) {
+    for (const char *at = line; at < line + size; at += strlen(at) + 1)
         if (strcmp(at, word) == 0) return (pid_t)pid;
-    }
     return 0;
 }
 

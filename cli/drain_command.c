@@ -30,11 +30,8 @@ static char *node_path(const char *name, const char *action)
 static void print_node(const char *name, const struct reply *reply)
 {
     const char *state = json_text(reply->json, "state");
-    if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply->body);
-    } else {
-        printf("%s: %s\n", name, state == NULL ? "accepted" : state);
-    }
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply->body);
+    else printf("%s: %s\n", name, state == NULL ? "accepted" : state);
 }
 
 /* Says which of `moved`, the children that ran on the node, no other node takes. */
@@ -149,11 +146,9 @@ int nodes_remove_command(int argc, char **argv)
     g_autofree char *part = encoded(line.arguments[0]);
     g_autofree char *path = g_strconcat("/v1/nodes/", part, NULL);
     struct reply reply = {0};
-    if (!api_ask(api, &(struct question){.method = "DELETE", .path = path}, &reply)) {
+    if (!api_ask(api, &(struct question){.method = "DELETE", .path = path}, &reply))
         exit_code = reply_fail(&reply);
-    } else if (global_options.output == OUTPUT_TABLE) {
-        printf("%s: removed\n", line.arguments[0]);
-    }
+    else if (global_options.output == OUTPUT_TABLE) printf("%s: removed\n", line.arguments[0]);
     reply_clear(&reply);
     api_close(api);
     return exit_code;

@@ -61,9 +61,8 @@ static void on_events(const char *bytes, size_t size, void *data)
 static char *events_path(const struct events *events)
 {
     GString *path = g_string_new("/v1/events?");
-    if (events->has_after) {
+    if (events->has_after)
         g_string_append_printf(path, "after=%" G_GUINT64_FORMAT "&", events->after);
-    }
     if (option_topic != NULL) {
         g_autofree char *topic = encoded(option_topic);
         g_string_append_printf(path, "topic=%s&", topic);
@@ -110,9 +109,8 @@ int events_command(int argc, char **argv)
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     struct events events = {0};
     if (option_after != NULL) {
-        if (!g_ascii_string_to_unsigned(option_after, 10, 0, G_MAXUINT64, &events.after, NULL)) {
+        if (!g_ascii_string_to_unsigned(option_after, 10, 0, G_MAXUINT64, &events.after, NULL))
             return command_fail(EXIT_USAGE, "--after: '%s' is no index", option_after);
-        }
         events.has_after = true;
     }
     struct api *api = api_open(&exit_code);

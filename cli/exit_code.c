@@ -25,24 +25,21 @@ static bool is_known_elsewhere(const char *code)
     static const char *const others[] = {"invalid",   "gone",           "not_allowed",
                                          "too_large", "unsupported",    "throttled",
                                          "internal",  "unknown_outcome"};
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         if (strcmp(code, others[i]) == 0) return true;
-    }
     return false;
 }
 
 enum exit_code exit_code_of_problem(const char *code, unsigned status)
 {
     if (code != NULL) {
-        for (size_t i = 0; i < sizeof of_codes / sizeof of_codes[0]; i++) {
+        for (size_t i = 0; i < sizeof of_codes / sizeof of_codes[0]; i++)
             if (strcmp(code, of_codes[i].code) == 0) return of_codes[i].exit_code;
-        }
         if (is_known_elsewhere(code)) return EXIT_FAILED;
     }
     if (status >= 200 && status < 400) return EXIT_DONE;
-    for (size_t i = 0; i < sizeof of_statuses / sizeof of_statuses[0]; i++) {
+    for (size_t i = 0; i < sizeof of_statuses / sizeof of_statuses[0]; i++)
         if (status == of_statuses[i].status) return of_statuses[i].exit_code;
-    }
     return EXIT_FAILED;
 }
 

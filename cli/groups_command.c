@@ -72,11 +72,8 @@ static int change(struct api *api, const char *method, const char *group, const 
     g_autofree char *group_text = encoded(group), *name_text = encoded(name);
     g_autofree char *path = g_strdup_printf("/v1/groups/%s/members/%s", group_text, name_text);
     struct question question = {.method = method, .path = path};
-    if (!api_ask(api, &question, &reply)) {
-        exit_code = reply_fail(&reply);
-    } else {
-        printf("%s %s %s\n", name, strcmp(method, "PUT") == 0 ? "is in" : "has left", group);
-    }
+    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    else printf("%s %s %s\n", name, strcmp(method, "PUT") == 0 ? "is in" : "has left", group);
     reply_clear(&reply);
     return exit_code;
 }

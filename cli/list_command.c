@@ -62,11 +62,8 @@ static int compare_children(const void *a, const void *b)
 static void add_positive(struct table *table, const cJSON *json, const char *field)
 {
     double number = json_number(json, field);
-    if (number > 0) {
-        table_add_format(table, "%.0f", number);
-    } else {
-        table_add(table, NULL);
-    }
+    if (number > 0) table_add_format(table, "%.0f", number);
+    else table_add(table, NULL);
 }
 
 static void add_wide(struct table *table, const cJSON *child)
@@ -171,11 +168,8 @@ int list_command(int argc, char **argv)
         exit_code = watch_children(api, path);
     } else {
         struct reply reply = {0};
-        if (pages_get(api, path, 0, 0, &reply)) {
-            print_children(&reply);
-        } else {
-            exit_code = reply_fail(&reply);
-        }
+        if (pages_get(api, path, 0, 0, &reply)) print_children(&reply);
+        else exit_code = reply_fail(&reply);
         reply_clear(&reply);
     }
     api_close(api);

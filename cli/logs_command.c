@@ -46,11 +46,8 @@ static int follow(struct api *api, const char *name, const char *path)
         bool lost =
             behind || (reply.exit_code == EXIT_NO_SERVER && now_ms - heard_ms < RESUME_LIMIT_MS);
         int exit_code = EXIT_DONE;
-        if (removed && option_epoch == NULL) {
-            fprintf(stderr, "brood: '%s' was removed\n", name);
-        } else if (!removed && !lost) {
-            exit_code = reply_fail(&reply);
-        }
+        if (removed && option_epoch == NULL) fprintf(stderr, "brood: '%s' was removed\n", name);
+        else if (!removed && !lost) exit_code = reply_fail(&reply);
         reply_clear(&reply);
         if (removed || !lost) return exit_code;
         log_follower_begin_again(&follower);

@@ -72,9 +72,8 @@ static char *help_text(void)
 static const struct command *command_named(const char *name)
 {
     const struct command *command = commands;
-    while (command->name != NULL && strcmp(command->name, name) != 0) {
+    while (command->name != NULL && strcmp(command->name, name) != 0)
         command++;
-    }
     return command->name == NULL ? NULL : command;
 }
 
@@ -91,9 +90,8 @@ const struct command *command_find(char *const *argv, int *words)
 static int refuse_unknown(const char *word)
 {
     struct nearest nearest = {.word = word};
-    for (const struct command *command = commands; command->name != NULL; command++) {
+    for (const struct command *command = commands; command->name != NULL; command++)
         if (command->summary != NULL) nearest_consider(&nearest, command->name);
-    }
     if (nearest.known == NULL)
         return command_fail(EXIT_USAGE, "there is no command '%s'; see brood --help", word);
     return command_fail(EXIT_USAGE, "there is no command '%s'; did you mean '%s'? See brood --help",

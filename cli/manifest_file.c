@@ -90,9 +90,8 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
 
 static bool has_suffix(const char *path, const char *const *suffixes)
 {
-    for (; *suffixes != NULL; suffixes++) {
+    for (; *suffixes != NULL; suffixes++)
         if (g_str_has_suffix(path, *suffixes)) return true;
-    }
     return false;
 }
 
@@ -106,11 +105,8 @@ static bool add_yaml(cJSON *manifests, const char *text, size_t size, GError **e
     bool good = true;
     for (cJSON *document = cJSON_DetachItemFromArray(documents, 0); document != NULL;
          document = cJSON_DetachItemFromArray(documents, 0)) {
-        if (good) {
-            good = manifests_add(manifests, document, error);
-        } else {
-            cJSON_Delete(document);
-        }
+        if (good) good = manifests_add(manifests, document, error);
+        else cJSON_Delete(document);
     }
     cJSON_Delete(documents);
     return good;
@@ -191,22 +187,18 @@ static int compare_names(const void *a, const void *b)
 
 bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GError **error)
 {
-    if (strcmp(path, "-") == 0 || !g_file_test(path, G_FILE_TEST_IS_DIR)) {
+    if (strcmp(path, "-") == 0 || !g_file_test(path, G_FILE_TEST_IS_DIR))
         return add_file(manifests, files, path, error);
-    }
     g_autoptr(GDir) folder = g_dir_open(path, 0, error);
     if (folder == NULL) return false;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (const char *name = g_dir_read_name(folder); name != NULL; name = g_dir_read_name(folder)) {
-        if (name[0] != '.' && has_suffix(name, all_suffixes)) {
+    for (const char *name = g_dir_read_name(folder); name != NULL; name = g_dir_read_name(folder))
+        if (name[0] != '.' && has_suffix(name, all_suffixes))
             g_ptr_array_add(names, g_build_filename(path, name, NULL));
-        }
-    }
     if (names->len == 0) return refuse(error, "%s holds no .json, .yaml or .yml file", path);
     g_ptr_array_sort(names, compare_names);
-    for (guint i = 0; i < names->len; i++) {
+    for (guint i = 0; i < names->len; i++)
         if (!add_file(manifests, files, g_ptr_array_index(names, i), error)) return false;
-    }
     return true;
 }
 
@@ -292,9 +284,8 @@ bool manifests_join(cJSON *manifests, GHashTable *files, GError **error)
         if (!take_settings(first, manifest, error)) return false;
         for (cJSON *child = children_of(manifest)->child; child != NULL;
              child = children_of(manifest)->child) {
-            if (!g_hash_table_contains(files, child)) {
+            if (!g_hash_table_contains(files, child))
                 g_hash_table_insert(files, child, g_strdup(g_hash_table_lookup(files, manifest)));
-            }
             move_child(manifest, child, first);
         }
         g_hash_table_remove(files, manifest);
@@ -306,9 +297,8 @@ bool manifests_join(cJSON *manifests, GHashTable *files, GError **error)
         cJSON *first = find_manifest(manifests, supervisor_of(child), NULL);
         if (first != NULL) move_child(loose, child, first);
     }
-    if (children_of(loose)->child == NULL) {
+    if (children_of(loose)->child == NULL)
         cJSON_Delete(cJSON_DetachItemViaPointer(manifests, loose));
-    }
     return true;
 }
 
@@ -336,9 +326,8 @@ static char *files_text(const cJSON *manifest, GHashTable *files)
         if (g_hash_table_size(seen) > FILES_NAMED) continue;
         g_string_append_printf(text, "%s%s", text->len > 0 ? ", " : "", file);
     }
-    if (g_hash_table_size(seen) > FILES_NAMED) {
+    if (g_hash_table_size(seen) > FILES_NAMED)
         g_string_append_printf(text, " and %u more", g_hash_table_size(seen) - FILES_NAMED);
-    }
     return g_string_free(text, FALSE);
 }
 

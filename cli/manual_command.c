@@ -17,9 +17,8 @@ static void add_text(const char *text)
                    {"^", "\\(ha"}, {"~", "\\(ti"}, {"…", "..."}};
     while (*text != '\0') {
         size_t i = 0;
-        while (i < G_N_ELEMENTS(special) && !g_str_has_prefix(text, special[i].from)) {
+        while (i < G_N_ELEMENTS(special) && !g_str_has_prefix(text, special[i].from))
             i++;
-        }
         if (i < G_N_ELEMENTS(special)) {
             g_string_append(page, special[i].to);
             text += strlen(special[i].from);
@@ -138,9 +137,8 @@ static void add_exit_codes(void)
                  {EXIT_DENIED, "Not allowed"},
                  {EXIT_KILLED, "Done, but a child did not end in time and was killed"}};
     g_string_append(page, ".SH EXIT STATUS\n");
-    for (size_t i = 0; i < G_N_ELEMENTS(codes); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(codes); i++)
         g_string_append_printf(page, ".TP\n%d\n%s\n", codes[i].code, codes[i].meaning);
-    }
     g_string_append(page, ".TP\n78\nOf \\fBbrood server\\fR: it was removed from its cluster\n");
     g_string_append(page,
                     ".PP\n\\fBbrood run \\-\\-wait\\fR of a job exits with the job's own exit "

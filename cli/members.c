@@ -150,22 +150,18 @@ static int check(const struct members_request *request)
 {
     bool replaces = strcmp(request->verb, "replace") == 0;
     uint64_t id;
-    for (char **text = request->ids; *text != NULL; text++) {
+    for (char **text = request->ids; *text != NULL; text++)
         if (!read_id(*text, &id)) return EXIT_USAGE;
-    }
     if (g_strv_length(request->ids) != (replaces ? 2u : 1u)) {
         return command_fail(EXIT_USAGE, "cluster %s needs %s", request->verb,
                             replaces ? "two ids: the old and the new one" : "one id");
     }
-    if ((request->raft == NULL) != (request->http == NULL)) {
+    if ((request->raft == NULL) != (request->http == NULL))
         return command_fail(EXIT_USAGE, "--raft and --http go together");
-    }
-    if (strcmp(request->verb, "add") == 0 && request->raft == NULL) {
+    if (strcmp(request->verb, "add") == 0 && request->raft == NULL)
         return command_fail(EXIT_USAGE, "cluster add needs --raft and --http");
-    }
-    if (replaces && strcmp(request->ids[0], request->ids[1]) == 0) {
+    if (replaces && strcmp(request->ids[0], request->ids[1]) == 0)
         return command_fail(EXIT_USAGE, "a server is replaced by one with a new id");
-    }
     return EXIT_DONE;
 }
 
@@ -177,13 +173,10 @@ int members_change(const struct members_request *request)
                               .deadline_ms = monotonic_ms() + request->timeout_ms};
     members.api = api_open(&exit_code);
     if (members.api == NULL) return exit_code;
-    if (strcmp(request->verb, "replace") == 0) {
-        exit_code = replace_server(&members);
-    } else if (strcmp(request->verb, "remove") == 0) {
+    if (strcmp(request->verb, "replace") == 0) exit_code = replace_server(&members);
+    else if (strcmp(request->verb, "remove") == 0)
         exit_code = remove_server(&members, request->ids[0]);
-    } else {
-        exit_code = add_server(&members, request->ids[0]);
-    }
+    else exit_code = add_server(&members, request->ids[0]);
     reply_clear(&members.reply);
     api_close(members.api);
     return exit_code;

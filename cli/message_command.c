@@ -75,15 +75,10 @@ static void print_published(const struct reply *reply, const char *group)
 static void print_reply(const struct reply *reply, const char *name, bool call)
 {
     bool raw = global_options.output == OUTPUT_JSON;
-    if (raw || (call && !option_group)) {
-        printf("%s\n", reply->body);
-    } else if (call) {
-        print_replies(cJSON_GetObjectItemCaseSensitive(reply->json, "replies"));
-    } else if (option_group) {
-        print_published(reply, name);
-    } else {
-        printf("%s: sent\n", name);
-    }
+    if (raw || (call && !option_group)) printf("%s\n", reply->body);
+    else if (call) print_replies(cJSON_GetObjectItemCaseSensitive(reply->json, "replies"));
+    else if (option_group) print_published(reply, name);
+    else printf("%s: sent\n", name);
 }
 
 static int message_command(bool call, int argc, char **argv)
@@ -119,11 +114,8 @@ static int message_command(bool call, int argc, char **argv)
                                 .body_size = strlen(message),
                                 .once = true,
                                 .wait_ms = (uint64_t)timeout_ms};
-    if (api_ask(api, &question, &reply)) {
-        print_reply(&reply, line.arguments[0], call);
-    } else {
-        exit_code = reply_fail(&reply);
-    }
+    if (api_ask(api, &question, &reply)) print_reply(&reply, line.arguments[0], call);
+    else exit_code = reply_fail(&reply);
     reply_clear(&reply);
     api_close(api);
     return exit_code;

@@ -54,10 +54,8 @@ static char *make_body(const char *address)
     char *text = NULL;
     cJSON_AddStringToObject(body, "address", address);
     cJSON_AddNumberToObject(body, "ttl_ms", (double)ttl_ms);
-    if (add_pairs(body, "ports", option_ports, true) &&
-        add_pairs(body, "meta", option_meta, false)) {
+    if (add_pairs(body, "ports", option_ports, true) && add_pairs(body, "meta", option_meta, false))
         text = cJSON_PrintUnformatted(body);
-    }
     cJSON_Delete(body);
     return text;
 }
@@ -75,15 +73,10 @@ static int ask(const char *method, const char *name, const char *body, const cha
                                 .body_size = body == NULL ? 0 : strlen(body),
                                 .headers = headers};
     struct reply reply = {0};
-    if (!api_ask(api, &question, &reply)) {
-        exit_code = reply_fail(&reply);
-    } else if (body == NULL || global_options.output == OUTPUT_NAME) {
-        printf("%s\n", name);
-    } else if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply.body);
-    } else {
-        show_place(reply.json);
-    }
+    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    else if (body == NULL || global_options.output == OUTPUT_NAME) printf("%s\n", name);
+    else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
+    else show_place(reply.json);
     reply_clear(&reply);
     api_close(api);
     return exit_code;

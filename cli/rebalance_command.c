@@ -77,11 +77,8 @@ int rebalance_command(int argc, char **argv)
                                 .body = body,
                                 .body_size = body == NULL ? 0 : strlen(body)};
     struct reply reply = {0};
-    if (!api_ask(api, &question, &reply)) {
-        exit_code = reply_fail(&reply);
-    } else {
-        print_reply(&reply);
-    }
+    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    else print_reply(&reply);
     reply_clear(&reply);
     api_close(api);
     return exit_code;

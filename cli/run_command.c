@@ -146,13 +146,9 @@ static bool begin(struct api *api, const cJSON *spec, struct former *former, str
 
 static void print_result(const char *name, const struct reply *reply, bool waited)
 {
-    if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply->body);
-    } else if (global_options.output == OUTPUT_NAME) {
-        printf("%s\n", name);
-    } else if (waited) {
-        show_state_line(name, reply->json);
-    }
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply->body);
+    else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
+    else if (waited) show_state_line(name, reply->json);
 }
 
 static int await_end(struct api *api, const char *name, const struct former *former,
@@ -198,9 +194,8 @@ int run_command(int argc, char **argv)
 {
     GArray *options = g_array_new(TRUE, TRUE, sizeof(GOptionEntry));
     g_array_append_vals(options, own_options, G_N_ELEMENTS(own_options));
-    for (const GOptionEntry *option = spec_options; option->long_name != NULL; option++) {
+    for (const GOptionEntry *option = spec_options; option->long_name != NULL; option++)
         g_array_append_vals(options, option, 1);
-    }
     int exit_code = EXIT_DONE;
     int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
     struct command_line line = {.usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
@@ -216,9 +211,8 @@ int run_command(int argc, char **argv)
     bool parsed = command_line_parse(&line, argc, argv, &exit_code);
     g_array_unref(options);
     if (!parsed) return exit_code;
-    if (line.rest == NULL || line.rest[0] == NULL) {
+    if (line.rest == NULL || line.rest[0] == NULL)
         return command_fail(EXIT_USAGE, "what shall it run? usage: brood run %s", line.usage);
-    }
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
     g_autoptr(cJSON) spec = spec_from_options(line.arguments[0], line.rest);
     if (spec == NULL) return EXIT_USAGE;

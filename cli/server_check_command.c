@@ -42,12 +42,11 @@ int server_check_command(int argc, char **argv)
     g_autoptr(GError) error = NULL;
     struct raft_check check;
     int exit_code;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) { return exit_code; }
-    if (data_dir == NULL) { return command_fail(EXIT_USAGE, "--data-dir is missing"); }
-    if (up_to < 0) { return command_fail(EXIT_USAGE, "--index must be 1 or more"); }
-    if (!raft_check_directory(data_dir, (uint64_t)up_to, &check, &error)) {
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is missing");
+    if (up_to < 0) return command_fail(EXIT_USAGE, "--index must be 1 or more");
+    if (!raft_check_directory(data_dir, (uint64_t)up_to, &check, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    }
     print(&check);
     return EXIT_DONE;
 }

@@ -74,7 +74,7 @@ static uint64_t own_id; /* config.id, or the one that has come after it: see joi
 static struct join *open_join(GError **error)
 {
     struct raft_directory_mark mark;
-    if (!raft_directory_read_mark(config.data_dir, &mark, error)) { return NULL; }
+    if (!raft_directory_read_mark(config.data_dir, &mark, error)) return NULL;
     struct join_options join_options = {.data_dir = config.data_dir,
                                         .id = own_id,
                                         .raft = config.raft,
@@ -153,7 +153,7 @@ static bool check_credentials(void)
     g_autoptr(GError) error = NULL;
     struct peer_credentials *credentials = peer_credentials_read(&peers, NULL, &error);
     peer_credentials_unref(credentials);
-    if (credentials == NULL) { command_fail(EXIT_FAILED, "%s", error->message); }
+    if (credentials == NULL) command_fail(EXIT_FAILED, "%s", error->message);
     return credentials != NULL;
 }
 
@@ -202,7 +202,7 @@ static bool start(struct server *server, struct join *join, int *exit_code, GErr
         }
         return false;
     }
-    if (!join_set_initialised(join, error)) { return false; }
+    if (!join_set_initialised(join, error)) return false;
     brood_notify("STATUS=takes part in its cluster");
     g_message("server %" G_GUINT64_FORMAT " serves http://%s", own_id, config.http);
     return true;
@@ -212,7 +212,7 @@ static bool start(struct server *server, struct join *join, int *exit_code, GErr
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0) { return; }
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
     limit.rlim_cur = limit.rlim_max;
     setrlimit(RLIMIT_NOFILE, &limit);
 }
@@ -228,20 +228,18 @@ static int serve(const struct server_options *server_options)
     struct http_server *http = NULL;
     struct departure *departure = NULL;
     struct server *server = server_open(server_options, &error);
-    if (server != NULL && rejoin_finish(config.data_dir, &moved, &error) && !moved) {
+    if (server != NULL && rejoin_finish(config.data_dir, &moved, &error) && !moved)
         join = open_join(&error);
-    }
-    if (moved) { exit_code = SERVE_AGAIN; }
-    if (join != NULL) { http = open_http(server, join, &error); }
+    if (moved) exit_code = SERVE_AGAIN;
+    if (join != NULL) http = open_http(server, join, &error);
     /* It answers from now on; whether it takes part in a cluster, which may want others first, says
      * /readyz. */
-    if (http != NULL) { brood_notify("READY=1\nSTATUS=waits for its cluster"); }
-    if (http != NULL && start(server, join, &exit_code, &error)) {
+    if (http != NULL) brood_notify("READY=1\nSTATUS=waits for its cluster");
+    if (http != NULL && start(server, join, &exit_code, &error))
         departure = open_departure(server, join, &error);
-    }
-    if (departure != NULL) { exit_code = server_run(server); }
-    if (exit_code != SERVE_AGAIN) { brood_notify("STOPPING=1"); }
-    if (error != NULL) { command_fail(EXIT_FAILED, "%s", error->message); }
+    if (departure != NULL) exit_code = server_run(server);
+    if (exit_code != SERVE_AGAIN) brood_notify("STOPPING=1");
+    if (error != NULL) command_fail(EXIT_FAILED, "%s", error->message);
     departure_close(departure);
     http_server_close(http);
     server_close(server);
@@ -271,7 +269,7 @@ static int serve_as_own(struct server_options *server_options)
 static bool read_copies_options(struct server_options *server_options)
 {
     int64_t every_ms = SNAPSHOT_EVERY_MS;
-    if (!option_duration("snapshot-every", config.snapshot_every, &every_ms)) { return false; }
+    if (!option_duration("snapshot-every", config.snapshot_every, &every_ms)) return false;
     if (every_ms < 1000) {
         command_fail(EXIT_USAGE, "--snapshot-every must be a second or more");
         return false;
@@ -307,21 +305,19 @@ int server_command(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN); /* before any thread: libcurl puts back what it finds */
     signal(SIGHUP, SIG_IGN);  /* until it has files that can be read again */
     signal(SIGXFSZ, SIG_IGN); /* a file that may not grow is a failed write, not an end */
-    if (!config_file_insert(&argc, &argv, &error)) {
+    if (!config_file_insert(&argc, &argv, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
-    }
-    if (!command_line_parse(&line, argc, argv, &exit_code)) { return exit_code; }
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     raise_descriptor_limit();
-    if (!config_check(&config, &error)) { return command_fail(EXIT_USAGE, "%s", error->message); }
+    if (!config_check(&config, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     if (g_mkdir_with_parents(config.data_dir, 0700) != 0) {
         return command_fail(EXIT_FAILED, "cannot make the data directory '%s': %s", config.data_dir,
                             g_strerror(errno));
     }
-    if (config.pid_file == NULL) {
+    if (config.pid_file == NULL)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);
-    }
     uint64_t disk_reserve = 0;
-    if (!option_size("disk-reserve", config.disk_reserve, &disk_reserve)) { return EXIT_USAGE; }
+    if (!option_size("disk-reserve", config.disk_reserve, &disk_reserve)) return EXIT_USAGE;
     struct server_options server_options = {
         .id = (uint64_t)config.id,
         .data_dir = config.data_dir,
@@ -333,6 +329,6 @@ int server_command(int argc, char **argv)
         .disk_reserve = config.disk_reserve == NULL ? DISK_RESERVE_DEFAULT : (int64_t)disk_reserve,
         .lease_ms = config.lease_ms,
         .pid_file = config.pid_file};
-    if (!read_copies_options(&server_options)) { return EXIT_USAGE; }
+    if (!read_copies_options(&server_options)) return EXIT_USAGE;
     return serve_as_own(&server_options);
 }

@@ -49,7 +49,7 @@ static void print_files(const struct raft_directory_mark *mark, const struct raf
         printf("%s %" G_GUINT64_FORMAT " at %s, %s\n", i == 0 ? "members      " : "             ",
                member->id, member->address, role_name(member->role));
     }
-    if (mark->recovering) { printf("recovery      begun, and interrupted: repeat it\n"); }
+    if (mark->recovering) printf("recovery      begun, and interrupted: repeat it\n");
     printf("files         %s\n", found->damage != NULL ? found->damage : "whole");
 }
 
@@ -75,15 +75,13 @@ static int recover(const struct raft_files *found)
     }
     /* The log last: until that is done the server does not start. */
     bool moved = option_raft != NULL || option_http != NULL;
-    if (moved && !join_document_readdress(option_data_dir, option_raft, option_http, &error)) {
+    if (moved && !join_document_readdress(option_data_dir, option_raft, option_http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    }
     /* The state may not know this server yet: it is a restored one, whose restore was interrupted.
      */
     g_autofree char *http = join_document_http(option_data_dir);
-    if (!raft_node_recover(option_data_dir, option_raft, http, &error)) {
+    if (!raft_node_recover(option_data_dir, option_raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    }
     printf(
         "\nIt is the only server of its cluster now, which begins a new era: agents register "
         "anew, what runs\nand is known here runs on, and all else is placed after a lease. Start "
@@ -99,15 +97,12 @@ static int look_and_recover(void)
     struct raft_directory_mark mark;
     struct raft_files found;
     g_autofree char *files = g_build_filename(option_data_dir, "raft", NULL);
-    if (!raft_directory_read_mark(option_data_dir, &mark, &error)) {
+    if (!raft_directory_read_mark(option_data_dir, &mark, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    }
-    if (mark.phase != RAFT_DIRECTORY_INITIALISED) {
+    if (mark.phase != RAFT_DIRECTORY_INITIALISED)
         return command_fail(EXIT_FAILED, "no server has ever run in '%s'", option_data_dir);
-    }
-    if (!raft_files_read(files, &found, &error)) {
+    if (!raft_files_read(files, &found, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    }
     int exit_code = EXIT_DONE;
     print_files(&mark, &found);
     fflush(stdout);
@@ -134,17 +129,16 @@ int server_recover_command(int argc, char **argv)
         .plain = true};
     g_autoptr(GError) error = NULL;
     int exit_code;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) { return exit_code; }
-    if (option_data_dir == NULL) { return command_fail(EXIT_USAGE, "--data-dir is needed"); }
-    if (!g_file_test(option_data_dir, G_FILE_TEST_IS_DIR)) {
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (option_data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is needed");
+    if (!g_file_test(option_data_dir, G_FILE_TEST_IS_DIR))
         return command_fail(EXIT_FAILED, "there is no directory '%s'", option_data_dir);
-    }
     if ((option_http != NULL && !config_check_told("http", &option_http, &error)) ||
         (option_raft != NULL && !config_check_told("raft", &option_raft, &error))) {
         return command_fail(EXIT_USAGE, "%s", error->message);
     }
     int lock = raft_directory_lock(option_data_dir, &error);
-    if (lock < 0) { return command_fail(EXIT_FAILED, "stop the server first: %s", error->message); }
+    if (lock < 0) return command_fail(EXIT_FAILED, "stop the server first: %s", error->message);
     exit_code = look_and_recover();
     close(lock);
     return exit_code;

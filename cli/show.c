@@ -19,17 +19,15 @@ static const struct {
 
 unsigned state_rank(const char *state)
 {
-    for (unsigned i = 0; state != NULL && i < G_N_ELEMENTS(states); i++) {
+    for (unsigned i = 0; state != NULL && i < G_N_ELEMENTS(states); i++)
         if (strcmp(states[i].state, state) == 0) return i;
-    }
     return 0;
 }
 
 unsigned state_colour(const char *state)
 {
-    for (unsigned i = 0; state != NULL && i < G_N_ELEMENTS(states); i++) {
+    for (unsigned i = 0; state != NULL && i < G_N_ELEMENTS(states); i++)
         if (strcmp(states[i].state, state) == 0) return states[i].colour;
-    }
     return 0;
 }
 
@@ -45,11 +43,10 @@ char *pairs_text(const cJSON *object)
     cJSON_ArrayForEach(item, object)
     {
         const char *gap = text->len > 0 ? " " : "";
-        if (cJSON_IsNumber(item)) {
+        if (cJSON_IsNumber(item))
             g_string_append_printf(text, "%s%s=%.0f", gap, item->string, item->valuedouble);
-        } else if (cJSON_IsString(item)) {
+        else if (cJSON_IsString(item))
             g_string_append_printf(text, "%s%s=%s", gap, item->string, item->valuestring);
-        }
     }
     return g_string_free(text, FALSE);
 }
@@ -102,9 +99,8 @@ static char *state_sentence(const cJSON *child)
     GString *text = g_string_new(text_or(child, "state", "unknown"));
     const char *node = json_text(child, "node"), *reason = text_or(child, "reason", NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
-    if (json_number(child, "pid") > 0) {
+    if (json_number(child, "pid") > 0)
         g_string_append_printf(text, ", pid %.0f", json_number(child, "pid"));
-    }
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);
@@ -257,16 +253,13 @@ char *event_line(const cJSON *event)
                            text_or(event, "type", "-"));
     const char *state = text_or(event, "state", NULL),
                *before = text_or(event, "previous_state", NULL);
-    if (state != NULL && before != NULL && strcmp(state, before) != 0) {
+    if (state != NULL && before != NULL && strcmp(state, before) != 0)
         g_string_append_printf(text, "  %s -> %s", before, state);
-    } else if (state != NULL) {
-        g_string_append_printf(text, "  %s", state);
-    }
+    else if (state != NULL) g_string_append_printf(text, "  %s", state);
     const char *node = text_or(event, "node", NULL), *reason = text_or(event, "reason", NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
-    if (json_number(event, "pid") > 0) {
+    if (json_number(event, "pid") > 0)
         g_string_append_printf(text, ", pid %.0f", json_number(event, "pid"));
-    }
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);

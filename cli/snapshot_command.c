@@ -126,11 +126,9 @@ static int save(struct api *api, const char *path)
     remove_at_end_signal(saving.file);
     struct question question = {.method = "GET", .path = "/v1/cluster/snapshot"};
     api_stream(api, &question, on_bytes, &saving, &reply);
-    if (reply.exit_code != EXIT_DONE) {
-        exit_code = reply_fail(&reply);
-    } else if (saving.error != NULL || !check_and_keep(&saving)) {
+    if (reply.exit_code != EXIT_DONE) exit_code = reply_fail(&reply);
+    else if (saving.error != NULL || !check_and_keep(&saving))
         exit_code = command_fail(EXIT_FAILED, "save '%s': %s", path, saving.error->message);
-    }
     new_file_drop(saving.file);
     g_clear_error(&saving.error);
     reply_clear(&reply);

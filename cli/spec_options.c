@@ -74,9 +74,8 @@ bool spec_add_port(cJSON *object, const char *text)
     const char *equals = strchr(text, '=');
     guint64 number = 0;
     if (equals == text || *text == '\0') return false;
-    if (equals != NULL && !g_ascii_string_to_unsigned(equals + 1, 10, 0, 65535, &number, NULL)) {
+    if (equals != NULL && !g_ascii_string_to_unsigned(equals + 1, 10, 0, 65535, &number, NULL))
         return false;
-    }
     g_autofree char *label =
         equals == NULL ? g_strdup(text) : g_strndup(text, (size_t)(equals - text));
     cJSON_DeleteItemFromObjectCaseSensitive(object, label);

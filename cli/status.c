@@ -68,9 +68,8 @@ static void judge_alarm(cJSON *status, const cJSON *alarm, const char *subject)
 {
     const char *code = json_text(alarm, "code"), *detail = json_text(alarm, "detail");
     const char *advice = "brood cluster";
-    for (size_t i = 0; i < G_N_ELEMENTS(alarms); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(alarms); i++)
         if (g_strcmp0(alarms[i].code, code) == 0) advice = alarms[i].advice;
-    }
     if (advice != NULL) add_problem(status, subject, advice, "%s", detail == NULL ? "?" : detail);
 }
 

@@ -105,17 +105,12 @@ static void ask_servers(struct api *api, struct answers *answers)
 
 static void ask(struct api *api, struct answers *answers)
 {
-    if (!api_get(api, "/v1/cluster", &answers->cluster)) {
-        answers->failed = &answers->cluster;
-    } else if (!pages_get(api, "/v1/supervisors", 0, 0, &answers->supervisors)) {
+    if (!api_get(api, "/v1/cluster", &answers->cluster)) answers->failed = &answers->cluster;
+    else if (!pages_get(api, "/v1/supervisors", 0, 0, &answers->supervisors))
         answers->failed = &answers->supervisors;
-    } else if (!pages_get(api, "/v1/nodes", 0, 0, &answers->nodes)) {
-        answers->failed = &answers->nodes;
-    } else if (!get_children(api, answers)) {
-        answers->failed = &answers->cluster;
-    } else {
-        ask_servers(api, answers);
-    }
+    else if (!pages_get(api, "/v1/nodes", 0, 0, &answers->nodes)) answers->failed = &answers->nodes;
+    else if (!get_children(api, answers)) answers->failed = &answers->cluster;
+    else ask_servers(api, answers);
 }
 
 /* ---------------------------------------------------------------- telling */

@@ -96,9 +96,8 @@ static unsigned text_width(const char *text)
 static unsigned column_width(const struct table *table, unsigned column)
 {
     unsigned width = text_width(table->headings[column]);
-    for (unsigned i = column; i < table->cells->len; i += table->columns) {
+    for (unsigned i = column; i < table->cells->len; i += table->columns)
         width = MAX(width, text_width(g_array_index(table->cells, struct cell, i).text));
-    }
     return width;
 }
 

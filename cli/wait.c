@@ -72,9 +72,8 @@ bool wait_stays_down(const cJSON *child)
 /* Why it will not get there; with the way out when somebody has stopped it. */
 static char *never_state(const char *name, const cJSON *child, enum wait_goal goal)
 {
-    if (!is_to_run(goal) || !wait_stays_down(child) || state_is(child, "failed")) {
+    if (!is_to_run(goal) || !wait_stays_down(child) || state_is(child, "failed"))
         return wait_describe(name, child);
-    }
     const char *how = state_is(child, "stopped") ? "is stopped, and stays so" : "is to be stopped";
     return g_strdup_printf("%s %s: brood start %s", name, how, name);
 }
@@ -141,9 +140,8 @@ static int64_t unsettled_ms(const cJSON *child, struct wait *wait, bool first)
         return 0;
     uint64_t fence = (uint64_t)json_number(child, "fence");
     int64_t now_ms = monotonic_ms();
-    if (wait->seen.fence != fence) {
+    if (wait->seen.fence != fence)
         wait->seen = (struct wait_seen){fence, now_ms - (first ? age_ms(child) : 0)};
-    }
     return MAX(wait->seen.since_ms + wait->stable_ms - now_ms, 0);
 }
 

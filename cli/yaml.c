@@ -25,9 +25,8 @@ static cJSON *refuse(struct reader *reader, const yaml_node_t *node, const char 
 
 static bool is_one_of(const char *text, const char *const *words)
 {
-    for (; *words != NULL; words++) {
+    for (; *words != NULL; words++)
         if (strcmp(text, *words) == 0) return true;
-    }
     return false;
 }
 
@@ -46,11 +45,8 @@ static bool parse_integer(const char *text, double *value)
                           : base == 16 ? "0123456789abcdefABCDEF"
                                        : "0123456789";
     if (*digits == '\0' || strspn(digits, allowed) != strlen(digits)) return false;
-    if (base != 10) {
-        *value = (double)g_ascii_strtoull(digits, NULL, (guint)base);
-    } else {
-        *value = g_ascii_strtod(text, NULL);
-    }
+    if (base != 10) *value = (double)g_ascii_strtoull(digits, NULL, (guint)base);
+    else *value = g_ascii_strtod(text, NULL);
     return true;
 }
 
@@ -87,18 +83,16 @@ static cJSON *scalar_from_plain(const char *text)
     if (is_one_of(text, nulls)) return cJSON_CreateNull();
     if (is_one_of(text, trues)) return cJSON_CreateTrue();
     if (is_one_of(text, falses)) return cJSON_CreateFalse();
-    if (parse_integer(text, &value) || parse_fraction(text, &value)) {
+    if (parse_integer(text, &value) || parse_fraction(text, &value))
         return cJSON_CreateNumber(value);
-    }
     return cJSON_CreateString(text);
 }
 
 static cJSON *scalar_read(struct reader *reader, const yaml_node_t *node)
 {
     const char *text = (const char *)node->data.scalar.value;
-    if (strlen(text) != node->data.scalar.length) {
+    if (strlen(text) != node->data.scalar.length)
         return refuse(reader, node, "a text contains a zero byte");
-    }
     if (node->data.scalar.style != YAML_PLAIN_SCALAR_STYLE) return cJSON_CreateString(text);
     return scalar_from_plain(text);
 }
@@ -154,9 +148,8 @@ static cJSON *node_read(struct reader *reader, int index, unsigned depth)
     const char *plain_tag = node->type == YAML_SCALAR_NODE     ? YAML_STR_TAG
                             : node->type == YAML_SEQUENCE_NODE ? YAML_SEQ_TAG
                                                                : YAML_MAP_TAG;
-    if (node->tag == NULL || strcmp((const char *)node->tag, plain_tag) != 0) {
+    if (node->tag == NULL || strcmp((const char *)node->tag, plain_tag) != 0)
         return refuse(reader, node, "tags are not understood here");
-    }
     if (++reader->nodes > NODES_MAX) return refuse(reader, node, "too large");
     switch (node->type) {
     case YAML_SCALAR_NODE: return scalar_read(reader, node);

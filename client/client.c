@@ -71,7 +71,7 @@ static void call_add_work(struct client_call *call)
     struct client *client = call->client;
     if (!call->has_work) g_queue_push_tail_link(&client->work, &call->work_link);
     call->has_work = true;
-    if (client->inside == 0 && !client->closing) { uv_idle_start(&client->soon, on_soon); }
+    if (client->inside == 0 && !client->closing) uv_idle_start(&client->soon, on_soon);
 }
 
 /* ---------------------------------------------------------------- ends of calls */
@@ -145,9 +145,8 @@ static size_t on_header_line(char *bytes, size_t one, size_t count, void *data)
         call->status = status < 200 ? 0 : (unsigned)status; /* below: more is to come */
         return size;
     }
-    if (call->status != 0 && call->request.on_header != NULL) {
+    if (call->status != 0 && call->request.on_header != NULL)
         call->request.on_header(call, line, call->request.data);
-    }
     return call->state == CALL_DEAD ? 0 : size;
 }
 
@@ -252,11 +251,8 @@ static int set_timer(CURLM *multi, long timeout_ms, void *data)
     struct client *client = data;
     uv_timer_stop(&client->timer);
     if (timeout_ms < 0 || uv_is_closing((uv_handle_t *)&client->timer)) return 0;
-    if (timeout_ms == 0) {
-        uv_idle_start(&client->soon, on_soon);
-    } else {
-        uv_timer_start(&client->timer, on_timer, (uint64_t)timeout_ms, 0);
-    }
+    if (timeout_ms == 0) uv_idle_start(&client->soon, on_soon);
+    else uv_timer_start(&client->timer, on_timer, (uint64_t)timeout_ms, 0);
     return 0;
 }
 
@@ -383,9 +379,8 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
     client->closed_data = data;
     for (GList *link = client->calls.head; link != NULL; link = link->next) {
         struct client_call *call = link->data;
-        if (call->state != CALL_DEAD) {
+        if (call->state != CALL_DEAD)
             call_finish(call, CLIENT_CANCELLED, "the client is being closed");
-        }
     }
     client_settle(client);
 }

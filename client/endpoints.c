@@ -33,9 +33,8 @@ static bool host_is_valid(const char *host, size_t length)
         host += 1;
         length -= 2;
     }
-    for (size_t i = 0; i < length; i++) {
+    for (size_t i = 0; i < length; i++)
         if (strchr(allowed, host[i]) == NULL) return false;
-    }
     return length > 0;
 }
 
@@ -56,18 +55,14 @@ static char *url_of(const char *address)
 
 static void add_url(GPtrArray *urls, char *url)
 {
-    if (g_ptr_array_find_with_equal_func(urls, url, g_str_equal, NULL)) {
-        g_free(url);
-    } else {
-        g_ptr_array_add(urls, url);
-    }
+    if (g_ptr_array_find_with_equal_func(urls, url, g_str_equal, NULL)) g_free(url);
+    else g_ptr_array_add(urls, url);
 }
 
 static void add_urls(GPtrArray *urls, const GPtrArray *more)
 {
-    for (guint i = 0; i < more->len; i++) {
+    for (guint i = 0; i < more->len; i++)
         add_url(urls, g_strdup(g_ptr_array_index(more, i)));
-    }
 }
 
 struct endpoints *endpoints_new(const char *addresses)

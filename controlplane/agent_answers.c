@@ -8,7 +8,7 @@ char **agent_answers_servers(const struct state *state)
     size_t taken = 0;
     for (size_t i = 0; i < count; i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (!server->awaited && !server->leaving) { addresses[taken++] = g_strdup(server->http); }
+        if (!server->awaited && !server->leaving) addresses[taken++] = g_strdup(server->http);
     }
     return addresses;
 }
@@ -28,7 +28,7 @@ void agent_assignments_take(struct agent_assignments *taken, const struct state 
     taken->revision = state_revision(state);
     taken->after = index;
     taken->children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    if (node != NULL) { state_each_assigned(state, name, index, take_child, taken->children); }
+    if (node != NULL) state_each_assigned(state, name, index, take_child, taken->children);
 }
 
 void agent_assignments_clear(struct agent_assignments *taken)
@@ -88,8 +88,7 @@ Brood__Assignments *agent_assignments_answer(const struct agent_assignments *tak
     answer->session = taken->session;
     answer->assignments = g_new0(Brood__Assignment *, count + 1);
     answer->n_assignments = count;
-    for (guint i = 0; i < count; i++) {
+    for (guint i = 0; i < count; i++)
         answer->assignments[i] = assignment_of(taken->children->pdata[i]);
-    }
     return answer;
 }

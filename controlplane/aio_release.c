@@ -34,9 +34,8 @@ void aio_release_begin(void)
 {
     if (g_atomic_pointer_get(&releasing) != NULL) return;
     GThreadPool *pool = g_thread_pool_new(release, NULL, 1, FALSE, NULL);
-    if (!g_atomic_pointer_compare_and_exchange(&releasing, NULL, pool)) {
+    if (!g_atomic_pointer_compare_and_exchange(&releasing, NULL, pool))
         g_thread_pool_free(pool, FALSE, FALSE);
-    }
 }
 
 uint64_t aio_release_count(void)

@@ -23,7 +23,7 @@ static void count_failure(const char *name, uint32_t points, uint64_t since_ms, 
 {
     struct judgement *judgement = data;
     (void)since_ms;
-    if (points < BAD_NODE_POINTS) { return; }
+    if (points < BAD_NODE_POINTS) return;
     size_t nodes = GPOINTER_TO_SIZE(g_hash_table_lookup(judgement->failed, name));
     g_hash_table_insert(judgement->failed, (void *)name, GSIZE_TO_POINTER(nodes + 1));
 }
@@ -42,9 +42,8 @@ static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *da
         GPOINTER_TO_SIZE(g_hash_table_lookup(evidence->judgement->failed, name)) > 1) {
         return;
     }
-    if (evidence->names != NULL && evidence->children < BAD_NODE_CHILDREN) {
+    if (evidence->names != NULL && evidence->children < BAD_NODE_CHILDREN)
         g_string_append_printf(evidence->names, "%s'%s'", evidence->children > 0 ? ", " : "", name);
-    }
     evidence->children += 1;
 }
 
@@ -82,13 +81,10 @@ static bool count_failures(const struct node *node, void *data)
 static bool count_node(const struct node *node, void *data)
 {
     struct judgement *judgement = data;
-    if (node->state != BROOD__NODE_STATE__NODE_READY) { return true; }
+    if (node->state != BROOD__NODE_STATE__NODE_READY) return true;
     judgement->ready += 1;
-    if (node->aside_reason != NULL) {
-        judgement->aside += 1;
-    } else {
-        judgement->bad += count_evidence(judgement, node, NULL) >= BAD_NODE_CHILDREN;
-    }
+    if (node->aside_reason != NULL) judgement->aside += 1;
+    else judgement->bad += count_evidence(judgement, node, NULL) >= BAD_NODE_CHILDREN;
     return true;
 }
 
@@ -112,7 +108,7 @@ static bool may_hang(const struct judgement *judgement, const struct node *node)
 static bool judge(const struct node *node, void *data)
 {
     struct judgement *judgement = data;
-    if (node->state != BROOD__NODE_STATE__NODE_READY) { return true; }
+    if (node->state != BROOD__NODE_STATE__NODE_READY) return true;
     const struct agent_trouble *hanging = find_hanging(judgement, node);
     if (hanging != NULL) {
         if (node->aside_reason == NULL) {
@@ -124,15 +120,14 @@ static bool judge(const struct node *node, void *data)
     }
     if (node->aside_reason != NULL) {
         uint32_t points = state_node_penalty(judgement->state, node->name, NULL, judgement->at_ms);
-        if (points < GOOD_NODE_POINTS && !may_hang(judgement, node)) {
+        if (points < GOOD_NODE_POINTS && !may_hang(judgement, node))
             add_command(judgement, node, BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
-        }
         return true;
     }
-    if (2 * (judgement->aside + judgement->bad) > judgement->ready) { return true; }
+    if (2 * (judgement->aside + judgement->bad) > judgement->ready) return true;
     g_autoptr(GString) names = g_string_new(NULL);
     unsigned children = count_evidence(judgement, node, names);
-    if (children < BAD_NODE_CHILDREN) { return true; }
+    if (children < BAD_NODE_CHILDREN) return true;
     add_command(judgement, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
                 g_strdup_printf("%u children failed here lately and run elsewhere (%s%s): "
                                 "nothing new is placed here for a while",

@@ -11,15 +11,14 @@ static bool is_whole(const Brood__ServerSelf *document)
 
 static const Brood__Server *find_member(const Brood__ServerSelf *document, uint64_t id)
 {
-    for (size_t i = 0; i < document->n_members; i++) {
-        if (document->members[i]->id == id) { return document->members[i]; }
-    }
+    for (size_t i = 0; i < document->n_members; i++)
+        if (document->members[i]->id == id) return document->members[i];
     return NULL;
 }
 
 static bool same_members(const Brood__ServerSelf *a, const Brood__ServerSelf *b)
 {
-    if (a->n_members != b->n_members) { return false; }
+    if (a->n_members != b->n_members) return false;
     for (size_t i = 0; i < a->n_members; i++) {
         if (a->members[i]->id != b->members[i]->id ||
             g_strcmp0(a->members[i]->raft, b->members[i]->raft) != 0 ||
@@ -32,9 +31,8 @@ static bool same_members(const Brood__ServerSelf *a, const Brood__ServerSelf *b)
 
 static void free_members(Brood__ServerSelf *document)
 {
-    for (size_t i = 0; i < document->n_members; i++) {
+    for (size_t i = 0; i < document->n_members; i++)
         brood__server__free_unpacked(document->members[i], NULL);
-    }
     g_free(document->members);
 }
 
@@ -64,10 +62,9 @@ static GPtrArray *distinct(Brood__ServerSelf *self, Brood__ServerSelf *const *ot
     g_ptr_array_add(found, self);
     for (size_t i = 0; i < count; i++) {
         bool known = !is_whole(others[i]);
-        for (guint j = 0; j < found->len && !known; j++) {
+        for (guint j = 0; j < found->len && !known; j++)
             known = ((const Brood__ServerSelf *)g_ptr_array_index(found, j))->id == others[i]->id;
-        }
-        if (!known) { g_ptr_array_add(found, others[i]); }
+        if (!known) g_ptr_array_add(found, others[i]);
     }
     g_ptr_array_sort(found, compare_ids);
     return found;
@@ -122,7 +119,7 @@ static enum bootstrap_decision find_other_guard(const Brood__ServerSelf *self,
                   {self->has_peer_secret && other->has_peer_secret, self->peer_secret,
                    other->peer_secret, "a peer secret", "--peer-secret-file"}};
     for (size_t i = 0; i < G_N_ELEMENTS(guards); i++) {
-        if (!guards[i].known || guards[i].own == guards[i].others) { continue; }
+        if (!guards[i].known || guards[i].own == guards[i].others) continue;
         return refuse(reason, size,
                       "the cluster of server %" G_GUINT64_FORMAT " %s %s: start this server %s %s",
                       other->id, guards[i].others ? "uses" : "does not use", guards[i].name,
@@ -139,7 +136,7 @@ static enum bootstrap_decision find_loss(const Brood__ServerSelf *self, bool wri
 {
     bool initialised = strcmp(other->phase, BOOTSTRAP_INITIALISED) == 0;
     bool known = find_member(other, self->id) != NULL;
-    if (other->id == self->id) { return BOOTSTRAP_WAIT; }
+    if (other->id == self->id) return BOOTSTRAP_WAIT;
     if (known && (!written || (initialised && self->n_members == 0))) {
         return refuse(reason, size,
                       "server %" G_GUINT64_FORMAT " knows server %" G_GUINT64_FORMAT
@@ -148,8 +145,8 @@ static enum bootstrap_decision find_loss(const Brood__ServerSelf *self, bool wri
                       "that forgot its votes must not come back under its old id",
                       other->id, self->id);
     }
-    if (known || !initialised) { return BOOTSTRAP_WAIT; }
-    if (joins) { return BOOTSTRAP_JOIN; }
+    if (known || !initialised) return BOOTSTRAP_WAIT;
+    if (joins) return BOOTSTRAP_JOIN;
     return refuse(reason, size,
                   "the cluster of server %" G_GUINT64_FORMAT
                   " runs already, without this server; to be added to it, a server is started "
@@ -164,16 +161,14 @@ static enum bootstrap_decision find_conflict(const Brood__ServerSelf *self, bool
 {
     enum bootstrap_decision decision = BOOTSTRAP_WAIT, found = BOOTSTRAP_WAIT;
     for (size_t i = 0; i < count && found != BOOTSTRAP_REFUSE; i++) {
-        if (!is_whole(others[i])) { continue; }
+        if (!is_whole(others[i])) continue;
         found = find_twins(self, others[i], reason, size);
-        for (size_t j = 0; j < i && found == BOOTSTRAP_WAIT; j++) {
-            if (is_whole(others[j])) { found = find_twins(others[j], others[i], reason, size); }
-        }
-        if (found == BOOTSTRAP_WAIT) { found = find_other_guard(self, others[i], reason, size); }
-        if (found == BOOTSTRAP_WAIT) {
+        for (size_t j = 0; j < i && found == BOOTSTRAP_WAIT; j++)
+            if (is_whole(others[j])) found = find_twins(others[j], others[i], reason, size);
+        if (found == BOOTSTRAP_WAIT) found = find_other_guard(self, others[i], reason, size);
+        if (found == BOOTSTRAP_WAIT)
             found = find_loss(self, written, joins, others[i], reason, size);
-        }
-        if (found != BOOTSTRAP_WAIT) { decision = found; }
+        if (found != BOOTSTRAP_WAIT) decision = found;
     }
     return decision;
 }
@@ -187,7 +182,7 @@ static enum bootstrap_decision compare_with_all(const Brood__ServerSelf *self,
     bool initialised = false;
     for (guint i = 0; i < found->len; i++) {
         const Brood__ServerSelf *other = g_ptr_array_index(found, i);
-        if (other->n_members == 0 || find_member(self, other->id) == NULL) { continue; }
+        if (other->n_members == 0 || find_member(self, other->id) == NULL) continue;
         if (!same_members(self, other)) {
             return refuse(reason, size,
                           "server %" G_GUINT64_FORMAT
@@ -222,22 +217,22 @@ enum bootstrap_decision bootstrap_decide(Brood__ServerSelf *self, bool written, 
     bool joins = self->n_members == 0 && (expect == 0 || self->token != NULL);
     enum bootstrap_decision decision =
         find_conflict(self, written, joins, others, count, reason, reason_size);
-    if (decision != BOOTSTRAP_WAIT) { return decision; }
-    if (joins) { return BOOTSTRAP_WAIT; }
-    if (!written) { return BOOTSTRAP_PREPARE; }
+    if (decision != BOOTSTRAP_WAIT) return decision;
+    if (joins) return BOOTSTRAP_WAIT;
+    if (!written) return BOOTSTRAP_PREPARE;
     g_autoptr(GPtrArray) found = distinct(self, others, count);
-    if (self->n_members > 0) { return compare_with_all(self, found, reason, reason_size); }
+    if (self->n_members > 0) return compare_with_all(self, found, reason, reason_size);
     if (found->len > expect) {
         return refuse(reason, reason_size, "%u servers answer, and --bootstrap-expect is %u",
                       found->len, expect);
     }
-    if (found->len < expect) { return BOOTSTRAP_WAIT; }
+    if (found->len < expect) return BOOTSTRAP_WAIT;
     return agree(self, found, reason, reason_size);
 }
 
 char *bootstrap_cluster_name(const Brood__ServerSelf *document)
 {
-    if (document->cluster != NULL) { return g_strdup(document->cluster); }
+    if (document->cluster != NULL) return g_strdup(document->cluster);
     GString *text = g_string_new(NULL);
     for (size_t i = 0; i < document->n_members; i++) {
         g_string_append_printf(text, "%" G_GUINT64_FORMAT "=%s\n", document->members[i]->id,

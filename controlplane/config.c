@@ -13,7 +13,7 @@ static bool refuse(GError **error, const char *flag, const char *why)
 
 static bool check_range(const char *flag, gint64 value, gint64 least, gint64 most, GError **error)
 {
-    if (value >= least && value <= most) { return true; }
+    if (value >= least && value <= most) return true;
     g_set_error(error, CONFIG_ERROR, 0,
                 "--%s is %" G_GINT64_FORMAT ", and must lie between %" G_GINT64_FORMAT
                 " and %" G_GINT64_FORMAT,
@@ -32,9 +32,9 @@ static int read_port(const char *text)
 {
     int port = 0;
     size_t size = strlen(text);
-    if (size == 0 || size > 5) { return -1; }
+    if (size == 0 || size > 5) return -1;
     for (size_t i = 0; i < size; i++) {
-        if (!g_ascii_isdigit(text[i])) { return -1; }
+        if (!g_ascii_isdigit(text[i])) return -1;
         port = 10 * port + (text[i] - '0');
     }
     return port;
@@ -48,7 +48,7 @@ static bool is_host(const char *host, size_t size)
     for (size_t i = from; i < to; i++) {
         bool allowed = bracketed ? g_ascii_isxdigit(host[i]) || strchr(":.%", host[i]) != NULL
                                  : g_ascii_isalnum(host[i]) || strchr(".-_", host[i]) != NULL;
-        if (!allowed) { return false; }
+        if (!allowed) return false;
     }
     return to > from && size < 240;
 }
@@ -65,7 +65,7 @@ static bool check_tls(const struct config *config, GError **error)
     static const char *const flags[] = {"tls-cert", "tls-key", "tls-ca"};
     for (size_t i = 0; i < G_N_ELEMENTS(given); i++) {
         for (size_t j = 0; j < G_N_ELEMENTS(given); j++) {
-            if (given[i] != NULL || given[j] == NULL) { continue; }
+            if (given[i] != NULL || given[j] == NULL) continue;
             g_set_error(error, CONFIG_ERROR, 0, "--%s is needed with --%s", flags[i], flags[j]);
             return false;
         }
@@ -84,24 +84,22 @@ bool config_is_address(const char *address)
 static bool check_address(const char *flag, const char *address, GError **error)
 {
     const char *colon = address != NULL ? strrchr(address, ':') : NULL;
-    if (address == NULL) { return refuse(error, flag, "is needed"); }
+    if (address == NULL) return refuse(error, flag, "is needed");
     if (strstr(address, "://") != NULL) {
         return refuse_address(error, flag, address,
                               "must be host:port alone, without a scheme before it");
     }
-    if (colon == NULL || !is_host(address, (size_t)(colon - address))) {
+    if (colon == NULL || !is_host(address, (size_t)(colon - address)))
         return refuse_address(error, flag, address, "is not of the form host:port");
-    }
     int port = read_port(colon + 1);
-    if (port < 1 || port > 65535) {
+    if (port < 1 || port > 65535)
         return refuse_address(error, flag, address, "has no port between 1 and 65535");
-    }
     return true;
 }
 
 bool config_check_told(const char *flag, char **address, GError **error)
 {
-    if (!check_address(flag, *address, error)) { return false; }
+    if (!check_address(flag, *address, error)) return false;
     if (strcmp(flag, "raft") == 0 && g_str_has_prefix(*address, "localhost:")) {
         char *quad = g_strconcat("127.0.0.1", *address + strlen("localhost"), NULL);
         g_free(*address);
@@ -114,10 +112,9 @@ bool config_check_told(const char *flag, char **address, GError **error)
 
 static bool check_raft(struct config *config, GError **error)
 {
-    if (!config_check_told("raft", &config->raft, error)) { return false; }
-    if (g_strcmp0(config->raft, config->http) == 0) {
+    if (!config_check_told("raft", &config->raft, error)) return false;
+    if (g_strcmp0(config->raft, config->http) == 0)
         return refuse_address(error, "raft", config->raft, "is that of --http too");
-    }
     if (config->peer_secret_file == NULL && config->tls_cert == NULL &&
         !peer_address_is_loopback(config->raft)) {
         return refuse_address(error, "raft", config->raft,
@@ -132,18 +129,16 @@ static bool check_raft(struct config *config, GError **error)
 static bool tidy_join(struct config *config, int *count, GError **error)
 {
     *count = 0;
-    if (config->join == NULL) { return true; }
+    if (config->join == NULL) return true;
     g_auto(GStrv) addresses = g_strsplit(config->join, ",", -1);
     for (; addresses[*count] != NULL; *count += 1) {
         const char *address = g_strstrip(addresses[*count]);
-        if (!check_address("join", address, error)) { return false; }
-        for (int i = 0; i < *count; i++) {
-            if (strcmp(addresses[i], address) == 0) {
+        if (!check_address("join", address, error)) return false;
+        for (int i = 0; i < *count; i++)
+            if (strcmp(addresses[i], address) == 0)
                 return refuse_address(error, "join", address, "stands there twice");
-            }
-        }
     }
-    if (*count == 0) { return refuse(error, "join", "names no server"); }
+    if (*count == 0) return refuse(error, "join", "names no server");
     g_free(config->join);
     config->join = g_strjoinv(",", addresses);
     return true;
@@ -161,15 +156,14 @@ static bool join_names_this(const struct config *config)
 static bool check_join(struct config *config, GError **error)
 {
     int count;
-    if (!tidy_join(config, &count, error)) { return false; }
+    if (!tidy_join(config, &count, error)) return false;
     if (config->bootstrap_expect == 0) {
         config->joins = count > 0 && !join_names_this(config);
         config->bootstrap_expect = config->joins ? 0 : MAX(count, 1);
         return true;
     }
-    if (config->bootstrap_expect > 1 && count == 0) {
+    if (config->bootstrap_expect > 1 && count == 0)
         return refuse(error, "join", "is needed with a --bootstrap-expect of more than 1");
-    }
     if (count > config->bootstrap_expect || count < config->bootstrap_expect - 1) {
         g_set_error(error, CONFIG_ERROR, 0,
                     "--join names %d servers, and --bootstrap-expect is %d: all first servers "
@@ -182,18 +176,17 @@ static bool check_join(struct config *config, GError **error)
 
 bool config_check(struct config *config, GError **error)
 {
-    if (config->data_dir == NULL || config->data_dir[0] == '\0') {
+    if (config->data_dir == NULL || config->data_dir[0] == '\0')
         return refuse(error, "data-dir", "is needed");
-    }
-    if (!check_range("id", config->id, 1, G_MAXINT32, error)) { return false; }
+    if (!check_range("id", config->id, 1, G_MAXINT32, error)) return false;
     if (!check_address("http", config->http, error) || !check_tls(config, error) ||
         !check_raft(config, error) ||
         !check_range("bootstrap-expect", config->bootstrap_expect, 0, 9, error) ||
         !check_join(config, error)) {
         return false;
     }
-    if (config->advertise_http == NULL) { config->advertise_http = g_strdup(config->http); }
-    if (!check_address("advertise-http", config->advertise_http, error)) { return false; }
+    if (config->advertise_http == NULL) config->advertise_http = g_strdup(config->http);
+    if (!check_address("advertise-http", config->advertise_http, error)) return false;
     if (is_wildcard(config->advertise_http)) {
         return refuse(
             error, "advertise-http",

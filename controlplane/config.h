@@ -37,10 +37,13 @@ struct config {
  * in memory, about 300 bytes an entry, so 4096 + 4096 entries are 2.5 MiB; a state that is larger
  * than that has a longer log (raft_node_snapshot.c). */
 #define CONFIG_DEFAULTS                                                                            \
-    {                                                                                              \
-        .lease_ms = 10000, .election_ms = 300, .heartbeat_ms = 30, .snapshot_threshold = 4096,     \
-        .snapshot_trailing = 4096, .keep = 24, .http_threads = 1                                   \
-    }
+    {.lease_ms = 10000,                                                                            \
+     .election_ms = 300,                                                                           \
+     .heartbeat_ms = 30,                                                                           \
+     .snapshot_threshold = 4096,                                                                   \
+     .snapshot_trailing = 4096,                                                                    \
+     .keep = 24,                                                                                   \
+     .http_threads = 1}
 
 /* host:port that others can reach. */
 bool config_is_address(const char *address);

@@ -42,9 +42,8 @@ static GPtrArray *list(const char *folder, GError **error)
     if (directory == NULL) return NULL;
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
     const char *name;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    while ((name = g_dir_read_name(directory)) != NULL)
         if (time_of(name) != 0) g_ptr_array_add(names, g_strdup(name));
-    }
     g_ptr_array_sort(names, compare_names);
     return names;
 }

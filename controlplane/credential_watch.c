@@ -46,11 +46,10 @@ static void take_fault(struct credential_watch *watch)
 
 static void take_found(struct credential_watch *watch)
 {
-    if (watch->found != watch->current) {
+    if (watch->found != watch->current)
         g_message("the files by which servers know each other have changed, and are in force");
-    } else if (watch->fault != NULL) {
+    else if (watch->fault != NULL)
         g_message("the files by which servers know each other are again those in force");
-    }
     peer_credentials_unref(watch->current);
     watch->current = g_steal_pointer(&watch->found);
     g_clear_pointer(&watch->fault, g_free);
@@ -86,19 +85,15 @@ static void begin(struct credential_watch *watch)
     watch->working = true;
     watch->working_for = watch->wanted;
     watch->work.data = watch;
-    if (uv_queue_work(watch->loop, &watch->work, read_files, on_read) != 0) {
+    if (uv_queue_work(watch->loop, &watch->work, read_files, on_read) != 0)
         g_error("no work can be given to libuv's threads");
-    }
 }
 
 uint64_t credential_watch_look(struct credential_watch *watch)
 {
     watch->wanted++;
-    if (has_files(&watch->options)) {
-        begin(watch);
-    } else {
-        watch->done = watch->wanted;
-    }
+    if (has_files(&watch->options)) begin(watch);
+    else watch->done = watch->wanted;
     return watch->wanted;
 }
 

@@ -3,7 +3,7 @@
 
 uint64_t disk_reserve_bytes(int64_t asked, uint64_t total_bytes, uint64_t snapshot_bytes)
 {
-    if (asked == 0) { return 0; }
+    if (asked == 0) return 0;
     uint64_t bytes = asked > 0 ? (uint64_t)asked : MIN(DISK_RESERVE_DEFAULT_BYTES, total_bytes / 4);
     return bytes + snapshot_bytes;
 }
@@ -16,8 +16,8 @@ static bool is_below(bool was, uint64_t bytes, uint64_t free_bytes)
 
 enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, uint64_t free_bytes)
 {
-    if (is_below(level == DISK_SCARCE, reserve_bytes / 2, free_bytes)) { return DISK_SCARCE; }
-    if (is_below(level != DISK_ENOUGH, reserve_bytes, free_bytes)) { return DISK_LOW; }
+    if (is_below(level == DISK_SCARCE, reserve_bytes / 2, free_bytes)) return DISK_SCARCE;
+    if (is_below(level != DISK_ENOUGH, reserve_bytes, free_bytes)) return DISK_LOW;
     return DISK_ENOUGH;
 }
 

@@ -56,18 +56,17 @@ static void on_done(struct operation *operation)
     struct proposal *proposal = operation->operation_data;
     struct leader_loop *loop = proposal->loop;
     enum fault_code code = operation->result.fault.code;
-    if (proposal->counter != NULL) { *proposal->counter -= 1; }
+    if (proposal->counter != NULL) *proposal->counter -= 1;
     if (code == FAULT_UNAVAILABLE || code == FAULT_NO_LEADER) {
         loop->refused = true;
         /* As much as an expiry, refreshes were refused meanwhile: all names count anew. */
-        if (proposal->counter == &loop->names_in_flight) { name_leases_clear(loop->names); }
+        if (proposal->counter == &loop->names_in_flight) name_leases_clear(loop->names);
     }
     /* What was refused as decided on old news is looked at once more; what was done is soon off the
      * list again. */
-    if (proposal->command != NULL && loop->leads) {
+    if (proposal->command != NULL && loop->leads)
         reconciler_look_again(loop->reconciler, proposal->command);
-    }
-    if (proposal->command != NULL) { brood__command__free_unpacked(proposal->command, NULL); }
+    if (proposal->command != NULL) brood__command__free_unpacked(proposal->command, NULL);
     apply_result_clear(&operation->result);
     g_free(proposal);
 }
@@ -81,15 +80,14 @@ static void propose(struct leader_loop *loop, Brood__Command *command, unsigned 
     proposal->loop = loop;
     proposal->command = command;
     proposal->counter = counter;
-    if (counter != NULL) { *counter += 1; }
+    if (counter != NULL) *counter += 1;
     operations_propose(loop->operations, &proposal->operation, command);
 }
 
 static void propose_all(struct leader_loop *loop, GPtrArray *commands, unsigned *counter)
 {
-    for (guint i = 0; i < commands->len; i++) {
+    for (guint i = 0; i < commands->len; i++)
         propose(loop, g_ptr_array_index(commands, i), counter);
-    }
     g_ptr_array_unref(commands);
 }
 
@@ -102,9 +100,8 @@ static void name_cluster(struct leader_loop *loop)
     if (getrandom(random, sizeof random, 0) != sizeof random) {
         return;
     } /* tried again at the next look */
-    for (size_t i = 0; i < sizeof random; i++) {
+    for (size_t i = 0; i < sizeof random; i++)
         snprintf(id + 2 * i, 3, "%02x", random[i]);
-    }
     Brood__Command *command = g_new(Brood__Command, 1);
     brood__command__init(command);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
@@ -166,9 +163,8 @@ static void on_led(void *data, bool leads)
         loop->rebuild = true;
         name_leases_clear(loop->names);
         rebalance_clear(loop->rebalance);
-        if (state_settings(operations_state(loop->operations)).cluster_id[0] == '\0') {
+        if (state_settings(operations_state(loop->operations)).cluster_id[0] == '\0')
             name_cluster(loop);
-        }
     } else {
         loop->held_until_ms = 0;
         operations_hold(loop->operations, 0);
@@ -182,7 +178,7 @@ static void on_event(void *data, const struct event *event)
 {
     struct leader_loop *loop = data;
     reconciler_observe(loop->reconciler, event);
-    if (event->topic != BROOD__EVENT__TOPIC__NODE) { return; }
+    if (event->topic != BROOD__EVENT__TOPIC__NODE) return;
     g_message("node %s: %s%s%s", event->name, event->type, event->reason != NULL ? ": " : "",
               event->reason != NULL ? event->reason : "");
     const struct state *state = operations_state(loop->operations);
@@ -205,9 +201,8 @@ static void on_event(void *data, const struct event *event)
 static bool grant_if_unknown(const struct node *node, void *data)
 {
     struct leader_loop *loop = data;
-    if (leases_end_ms(operations_leases(loop->operations), node->name, node->session) != 0) {
+    if (leases_end_ms(operations_leases(loop->operations), node->name, node->session) != 0)
         return true;
-    }
     return grant_at_election(node, data);
 }
 
@@ -245,16 +240,15 @@ static void run_round(struct leader_loop *loop)
     propose_all(loop, commands, &loop->in_flight);
     /* Nothing to wait for, and more to look at: in the next turn of the loop, whether or not
      * something else happens. */
-    if (loop->in_flight == 0 && reconciler_has_work(loop->reconciler)) {
+    if (loop->in_flight == 0 && reconciler_has_work(loop->reconciler))
         operations_turn_again(loop->operations);
-    }
 }
 
 static void on_turn(void *data)
 {
     struct leader_loop *loop = data;
-    if (!loop->leads || loop->refused || loop->in_flight > 0) { return; }
-    if (loop->rebuild || reconciler_has_work(loop->reconciler)) { run_round(loop); }
+    if (!loop->leads || loop->refused || loop->in_flight > 0) return;
+    if (loop->rebuild || reconciler_has_work(loop->reconciler)) run_round(loop);
 }
 
 /* `command` is freed with its proposal, but its children need no second look. */
@@ -272,7 +266,7 @@ static bool on_admit(void *data, uint64_t id, uint64_t replaces, bool removing, 
 
 static void tell_hold(struct leader_loop *loop, uint64_t until_ms)
 {
-    if (until_ms == loop->held_until_ms) { return; }
+    if (until_ms == loop->held_until_ms) return;
     g_message(until_ms != 0 ? "more than half of the nodes are lost: moves are held for a minute"
                             : "moves are not held any more");
     loop->held_until_ms = until_ms;
@@ -310,10 +304,10 @@ static void on_look(uv_timer_t *timer)
 {
     struct leader_loop *loop = timer->data;
     loop->refused = false;
-    if (!loop->leads) { return; }
+    if (!loop->leads) return;
     const struct state *state = operations_state(loop->operations);
     if (state_settings(state).cluster_id[0] == '\0') {
-        if (loop->in_flight == 0) { name_cluster(loop); }
+        if (loop->in_flight == 0) name_cluster(loop);
         return;
     }
     membership_loop_look(loop->membership, operations_node(loop->operations));
@@ -322,7 +316,7 @@ static void on_look(uv_timer_t *timer)
     operations_write_unlock(loop->operations);
     bool settled = era_watch_look(&loop->era, state, operations_now_ms());
     if (loop->nodes_in_flight == 0) {
-        if (settled) { settle_era(loop); }
+        if (settled) settle_era(loop);
         GPtrArray *commands = g_ptr_array_new();
         operations_write_lock(loop->operations);
         reconciler_watch_nodes(loop->reconciler, state, operations_leases(loop->operations),
@@ -338,9 +332,7 @@ static void on_look(uv_timer_t *timer)
         loop->rebuild = true;
     } /* the clock was set back: what waits for a time is decided anew */
     loop->wall_ms = now_ms;
-    if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) {
-        run_round(loop);
-    }
+    if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);
     if (loop->in_flight == 0) {
         GPtrArray *commands = g_ptr_array_new();
         reconciler_take_reasons(loop->reconciler, commands);
@@ -392,7 +384,7 @@ struct leader_loop *leader_loop_open(uv_loop_t *uv, struct operations *operation
 void leader_loop_close(struct leader_loop *loop)
 {
     const struct operations_hooks none = {0};
-    if (loop == NULL) { return; }
+    if (loop == NULL) return;
     loop->leads = false;
     operations_set_hooks(loop->operations, &none);
     uv_close((uv_handle_t *)&loop->look, NULL);
@@ -400,7 +392,7 @@ void leader_loop_close(struct leader_loop *loop)
 
 void leader_loop_free(struct leader_loop *loop)
 {
-    if (loop == NULL) { return; }
+    if (loop == NULL) return;
     reconciler_free(loop->reconciler);
     membership_loop_free(loop->membership);
     name_leases_free(loop->names);

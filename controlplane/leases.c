@@ -34,7 +34,7 @@ struct leases *leases_new(void)
 
 void leases_free(struct leases *leases)
 {
-    if (leases == NULL) { return; }
+    if (leases == NULL) return;
     g_ptr_array_unref(leases->items);
     g_free(leases);
 }
@@ -56,7 +56,7 @@ static struct lease *find(const struct leases *leases, const char *node, guint *
     for (guint i = 0; i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
         if (g_str_equal(lease->node, node)) {
-            if (at != NULL) { *at = i; }
+            if (at != NULL) *at = i;
             return lease;
         }
     }
@@ -81,15 +81,13 @@ void leases_grant(struct leases *leases, const char *node, uint64_t session, uin
     lease->over = false;
     lease->granted_ms = now_ms;
     lease->lease_ms = leases->lease_ms;
-    if (old_end > now_ms + (uint64_t)lease->lease_ms) {
-        lease->lease_ms = (int64_t)(old_end - now_ms);
-    }
+    if (old_end > now_ms + (uint64_t)lease->lease_ms) lease->lease_ms = (int64_t)(old_end - now_ms);
 }
 
 bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
     const struct lease *lease = find(leases, node, NULL);
-    if (lease != NULL && lease->session == session && lease->over) { return false; }
+    if (lease != NULL && lease->session == session && lease->over) return false;
     leases_grant(leases, node, session, now_ms);
     find(leases, node, NULL)->heard_ms = now_ms;
     return true;
@@ -99,7 +97,7 @@ void leases_note_trouble(struct leases *leases, const char *node, uint64_t sessi
                          const struct agent_trouble *trouble)
 {
     struct lease *lease = find(leases, node, NULL);
-    if (lease != NULL && lease->session == session) { lease->trouble = *trouble; }
+    if (lease != NULL && lease->session == session) lease->trouble = *trouble;
 }
 
 const struct agent_trouble *leases_trouble(const struct leases *leases, const char *node,
@@ -133,7 +131,7 @@ char *agent_trouble_describe(const struct agent_trouble *trouble)
 void leases_forget(struct leases *leases, const char *node)
 {
     guint at;
-    if (find(leases, node, &at) != NULL) { g_ptr_array_remove_index_fast(leases->items, at); }
+    if (find(leases, node, &at) != NULL) g_ptr_array_remove_index_fast(leases->items, at);
 }
 
 uint64_t lease_over_ms(int64_t lease_ms, int64_t kill_budget_ms)
@@ -162,8 +160,8 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
                            int64_t within_ms, uint64_t now_ms)
 {
     const struct lease *lease = find(leases, node, NULL);
-    if (lease == NULL || lease->session != session) { return false; }
-    if (lease->heard_ms == 0) { return !is_silent(lease, now_ms); }
+    if (lease == NULL || lease->session != session) return false;
+    if (lease->heard_ms == 0) return !is_silent(lease, now_ms);
     return within_ms > 0 && now_ms < lease->heard_ms + (uint64_t)within_ms;
 }
 
@@ -173,7 +171,7 @@ void leases_tick(struct leases *leases, uint64_t now_ms)
     leases->looked_ms = now_ms;
     for (guint i = 0; jumped && i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
-        if (!lease->over) { lease->granted_ms = now_ms; }
+        if (!lease->over) lease->granted_ms = now_ms;
     }
 }
 

@@ -53,9 +53,8 @@ char *loop_watch_sentence(uint64_t busy_us, uint64_t processor_us,
                            busy_us / 1000, processor_us / 1000);
     for (int count = 0; count < LOOP_WORKS; count++) { /* the most first */
         int most = -1;
-        for (int i = 0; i < LOOP_WORKS; i++) {
+        for (int i = 0; i < LOOP_WORKS; i++)
             if (!told[i] && (most < 0 || spent_us[i] > spent_us[most])) most = i;
-        }
         if (spent_us[most] < 1000) break;
         told[most] = true;
         g_string_append_printf(text, "%s%s %" G_GUINT64_FORMAT " ms", count == 0 ? ": " : ", ",

@@ -3,17 +3,15 @@
 
 static const struct membership_peer *find_peer(const struct membership_view *view, uint64_t id)
 {
-    for (size_t i = 0; i < view->peer_count; i++) {
+    for (size_t i = 0; i < view->peer_count; i++)
         if (view->peers[i].id == id) return &view->peers[i];
-    }
     return NULL;
 }
 
 static const struct membership_server *find_server(const struct membership_view *view, uint64_t id)
 {
-    for (size_t i = 0; i < view->server_count; i++) {
+    for (size_t i = 0; i < view->server_count; i++)
         if (view->servers[i].id == id) return &view->servers[i];
-    }
     return NULL;
 }
 
@@ -105,9 +103,8 @@ static struct membership_step next_addition(const struct membership_view *view,
 {
     const struct membership_peer *peer = find_peer(view, server->id);
     if (server->awaited || server->leaving) return step(MEMBERSHIP_NOTHING, 0);
-    if (peer == NULL && server->replaces != 0 && find_peer(view, server->replaces) != NULL) {
+    if (peer == NULL && server->replaces != 0 && find_peer(view, server->replaces) != NULL)
         return step(MEMBERSHIP_NOTHING, 0); /* two members cannot have one address */
-    }
     if (peer == NULL) return step(MEMBERSHIP_ADD, server->id);
     if (peer->role == MEMBERSHIP_SPARE) return step(MEMBERSHIP_CATCH_UP, server->id);
     if (peer->role == MEMBERSHIP_STANDBY && peer->reachable && peer->behind <= MEMBERSHIP_CLOSE &&
@@ -120,9 +117,8 @@ static struct membership_step next_addition(const struct membership_view *view,
 struct membership_step membership_next(const struct membership_view *view)
 {
     struct membership_step found = next_removal(view);
-    for (size_t i = 0; i < view->server_count && found.action == MEMBERSHIP_NOTHING; i++) {
+    for (size_t i = 0; i < view->server_count && found.action == MEMBERSHIP_NOTHING; i++)
         found = next_addition(view, &view->servers[i]);
-    }
     return found;
 }
 
@@ -204,9 +200,8 @@ bool membership_may_replace(const struct membership_view *view, uint64_t id, uin
                             struct fault *fault)
 {
     const struct membership_server *there = find_server(view, id);
-    if (replaces == 0 || find_server(view, replaces) == NULL) {
+    if (replaces == 0 || find_server(view, replaces) == NULL)
         return membership_may_add(view, id, fault);
-    }
     if (there != NULL && !there->awaited) return true;
     if (replaces == view->self) {
         return fault_set(fault, FAULT_CONFLICT, "/replaces",

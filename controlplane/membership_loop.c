@@ -130,11 +130,9 @@ void membership_loop_look(struct membership_loop *loop, struct raft_node *node)
     struct membership_step next = membership_next(&picture.view);
     if (next.action == MEMBERSHIP_NOTHING) return;
     loop->step = next;
-    if (take_step(loop, node)) {
+    if (take_step(loop, node))
         g_message("server %" G_GUINT64_FORMAT " %s", next.id, step_name(next.action));
-    } else {
-        loop->patience = PROPOSE_AGAIN;
-    }
+    else loop->patience = PROPOSE_AGAIN;
 }
 
 struct membership_loop *membership_loop_new(void (*propose)(void *data, Brood__Command *command),

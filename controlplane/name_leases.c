@@ -21,7 +21,7 @@ static int compare_due(const void *a, const void *b, void *data)
 {
     const struct lease *left = a, *right = b;
     (void)data;
-    if (left->due_ms != right->due_ms) { return left->due_ms < right->due_ms ? -1 : 1; }
+    if (left->due_ms != right->due_ms) return left->due_ms < right->due_ms ? -1 : 1;
     return strcmp(left->name, right->name);
 }
 
@@ -42,7 +42,7 @@ struct name_leases *name_leases_new(void)
 
 void name_leases_free(struct name_leases *leases)
 {
-    if (leases == NULL) { return; }
+    if (leases == NULL) return;
     g_tree_unref(leases->due);
     g_hash_table_unref(leases->by_name);
     g_free(leases);
@@ -107,7 +107,7 @@ void name_leases_look(struct name_leases *leases, const struct state *state, uin
                       GPtrArray *commands)
 {
     uint64_t gap_ms = leases->looked_ms != 0 ? now_ms - leases->looked_ms : 0;
-    if (gap_ms > JUMP_MS) { leases->late_ms += gap_ms; }
+    if (gap_ms > JUMP_MS) leases->late_ms += gap_ms;
     leases->looked_ms = now_ms;
     struct look look = {.leases = leases, .now_ms = now_ms - leases->late_ms};
     state_each_refreshed(state, leases->seen_index, take_note, &look);
@@ -115,15 +115,15 @@ void name_leases_look(struct name_leases *leases, const struct state *state, uin
     for (;;) {
         GTreeNode *first = g_tree_node_first(leases->due);
         struct lease *lease = first != NULL ? g_tree_node_key(first) : NULL;
-        if (lease == NULL || lease->due_ms > look.now_ms) { break; }
+        if (lease == NULL || lease->due_ms > look.now_ms) break;
         if (state_name(state, lease->name) == NULL) { /* given up, or expired by now */
             g_tree_remove(leases->due, lease);
             g_hash_table_remove(leases->by_name, lease->name);
             continue;
         }
-        if (command == NULL) { command = command_new(); }
+        if (command == NULL) command = command_new();
         add_item(command->expire_names, lease);
         set_due(leases, lease, look.now_ms + TRY_AGAIN_MS);
     }
-    if (command != NULL) { g_ptr_array_add(commands, command); }
+    if (command != NULL) g_ptr_array_add(commands, command);
 }

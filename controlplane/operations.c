@@ -56,7 +56,7 @@ static void push(struct operations *operations, struct operation *operation)
     operations->queue_tail = &operation->next;
     operations->queue_length += 1;
     pthread_mutex_unlock(&operations->queue_mutex);
-    if (wake) { uv_async_send(&operations->wake); }
+    if (wake) uv_async_send(&operations->wake);
 }
 
 /* Which server somebody asks to add or remove; what the leader says of one that has gone is its
@@ -190,7 +190,7 @@ int64_t operations_lease_remaining_ms(struct operations *operations, const char 
                                       uint64_t session)
 {
     uint64_t end = leases_end_ms(operations->leases, node, session), now = operations_now_ms();
-    if (end == 0) { return -1; }
+    if (end == 0) return -1;
     return end > now ? (int64_t)(end - now) : 0;
 }
 
@@ -205,7 +205,7 @@ bool operations_may_have_heard(struct operations *operations, const struct node 
 {
     bool alive = node->state == BROOD__NODE_STATE__NODE_READY ||
                  node->state == BROOD__NODE_STATE__NODE_SILENT;
-    if (alive && leases_end_ms(operations->leases, node->name, node->session) == 0) { return true; }
+    if (alive && leases_end_ms(operations->leases, node->name, node->session) == 0) return true;
     return leases_may_have_heard(operations->leases, node->name, node->session, within_ms,
                                  operations_now_ms());
 }
@@ -258,9 +258,8 @@ bool operations_describe_certificate(const struct server_status *status, int64_t
                                      size_t text_size)
 {
     int64_t left_s = status->certificate_good_until - now_s;
-    if (status->certificate_good_until == 0 || left_s > CERTIFICATE_ALARM_DAYS * DAY_S) {
+    if (status->certificate_good_until == 0 || left_s > CERTIFICATE_ALARM_DAYS * DAY_S)
         return false;
-    }
     g_autoptr(GDateTime) end = g_date_time_new_from_unix_utc(status->certificate_good_until);
     g_autofree char *date = g_date_time_format(end, "%Y-%m-%d %H:%M UTC");
     if (left_s < 0) {
@@ -354,7 +353,7 @@ void operations_close(struct operations *operations)
 
 void operations_free(struct operations *operations)
 {
-    if (operations == NULL) { return; }
+    if (operations == NULL) return;
     state_free(operations->empty);
     leases_free(operations->leases);
     pthread_rwlock_destroy(&operations->lock);

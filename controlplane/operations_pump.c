@@ -57,9 +57,8 @@ void operations_take_queue(struct operations *operations)
 static void move_readers(struct operations *operations)
 {
     struct operation *operation;
-    while ((operation = g_queue_pop_head(&operations->readers)) != NULL) {
+    while ((operation = g_queue_pop_head(&operations->readers)) != NULL)
         g_queue_push_tail(&operations->batch_readers, operation);
-    }
 }
 
 /* Refused ones are answered here. */
@@ -83,20 +82,22 @@ static void propose_batch(struct operations *operations)
     while (count < BATCH_MAX && !g_queue_is_empty(&operations->proposals)) {
         struct operation *operation = g_queue_peek_head(&operations->proposals);
         bytes += operation->entry_size;
-        if (count > 0 && bytes > BATCH_BYTES_MAX) { break; }
+        if (count > 0 && bytes > BATCH_BYTES_MAX) break;
         /* Alone in its batch, so that all that was decided before has been applied. */
-        if (operation->server_id != 0 && count > 0) { break; }
+        if (operation->server_id != 0 && count > 0) break;
         g_queue_pop_head(&operations->proposals);
-        if (operation->server_id != 0 && !admit(operations, operation)) { continue; }
+        if (operation->server_id != 0 && !admit(operations, operation)) continue;
         entry_set_proposer(operation->entry, operations->proposer, operations->next_sequence++);
         entries[count] = operation->entry;
         sizes[count] = operation->entry_size;
         operation->entry = NULL;
         operations->batch[count++] = operation;
-        if (operation->server_id != 0) { break; }
+        if (operation->server_id != 0) break;
     }
     operations->batch_count = count;
-    if (count == 0) { return; } /* all were refused */
+    if (count == 0) {
+        return;
+    } /* all were refused */
     move_readers(operations);
     if (!raft_node_propose(operations->node, entries, sizes, count)) {
         /* It does not lead any more, and has kept nothing. */
@@ -114,10 +115,9 @@ static void propose_batch(struct operations *operations)
 static bool barrier_is_due(struct operations *operations, uint64_t now)
 {
     bool due = now >= operations->barrier_at_ms + LEASE_BARRIER_GAP_MS;
-    for (const GList *at = operations->readers.head; at != NULL && !due; at = at->next) {
+    for (const GList *at = operations->readers.head; at != NULL && !due; at = at->next)
         due = ((const struct operation *)at->data)->kind == OPERATION_BARRIER;
-    }
-    if (due) { operations->barrier_at_ms = now; }
+    if (due) operations->barrier_at_ms = now;
     return due;
 }
 
@@ -130,33 +130,28 @@ static void barrier(struct operations *operations)
 {
     uint64_t now = operations_now_ms();
     if (!barrier_is_due(operations, now)) {
-        if (uv_is_active((uv_handle_t *)&operations->gap)) { return; }
+        if (uv_is_active((uv_handle_t *)&operations->gap)) return;
         uv_timer_start(&operations->gap, on_gap,
                        operations->barrier_at_ms + LEASE_BARRIER_GAP_MS - now, 0);
         return;
     }
     move_readers(operations);
-    if (!raft_node_barrier(operations->node)) {
+    if (!raft_node_barrier(operations->node))
         operations_refuse_all(&operations->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
-    }
 }
 
 static void pump(struct operations *operations)
 {
-    if (operations->node == NULL) { return; }
+    if (operations->node == NULL) return;
     if (raft_node_role(operations->node) != RAFT_NODE_LEADER) {
         operations_refuse_all(&operations->proposals, FAULT_NO_LEADER, NOT_LEADING);
         operations_refuse_all(&operations->readers, FAULT_NO_LEADER, NOT_LEADING);
         return;
     }
-    if (!raft_node_is_ready(operations->node) || raft_node_batch_in_flight(operations->node)) {
+    if (!raft_node_is_ready(operations->node) || raft_node_batch_in_flight(operations->node))
         return;
-    }
-    if (!g_queue_is_empty(&operations->proposals)) {
-        propose_batch(operations);
-    } else if (!g_queue_is_empty(&operations->readers)) {
-        barrier(operations);
-    }
+    if (!g_queue_is_empty(&operations->proposals)) propose_batch(operations);
+    else if (!g_queue_is_empty(&operations->readers)) barrier(operations);
 }
 
 /* Tells the leader's loop what the state's events say. */
@@ -167,14 +162,11 @@ static void tell_events(struct operations *operations)
     uint64_t at = MAX(operations->event_position, events_first_position(events));
     /* More than are kept came at once: what those that are gone said must be read from the state.
      */
-    if (at > operations->event_position && operations->leads && operations->hooks.missed != NULL) {
+    if (at > operations->event_position && operations->leads && operations->hooks.missed != NULL)
         operations->hooks.missed(operations->hooks.data);
-    }
-    for (; at < end; at++) {
-        if (operations->leads && operations->hooks.event != NULL) {
+    for (; at < end; at++)
+        if (operations->leads && operations->hooks.event != NULL)
             operations->hooks.event(operations->hooks.data, events_at(events, at));
-        }
-    }
     operations->event_position = end;
 }
 
@@ -182,10 +174,9 @@ static void tell_subscribers(struct operations *operations)
 {
     operations->changed = false;
     /* Has the cluster just been named? */
-    if (operations->leads && !operations->status.leads) { operations_publish(operations); }
-    for (size_t i = 0; i < operations->subscriber_count; i++) {
+    if (operations->leads && !operations->status.leads) operations_publish(operations);
+    for (size_t i = 0; i < operations->subscriber_count; i++)
         operations->subscribers[i].changed(operations->subscribers[i].data);
-    }
 }
 
 static void on_prepare(uv_prepare_t *prepare)
@@ -195,13 +186,13 @@ static void on_prepare(uv_prepare_t *prepare)
     operations_take_queue(operations);
     loop_watch_begin(operations->watch, LOOP_DECIDING);
     tell_events(operations);
-    if (operations->hooks.turn != NULL) { operations->hooks.turn(operations->hooks.data); }
+    if (operations->hooks.turn != NULL) operations->hooks.turn(operations->hooks.data);
     loop_watch_begin(operations->watch, LOOP_PROPOSING);
     /* What the leader's loop has just proposed goes with the rest. */
     operations_take_queue(operations);
     pump(operations);
     loop_watch_begin(operations->watch, LOOP_ANSWERING);
-    if (operations->changed) { tell_subscribers(operations); }
+    if (operations->changed) tell_subscribers(operations);
     loop_watch_begin(operations->watch, LOOP_OTHER);
 }
 
@@ -250,7 +241,7 @@ static void on_tick(uv_timer_t *timer)
 int operations_open_pump(struct operations *operations)
 {
     int status = uv_async_init(operations->loop, &operations->wake, on_wake);
-    if (status != 0) { return status; }
+    if (status != 0) return status;
     uv_prepare_init(operations->loop, &operations->prepare);
     uv_timer_init(operations->loop, &operations->tick);
     uv_timer_init(operations->loop, &operations->gap);

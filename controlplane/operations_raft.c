@@ -49,9 +49,8 @@ static void answer_reader(struct operations *operations, struct operation *opera
 void operations_refuse_all(GQueue *queue, enum fault_code code, const char *detail)
 {
     struct operation *operation;
-    while ((operation = g_queue_pop_head(queue)) != NULL) {
+    while ((operation = g_queue_pop_head(queue)) != NULL)
         operation_refuse(operation, code, detail);
-    }
 }
 
 /* Raft's hooks, all in the loop's thread. */
@@ -76,8 +75,10 @@ static void on_applied(void *data, const struct entry_header *header, struct app
     }
     struct operation *operation = operations->batch[header->sequence - operations->batch_first];
     operations->batch[header->sequence - operations->batch_first] = NULL;
-    if (operation == NULL) { return; } /* nobody waits any more */
-    operation->result = *result;       /* taken over: what is left behind owns nothing */
+    if (operation == NULL) {
+        return;
+    } /* nobody waits any more */
+    operation->result = *result; /* taken over: what is left behind owns nothing */
     memset(result, 0, sizeof *result);
     operation->done(operation);
 }
@@ -99,9 +100,8 @@ void operations_batch_over(void *data, bool lost)
         operations_refuse_all(&operations->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
     } else {
         struct operation *operation;
-        while ((operation = g_queue_pop_head(&operations->batch_readers)) != NULL) {
+        while ((operation = g_queue_pop_head(&operations->batch_readers)) != NULL)
             answer_reader(operations, operation);
-        }
     }
 }
 
@@ -110,7 +110,7 @@ static void on_restored(void *data)
     struct operations *operations = data;
     operations->changed = true;
     operations->event_position = 0;
-    if (operations->hooks.restored != NULL) { operations->hooks.restored(operations->hooks.data); }
+    if (operations->hooks.restored != NULL) operations->hooks.restored(operations->hooks.data);
 }
 
 static void find_leader_http(const struct operations *operations, struct server_status *status)
@@ -118,9 +118,8 @@ static void find_leader_http(const struct operations *operations, struct server_
     const struct state *state = operations_state(operations);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (server->id == status->leader_id) {
+        if (server->id == status->leader_id)
             g_strlcpy(status->leader_http, server->http, sizeof status->leader_http);
-        }
     }
 }
 
@@ -148,16 +147,15 @@ void operations_publish(struct operations *operations)
         status.commit_index = raft_node_commit_index(node);
         status.log_entries = raft_node_log_entries(node);
         status.snapshot_age_ms = raft_node_snapshot_age_ms(node);
-        for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++) {
+        for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++)
             status.interventions[i] = raft_node_interventions(node, (enum raft_guard_hazard)i);
-        }
         const char *fault;
         status.certificate_good_until = peer_stream_good_until(raft_node_peers(node), &fault);
         g_strlcpy(status.credentials_fault, fault != NULL ? fault : "",
                   sizeof status.credentials_fault);
         find_leader_http(operations, &status);
         uint64_t since = raft_node_last_contact_ms(node);
-        if (since != UINT64_MAX) { contact = operations_now_ms() - since; }
+        if (since != UINT64_MAX) contact = operations_now_ms() - since;
         while (count < G_N_ELEMENTS(peers) && raft_node_peer(node, count, &peer)) {
             peers[count].id = peer.id;
             g_strlcpy(peers[count].raft, peer.address, sizeof peers[count].raft);
@@ -172,7 +170,7 @@ void operations_publish(struct operations *operations)
     status.disk = operations->disk;
     status.copies = operations->copies;
     uint64_t now = operations_now_ms();
-    if (operations->held_until_ms > now) { status.moves_held_ms = operations->held_until_ms - now; }
+    if (operations->held_until_ms > now) status.moves_held_ms = operations->held_until_ms - now;
     if (operations->watch != NULL) {
         status.longest_turn_us = loop_watch_longest_us(operations->watch);
         status.longest_turn_processor_us = loop_watch_longest_processor_us(operations->watch);
@@ -180,7 +178,7 @@ void operations_publish(struct operations *operations)
     pthread_mutex_lock(&operations->queue_mutex);
     status.failed = operations->status.failed;
     g_strlcpy(status.failure, operations->status.failure, sizeof status.failure);
-    if (status.failed) { status.leads = false; }
+    if (status.failed) status.leads = false;
     operations->status = status;
     operations->contact_at_ms = contact;
     operations->peer_count = count;
@@ -205,10 +203,10 @@ static void on_changed(void *data)
         operations_refuse_all(&operations->proposals, FAULT_NO_LEADER, NOT_LEADING);
     }
     operations->led_term = term;
-    if (leads == operations->leads) { return; }
+    if (leads == operations->leads) return;
     operations->leads = leads;
     operations->event_position = events_end_position(state_events(operations_state(operations)));
-    if (operations->hooks.led != NULL) { operations->hooks.led(operations->hooks.data, leads); }
+    if (operations->hooks.led != NULL) operations->hooks.led(operations->hooks.data, leads);
 }
 
 static void on_failed(void *data, const char *why)
@@ -219,14 +217,14 @@ static void on_failed(void *data, const char *why)
     operations_batch_over(operations, true);
     if (operations->leads) {
         operations->leads = false;
-        if (operations->hooks.led != NULL) { operations->hooks.led(operations->hooks.data, false); }
+        if (operations->hooks.led != NULL) operations->hooks.led(operations->hooks.data, false);
     }
 }
 
 static void on_recovered(void *data)
 {
     struct operations *operations = data;
-    if (operations->recovered != NULL) { operations->recovered(operations->recovered_data); }
+    if (operations->recovered != NULL) operations->recovered(operations->recovered_data);
 }
 
 void operations_on_recovered(struct operations *operations, void (*recovered)(void *data),

@@ -40,9 +40,8 @@ static int read_certificate(const struct peer_text *text)
     unsigned count = 0;
     gnutls_datum_t pem = datum_of(text);
     int code = gnutls_x509_crt_list_import2(&chain, &count, &pem, GNUTLS_X509_FMT_PEM, 0);
-    for (unsigned i = 0; code >= 0 && i < count; i++) {
+    for (unsigned i = 0; code >= 0 && i < count; i++)
         gnutls_x509_crt_deinit(chain[i]);
-    }
     if (code >= 0) gnutls_free(chain);
     return code;
 }
@@ -96,9 +95,8 @@ bool peer_certificate_is_of(gnutls_x509_crt_t certificate, uint64_t id)
 
 enum peer_refusal peer_certificate_refusal(unsigned faults)
 {
-    if ((faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0) {
+    if ((faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0)
         return PEER_REFUSED_EXPIRED;
-    }
     if ((faults & GNUTLS_CERT_PURPOSE_MISMATCH) != 0) return PEER_REFUSED_PURPOSE;
     if ((faults & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0) return PEER_REFUSED_AUTHORITY;
     return faults != 0 ? PEER_REFUSED_TLS : PEER_ACCEPTED;
@@ -125,9 +123,8 @@ static int64_t find_end(gnutls_x509_trust_list_t authorities, gnutls_x509_crt_t 
                         unsigned count)
 {
     int64_t end = INT64_MAX;
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < count; i++)
         end = MIN(end, (int64_t)gnutls_x509_crt_get_expiration_time(chain[i]));
-    }
     gnutls_x509_crt_t last = chain[count - 1], above;
     for (int i = 0; i < AUTHORITIES_MAX; i++) {
         if (gnutls_x509_trust_list_get_issuer(authorities, last, &above, 0) != 0) break;
@@ -151,9 +148,8 @@ static bool check(struct peer_credentials *credentials, const struct peer_option
         refusal = is_named ? verify(authorities, chain, count) : PEER_REFUSED_NAME;
         credentials->good_until = find_end(authorities, chain, count);
     }
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < count; i++)
         gnutls_x509_crt_deinit(chain[i]);
-    }
     gnutls_free(chain);
     if (refusal == PEER_ACCEPTED) return true;
     return refuse(error,
@@ -180,7 +176,6 @@ bool peer_certificate_load(struct peer_credentials *into, const struct peer_opti
 void peer_certificate_unload(struct peer_credentials *credentials)
 {
     if (credentials->priority != NULL) gnutls_priority_deinit(credentials->priority);
-    if (credentials->certificate != NULL) {
+    if (credentials->certificate != NULL)
         gnutls_certificate_free_credentials(credentials->certificate);
-    }
 }

@@ -93,11 +93,8 @@ static void on_deadline(uv_timer_t *timer)
         return;
     }
     /* A server that does not answer is known by its heartbeats, not by a line here. */
-    if (connection->role == PEER_ACCEPTOR) {
-        peer_connection_refuse(connection, PEER_REFUSED_SILENCE);
-    } else {
-        peer_connection_close(connection);
-    }
+    if (connection->role == PEER_ACCEPTOR) peer_connection_refuse(connection, PEER_REFUSED_SILENCE);
+    else peer_connection_close(connection);
 }
 
 struct peer_connection *peer_connection_new(struct peer_stream *stream, enum peer_role role)
@@ -159,11 +156,9 @@ static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
 static void ended(struct peer_connection *connection)
 {
     bool cut = connection->reading.got > 0 && connection->pump == NULL;
-    if (cut && connection->role == PEER_ACCEPTOR) {
+    if (cut && connection->role == PEER_ACCEPTOR)
         peer_connection_refuse(connection, PEER_REFUSED_CUT);
-    } else {
-        peer_connection_close(connection);
-    }
+    else peer_connection_close(connection);
 }
 
 static void on_bytes(uv_stream_t *tcp, ssize_t size, const uv_buf_t *room)
@@ -176,16 +171,10 @@ static void on_bytes(uv_stream_t *tcp, ssize_t size, const uv_buf_t *room)
         return;
     }
     uv_read_stop(tcp);
-    if (connection->tls == NULL) {
-        connection->reading.got += (size_t)size;
-    } else {
-        peer_tls_received(connection->tls, (size_t)size);
-    }
-    if (connection->secured != NULL) {
-        secure_on(connection);
-    } else {
-        read_on(connection);
-    }
+    if (connection->tls == NULL) connection->reading.got += (size_t)size;
+    else peer_tls_received(connection->tls, (size_t)size);
+    if (connection->secured != NULL) secure_on(connection);
+    else read_on(connection);
 }
 
 static void await_bytes(struct peer_connection *connection)
@@ -246,11 +235,8 @@ static void on_written(uv_write_t *request, int status)
     connection->writing.done = NULL;
     g_clear_pointer(&connection->writing.sealed, g_byte_array_unref);
     if (connection->closing) return;
-    if (status != 0) {
-        peer_connection_close(connection);
-    } else if (done != NULL) {
-        done(connection);
-    }
+    if (status != 0) peer_connection_close(connection);
+    else if (done != NULL) done(connection);
 }
 
 static void write_bytes(struct peer_connection *connection, const uint8_t *bytes, size_t size)

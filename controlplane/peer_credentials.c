@@ -78,9 +78,8 @@ GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error)
         const char *newline = memchr(line, '\n', (size_t)(end - line));
         const char *last = newline != NULL ? newline : end;
         next = newline != NULL ? newline + 1 : end;
-        while (last > line && g_ascii_isspace(last[-1])) {
+        while (last > line && g_ascii_isspace(last[-1]))
             last--;
-        }
         if (last == line) continue;
         fits = last - line >= PEER_SECRET_MIN;
         g_ptr_array_add(secrets, g_bytes_new(line, (gsize)(last - line)));
@@ -96,9 +95,8 @@ GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error)
 static bool are_same(const GPtrArray *one, const GPtrArray *other)
 {
     bool same = one->len == other->len;
-    for (guint i = 0; same && i < one->len; i++) {
+    for (guint i = 0; same && i < one->len; i++)
         same = g_bytes_equal(one->pdata[i], other->pdata[i]);
-    }
     return same;
 }
 
@@ -128,9 +126,8 @@ static struct peer_credentials *make(const struct peer_options *options,
 {
     uint8_t digest[32];
     digest_texts(texts, digest);
-    if (former != NULL && memcmp(digest, former->digest, sizeof digest) == 0) {
+    if (former != NULL && memcmp(digest, former->digest, sizeof digest) == 0)
         return peer_credentials_ref(former);
-    }
     struct peer_credentials *credentials = g_new0(struct peer_credentials, 1);
     g_atomic_ref_count_init(&credentials->references);
     memcpy(credentials->digest, digest, sizeof digest);

@@ -16,9 +16,8 @@ enum { ENTRY_TYPES = 3, ROLES = 3, MEMBERS_VERSION = 1 };
 static uint64_t number_at(const uint8_t *at)
 {
     uint64_t value = 0;
-    for (int i = 7; i >= 0; i--) {
+    for (int i = 7; i >= 0; i--)
         value = value << 8 | at[i];
-    }
     return value;
 }
 
@@ -37,11 +36,8 @@ void peer_frame_begin(struct peer_frame *frame)
 
 static void begin_payload(struct peer_frame *frame)
 {
-    if (frame->payload > 0) {
-        next_part(frame, PEER_FRAME_PAYLOAD, 0);
-    } else {
-        peer_frame_begin(frame);
-    }
+    if (frame->payload > 0) next_part(frame, PEER_FRAME_PAYLOAD, 0);
+    else peer_frame_begin(frame);
 }
 
 static bool check_preamble(struct peer_frame *frame)
@@ -67,11 +63,8 @@ static bool check_preamble(struct peer_frame *frame)
 
 static void next_entry(struct peer_frame *frame)
 {
-    if (frame->entries == 0) {
-        next_part(frame, PEER_FRAME_REST, REST_SIZE);
-    } else {
-        next_part(frame, PEER_FRAME_ENTRY, ENTRY_SIZE);
-    }
+    if (frame->entries == 0) next_part(frame, PEER_FRAME_REST, REST_SIZE);
+    else next_part(frame, PEER_FRAME_ENTRY, ENTRY_SIZE);
 }
 
 static bool check_count(struct peer_frame *frame)
@@ -164,9 +157,7 @@ bool peer_frame_check(struct peer_frame *frame, const uint8_t *bytes, size_t siz
         frame->gathered += taken;
         bytes += taken;
         size -= taken;
-        if (frame->gathered == frame->wanted && !check_part(frame)) {
-            frame->part = PEER_FRAME_BROKEN;
-        }
+        if (frame->gathered == frame->wanted && !check_part(frame)) frame->part = PEER_FRAME_BROKEN;
     }
     return frame->part != PEER_FRAME_BROKEN;
 }

@@ -20,9 +20,8 @@ static void learn_cluster(struct peer_connection *connection,
 {
     struct peer_stream *stream = connection->stream;
     bool proved = stream->self.proves || connection->tls != NULL;
-    if (proved && !peer_cluster_is_known(stream->self.cluster)) {
+    if (proved && !peer_cluster_is_known(stream->self.cluster))
         memcpy(stream->self.cluster, cluster, PEER_CLUSTER_SIZE);
-    }
 }
 
 static void prove(struct peer_connection *connection, enum peer_role role,
@@ -71,9 +70,8 @@ static void on_prove(struct peer_connection *connection, size_t size)
     uint8_t proof[PEER_PROOF_SIZE];
     (void)size;
     verdict.refusal = peer_prove_decode(connection->prove_bytes, proof);
-    if (verdict.refusal == PEER_ACCEPTED && !connector_is_proved(connection, proof)) {
+    if (verdict.refusal == PEER_ACCEPTED && !connector_is_proved(connection, proof))
         verdict.refusal = PEER_REFUSED_PROOF;
-    }
     bool accepted = verdict.refusal == PEER_ACCEPTED;
     if (accepted) {
         prove(connection, PEER_ACCEPTOR, verdict.proof);
@@ -101,9 +99,8 @@ static enum peer_refusal judge_hello(struct peer_connection *connection)
     const char *expected = stream->hooks.address_of(stream->hooks.data, hello->from);
     refusal = peer_hello_judge(&stream->self, hello, expected);
     if (refusal != PEER_ACCEPTED) return refusal;
-    if (connection->tls != NULL && !peer_tls_is_of(connection->tls, hello->from)) {
+    if (connection->tls != NULL && !peer_tls_is_of(connection->tls, hello->from))
         return PEER_REFUSED_NAME;
-    }
     return PEER_ACCEPTED;
 }
 
@@ -144,16 +141,14 @@ static void on_verdict(struct peer_connection *connection, size_t size)
         refused_by_peer(connection, verdict.refusal);
         return;
     }
-    if (refusal == PEER_ACCEPTED && !is_proved(connection, PEER_ACCEPTOR, verdict.proof)) {
+    if (refusal == PEER_ACCEPTED && !is_proved(connection, PEER_ACCEPTOR, verdict.proof))
         refusal = PEER_REFUSED_PROOF;
-    }
     if (refusal != PEER_ACCEPTED) {
         peer_connection_refuse(connection, refusal);
         return;
     }
-    if (peer_challenge_decode(connection->challenge_bytes, &challenge) == PEER_ACCEPTED) {
+    if (peer_challenge_decode(connection->challenge_bytes, &challenge) == PEER_ACCEPTED)
         learn_cluster(connection, challenge.cluster);
-    }
     hand_over(connection);
 }
 
@@ -173,9 +168,8 @@ static void on_challenge(struct peer_connection *connection, size_t size)
         refused_by_peer(connection, challenge.refusal);
         return;
     }
-    if (refusal == PEER_ACCEPTED) {
+    if (refusal == PEER_ACCEPTED)
         refusal = peer_challenge_judge(&connection->stream->self, connection->id, &challenge);
-    }
     if (refusal != PEER_ACCEPTED) {
         peer_connection_refuse(connection, refusal);
         return;
@@ -250,9 +244,7 @@ void peer_handshake_begin(struct peer_connection *connection)
 {
     const struct peer_stream *stream = connection->stream;
     connection->look = credential_watch_look(stream->watch);
-    if (credential_watch_has_looked(stream->watch, connection->look)) {
+    if (credential_watch_has_looked(stream->watch, connection->look))
         peer_handshake_go_on(connection);
-    } else {
-        peer_connection_expect(connection, CREDENTIAL_WAIT_MS);
-    }
+    else peer_connection_expect(connection, CREDENTIAL_WAIT_MS);
 }

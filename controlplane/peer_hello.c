@@ -42,17 +42,15 @@ const char *peer_refusal_text(enum peer_refusal refusal)
 
 static void put_number(uint8_t *at, uint64_t value, size_t size)
 {
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = 0; i < size; i++)
         at[i] = (uint8_t)(value >> (8 * i));
-    }
 }
 
 static uint64_t get_number(const uint8_t *at, size_t size)
 {
     uint64_t value = 0;
-    for (size_t i = size; i > 0; i--) {
+    for (size_t i = size; i > 0; i--)
         value = value << 8 | at[i - 1];
-    }
     return value;
 }
 
@@ -82,9 +80,8 @@ static const uint8_t *get_number64(const uint8_t *at, uint64_t *value)
 
 static bool is_zero(const uint8_t *at, size_t size)
 {
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = 0; i < size; i++)
         if (at[i] != 0) return false;
-    }
     return true;
 }
 
@@ -158,9 +155,8 @@ static bool get_address(const uint8_t *at, char address[PEER_ADDRESS_SIZE])
     char host[PEER_HOST_SIZE], port[PEER_PORT_SIZE];
     const uint8_t *end = memchr(at, '\0', PEER_ADDRESS_SIZE);
     if (end == NULL || !is_zero(end, (size_t)(at + PEER_ADDRESS_SIZE - end))) return false;
-    for (const uint8_t *byte = at; byte < end; byte++) {
+    for (const uint8_t *byte = at; byte < end; byte++)
         if (!g_ascii_isalnum(*byte) && strchr(".:-_[]%", *byte) == NULL) return false;
-    }
     memcpy(address, at, PEER_ADDRESS_SIZE);
     return peer_address_split(address, host, port);
 }
@@ -177,9 +173,8 @@ enum peer_refusal peer_hello_decode(const uint8_t *bytes, struct peer_hello *hel
     at = get_bytes(at, read.cluster, PEER_CLUSTER_SIZE);
     at = get_bytes(at, read.nonce, PEER_NONCE_SIZE);
     at = get_number64(at, &proves);
-    if (read.from == 0 || read.to == 0 || proves > 1 || !get_address(at, read.address)) {
+    if (read.from == 0 || read.to == 0 || proves > 1 || !get_address(at, read.address))
         return PEER_REFUSED_PROTOCOL;
-    }
     read.proves = proves == 1;
     *hello = read;
     return PEER_ACCEPTED;
@@ -222,9 +217,8 @@ enum peer_refusal peer_challenge_decode(const uint8_t *bytes, struct peer_challe
     at = get_number64(at, &read.to);
     at = get_bytes(at, read.cluster, PEER_CLUSTER_SIZE);
     get_bytes(at, read.nonce, PEER_NONCE_SIZE);
-    if (read.refusal == PEER_ACCEPTED && (read.from == 0 || read.to == 0)) {
+    if (read.refusal == PEER_ACCEPTED && (read.from == 0 || read.to == 0))
         return PEER_REFUSED_PROTOCOL;
-    }
     *challenge = read;
     return PEER_ACCEPTED;
 }

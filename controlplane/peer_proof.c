@@ -5,9 +5,8 @@
 
 void peer_nonce(uint8_t nonce[PEER_NONCE_SIZE])
 {
-    if (gnutls_rnd(GNUTLS_RND_NONCE, nonce, PEER_NONCE_SIZE) != 0) {
+    if (gnutls_rnd(GNUTLS_RND_NONCE, nonce, PEER_NONCE_SIZE) != 0)
         g_error("the system gives no random bytes");
-    }
 }
 
 void peer_proof(GBytes *secret, enum peer_role role, const uint8_t hello[PEER_HELLO_SIZE],

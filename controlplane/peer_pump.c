@@ -112,11 +112,9 @@ static void on_received(struct peer_connection *connection, size_t size)
 static void inward(struct peer_connection *connection)
 {
     struct peer_pump *pump = connection->pump;
-    if (connection->role == PEER_ACCEPTOR) {
+    if (connection->role == PEER_ACCEPTOR)
         peer_connection_read(connection, pump->bytes, 1, CHUNK, on_received);
-    } else {
-        peer_connection_read(connection, &pump->unexpected, 1, 1, on_received);
-    }
+    else peer_connection_read(connection, &pump->unexpected, 1, 1, on_received);
 }
 
 /* ---- the whole */
@@ -126,10 +124,8 @@ static void on_tick(uv_timer_t *timer)
 {
     struct peer_connection *connection = timer->data;
     struct peer_pump *pump = connection->pump;
-    if (pump->stuck && ++pump->ticks > PEER_STUCK_MS / TICK_MS &&
-        raft_guard_stands(RAFT_GUARD_H8)) {
+    if (pump->stuck && ++pump->ticks > PEER_STUCK_MS / TICK_MS && raft_guard_stands(RAFT_GUARD_H8))
         peer_connection_refuse(connection, PEER_REFUSED_STUCK);
-    }
 }
 
 static uv_stream_t *open_ends(struct peer_connection *connection)
@@ -144,9 +140,8 @@ static uv_stream_t *open_ends(struct peer_connection *connection)
     }
     uv_pipe_init(loop, far, 0);
     uv_pipe_init(loop, &connection->pump->local, 0);
-    if (uv_pipe_open(far, ends[0]) != 0 || uv_pipe_open(&connection->pump->local, ends[1]) != 0) {
+    if (uv_pipe_open(far, ends[0]) != 0 || uv_pipe_open(&connection->pump->local, ends[1]) != 0)
         g_error("a pair of sockets could not be put on the loop");
-    }
     connection->pump->local.data = connection;
     connection->handles++;
     return (uv_stream_t *)far;
@@ -178,7 +173,6 @@ static void on_local_closed(uv_handle_t *handle)
 
 void peer_pump_close(struct peer_connection *connection)
 {
-    if (connection->pump != NULL) {
+    if (connection->pump != NULL)
         uv_close((uv_handle_t *)&connection->pump->local, on_local_closed);
-    }
 }

@@ -33,9 +33,8 @@ void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_r
         *untold += 1;
         return;
     }
-    if (*untold > 0) {
+    if (*untold > 0)
         g_snprintf(more, sizeof more, " (and %u more times since it was last said)", *untold);
-    }
     *told_ms = MAX(now_ms, 1);
     *untold = 0;
     if (by_us) {

@@ -76,9 +76,7 @@ void peer_stream_hand_over(struct peer_connection *connection)
     struct peer_stream *stream = connection->stream;
     uv_stream_t *given = (uv_stream_t *)connection->tcp;
     uv_timer_stop(&connection->timer);
-    if (connection->role == PEER_CONNECTOR) {
-        g_hash_table_remove(stream->refusals, &connection->id);
-    }
+    if (connection->role == PEER_CONNECTOR) g_hash_table_remove(stream->refusals, &connection->id);
     if (needs_pump(connection)) {
         if (connection->role == PEER_ACCEPTOR && close_oldest(connection) >= PEER_PUMPS_MAX) {
             peer_connection_refuse(connection, PEER_REFUSED_CROWD);
@@ -176,9 +174,8 @@ static bool listen_at(struct peer_stream *stream, const struct sockaddr *address
         return false;
     }
     int status = uv_tcp_bind(&stream->listener, address, 0);
-    if (status == 0) {
+    if (status == 0)
         status = uv_listen((uv_stream_t *)&stream->listener, PEER_BACKLOG, on_connection);
-    }
     if (status == 0) return true;
     g_snprintf(stream->fault, sizeof stream->fault, "listen on %s: %s", stream->address,
                uv_strerror(status));
@@ -236,21 +233,18 @@ static void dial(struct peer_connection *connection, const struct sockaddr *addr
 {
     connection->dial.data = connection;
     peer_connection_expect(connection, PEER_DIAL_MS);
-    if (uv_tcp_connect(&connection->dial, connection->tcp, address, on_dialled) != 0) {
+    if (uv_tcp_connect(&connection->dial, connection->tcp, address, on_dialled) != 0)
         peer_connection_close(connection);
-    }
 }
 
 /* Of several addresses any may be the one that answers: libraft tries again soon. */
 static const struct addrinfo *choose(const struct addrinfo *found)
 {
     int count = 0;
-    for (const struct addrinfo *each = found; each != NULL; each = each->ai_next) {
+    for (const struct addrinfo *each = found; each != NULL; each = each->ai_next)
         count++;
-    }
-    for (int skipped = g_random_int_range(0, count); skipped > 0; skipped--) {
+    for (int skipped = g_random_int_range(0, count); skipped > 0; skipped--)
         found = found->ai_next;
-    }
     return found;
 }
 
@@ -260,11 +254,8 @@ static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *
     connection->lookup.data = NULL;
     connection->stream->lookups--;
     if (!connection->closing) {
-        if (status == 0 && found != NULL) {
-            dial(connection, choose(found)->ai_addr);
-        } else {
-            peer_connection_close(connection);
-        }
+        if (status == 0 && found != NULL) dial(connection, choose(found)->ai_addr);
+        else peer_connection_close(connection);
     }
     uv_freeaddrinfo(found);
     peer_connection_released(connection);
@@ -278,13 +269,9 @@ static bool dial_number(struct peer_connection *connection, const char *address)
     struct sockaddr_in6 six;
     if (!peer_address_split(address, host, port)) return false;
     int number = (int)g_ascii_strtoll(port, NULL, 10);
-    if (uv_ip4_addr(host, number, &four) == 0) {
-        dial(connection, (const struct sockaddr *)&four);
-    } else if (uv_ip6_addr(host, number, &six) == 0) {
-        dial(connection, (const struct sockaddr *)&six);
-    } else {
-        return false;
-    }
+    if (uv_ip4_addr(host, number, &four) == 0) dial(connection, (const struct sockaddr *)&four);
+    else if (uv_ip6_addr(host, number, &six) == 0) dial(connection, (const struct sockaddr *)&six);
+    else return false;
     return true;
 }
 
@@ -404,11 +391,9 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
     stream->transport.listen = transport_listen;
     stream->transport.connect = transport_connect;
     stream->transport.close = transport_close;
-    if (strlen(address) >= PEER_ADDRESS_SIZE) {
+    if (strlen(address) >= PEER_ADDRESS_SIZE)
         g_set_error(error, PEER_STREAM_ERROR, 0, "the address %s is too long", address);
-    } else if (load(stream, options, error)) {
-        return stream;
-    }
+    else if (load(stream, options, error)) return stream;
     peer_stream_free(stream);
     return NULL;
 }
@@ -420,9 +405,8 @@ struct raft_uv_transport *peer_stream_transport(struct peer_stream *stream)
 
 void peer_stream_read_files(struct peer_stream *stream)
 {
-    if (stream != NULL && stream->watching && !stream->closing) {
+    if (stream != NULL && stream->watching && !stream->closing)
         credential_watch_look(stream->watch);
-    }
 }
 
 int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fault)

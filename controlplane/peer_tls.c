@@ -127,12 +127,10 @@ static enum peer_tls_status failed(struct peer_tls *tls, int code)
     gnutls_alert_description_t alert = gnutls_alert_get(tls->session);
     const char *name = gnutls_alert_get_name(alert);
     end->by_peer = true;
-    for (size_t i = 0; i < G_N_ELEMENTS(alerts); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(alerts); i++)
         if (alerts[i].alert == alert) end->refusal = alerts[i].refusal;
-    }
-    if (end->refusal == PEER_REFUSED_TLS && name != NULL) {
+    if (end->refusal == PEER_REFUSED_TLS && name != NULL)
         g_strlcpy(end->detail, name, sizeof end->detail);
-    }
     return PEER_TLS_FAILED;
 }
 
@@ -140,9 +138,8 @@ void peer_tls_refuse(struct peer_tls *tls, enum peer_refusal refusal)
 {
     gnutls_alert_description_t alert = GNUTLS_A_BAD_CERTIFICATE;
     tls->end.refusal = refusal;
-    for (size_t i = 0; i < G_N_ELEMENTS(alerts); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(alerts); i++)
         if (alerts[i].refusal == refusal) alert = alerts[i].alert;
-    }
     gnutls_alert_send(tls->session, GNUTLS_AL_FATAL, alert);
 }
 

@@ -103,9 +103,8 @@ static void loaded_clear(struct loaded *loaded)
     }
     raft_free(loaded->entries);
     if (loaded->snapshot == NULL) return;
-    for (unsigned i = 0; i < loaded->snapshot->n_bufs; i++) {
+    for (unsigned i = 0; i < loaded->snapshot->n_bufs; i++)
         raft_free(loaded->snapshot->bufs[i].base);
-    }
     raft_free(loaded->snapshot->bufs);
     raft_configuration_close(&loaded->snapshot->configuration);
     raft_free(loaded->snapshot);
@@ -280,11 +279,9 @@ bool raft_check_directory(const char *data_dir, uint64_t index, struct raft_chec
 {
     bool done = false;
     int lock = -1;
-    if (!g_file_test(data_dir, G_FILE_TEST_IS_DIR)) { /* the lock would make it */
+    if (!g_file_test(data_dir, G_FILE_TEST_IS_DIR)) /* the lock would make it */
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT, "there is no such directory");
-    } else {
-        lock = raft_directory_lock(data_dir, error);
-    }
+    else lock = raft_directory_lock(data_dir, error);
     if (lock >= 0) {
         done = check_locked(data_dir, index, check, error);
         close(lock);

@@ -150,9 +150,8 @@ static bool mark_from_keys(GKeyFile *keys, struct raft_directory_mark *mark)
         g_key_file_get_boolean(keys, MARK_GROUP, "bootstrapped", NULL); /* its first name */
     mark->recovering = g_key_file_get_boolean(keys, MARK_GROUP, "recovering", NULL);
     if (phase == NULL || address == NULL || mark->id == 0) return false;
-    if (g_strlcpy(mark->address, address, sizeof mark->address) >= sizeof mark->address) {
+    if (g_strlcpy(mark->address, address, sizeof mark->address) >= sizeof mark->address)
         return false;
-    }
     for (int i = RAFT_DIRECTORY_BEGUN; i <= RAFT_DIRECTORY_INITIALISED; i++) {
         if (strcmp(phase, phase_names[i]) == 0) {
             mark->phase = (enum raft_directory_phase)i;

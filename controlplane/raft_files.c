@@ -209,9 +209,8 @@ static bool read_metadata(struct reading *reading)
         if (bytes == NULL) return false;
         gsize size;
         const uint8_t *start = g_bytes_get_data(bytes, &size);
-        if (!raft_metadata_read(start, size, &each[i])) {
+        if (!raft_metadata_read(start, size, &each[i]))
             note_damage(reading, names[i], "it holds no term and no vote");
-        }
     }
     const char *fault = raft_metadata_choose(&each[0], &each[1], &chosen);
     if (fault != NULL) note_damage(reading, "metadata1, metadata2", fault);
@@ -229,9 +228,8 @@ static guint find_start(const struct reading *reading)
 {
     const GArray *segments = reading->segments;
     guint closed = 0;
-    while (closed < segments->len && !g_array_index(segments, struct segment, closed).open) {
+    while (closed < segments->len && !g_array_index(segments, struct segment, closed).open)
         closed++;
-    }
     if (closed == 0 || reading->snapshots->len == 0) return 0;
     const struct segment *last = &g_array_index(segments, struct segment, closed - 1);
     if (last->last < reading->found->snapshot_index && closed == segments->len) return closed;
@@ -253,9 +251,8 @@ static bool read_segments(struct reading *reading)
             bool behind = !segment->open && snapshot > 0 && segment->first <= snapshot + 1;
             reading->index = behind ? segment->first - 1 : snapshot;
         }
-        if (!segment->open && segment->first != reading->index + 1) {
+        if (!segment->open && segment->first != reading->index + 1)
             note_damage(reading, segment->name, "the entries before it are missing");
-        }
         /* What follows a damaged one has no known place in the log. */
         if (reading->found->damage != NULL) return true;
         if (!read_segment(reading, segment)) return false;
@@ -271,11 +268,10 @@ static void check_term(struct reading *reading)
 {
     const struct raft_files *found = reading->found;
     bool log = found->last_index > 0;
-    if (log && !found->has_term) {
+    if (log && !found->has_term)
         note_damage(reading, "metadata1, metadata2", "the term and the vote are lost");
-    } else if (log && found->last_term > found->term) {
+    else if (log && found->last_term > found->term)
         note_damage(reading, "metadata1, metadata2", "the term is older than the log's");
-    }
 }
 
 static void clear_segment(void *data)

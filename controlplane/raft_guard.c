@@ -61,11 +61,9 @@ static void guard_append_barrier(struct raft_guard *guard)
     barrier->request.data = barrier;
     barrier->guard = guard;
     barrier->term = guard->term;
-    if (raft_barrier(guard->raft, &barrier->request, guard_barrier_done) == 0) {
+    if (raft_barrier(guard->raft, &barrier->request, guard_barrier_done) == 0)
         guard->own_first = first;
-    } else {
-        g_free(barrier);
-    }
+    else g_free(barrier);
 }
 
 void raft_guard_check(struct raft_guard *guard)
@@ -91,9 +89,8 @@ void raft_guard_check(struct raft_guard *guard)
         guard->changed_ms = guard->io->time(guard->io);
     }
     guard->leader = leader;
-    if (state == RAFT_LEADER && guard->own_first == 0 && raft_guard_stands(RAFT_GUARD_H3)) {
+    if (state == RAFT_LEADER && guard->own_first == 0 && raft_guard_stands(RAFT_GUARD_H3))
         guard_append_barrier(guard);
-    }
     if (changed && guard->hooks.changed) guard->hooks.changed(guard->hooks.data);
 }
 
@@ -140,9 +137,8 @@ static raft_index guard_quorum_index(const struct raft *raft, raft_id id, raft_i
         raft_index match = raft->leader_state.progress[i].match_index;
         if (server->id == id) match = MAX(match, acknowledged);
         unsigned place = count++;
-        for (; place > 0 && sorted[place - 1] < match; place--) {
+        for (; place > 0 && sorted[place - 1] < match; place--)
             sorted[place] = sorted[place - 1];
-        }
         sorted[place] = match;
     }
     return count == 0 ? 0 : sorted[count / 2];
@@ -160,9 +156,8 @@ static raft_index guard_steer(struct raft_guard *guard, raft_index quorum)
         return raft->commit_index;
     }
     if (!raft_guard_stands(RAFT_GUARD_H4)) return raft->last_stored;
-    if (quorum > raft->commit_index && quorum < raft->last_stored) {
+    if (quorum > raft->commit_index && quorum < raft->last_stored)
         raft_guard_count(guard, RAFT_GUARD_H4);
-    }
     return quorum;
 }
 
@@ -237,9 +232,8 @@ static bool guard_deletes_entries(const struct raft *raft, const struct raft_mes
 static bool guard_skips_members(const struct raft *raft)
 {
     raft_index index = MAX(raft->configuration_index, raft->log.offset) + 1;
-    for (; index < raft->configuration_uncommitted_index; index++) {
+    for (; index < raft->configuration_uncommitted_index; index++)
         if (guard_entry(&raft->log, index)->type == RAFT_CHANGE) return true;
-    }
     return false;
 }
 
@@ -276,9 +270,8 @@ static bool guard_brings_back(const struct raft *raft, const struct raft_message
         if (index <= last && guard_entry(log, index)->term == term) continue;
         const struct raft_entry_ref *slot = &log->refs[(index - 1) % log->refs_size];
         if (slot->count == 0) continue;
-        for (; slot != NULL; slot = slot->next) {
+        for (; slot != NULL; slot = slot->next)
             if (slot->index == index && slot->term == term) return true;
-        }
     }
     return false;
 }
@@ -303,9 +296,8 @@ static void guard_refuse_whole_log(struct raft_guard *guard, struct raft_message
  * again only when it must have been lost. The newest is kept until then. */
 static bool guard_keeps_snapshot(struct raft_guard *guard, const struct raft_message *message)
 {
-    if (message->type != RAFT_IO_INSTALL_SNAPSHOT || guard->raft->snapshot.pending.term == 0) {
+    if (message->type != RAFT_IO_INSTALL_SNAPSHOT || guard->raft->snapshot.pending.term == 0)
         return false;
-    }
     if (!raft_guard_stands(RAFT_GUARD_H22)) return false;
     raft_guard_count(guard, RAFT_GUARD_H22);
     guard_drop(&guard->early);
@@ -360,11 +352,8 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         guard_note_peer(guard, id);
         bool counts = message->append_entries_result.term == raft->current_term &&
                       message->append_entries_result.rejected == 0;
-        if (counts) {
-            guard_receive_result(guard, message);
-        } else {
-            guard->receive(io, message);
-        }
+        if (counts) guard_receive_result(guard, message);
+        else guard->receive(io, message);
     } else {
         guard_refuse_whole_log(guard, message);
         guard_note_handled(guard, message);
@@ -475,8 +464,7 @@ uint64_t raft_guard_leader_heard_ms(const struct raft_guard *guard)
 
 uint64_t raft_guard_peer_heard_ms(const struct raft_guard *guard, uint64_t id)
 {
-    for (unsigned i = 0; i < PEERS_MAX; i++) {
+    for (unsigned i = 0; i < PEERS_MAX; i++)
         if (guard->peers[i].id == id) return guard->peers[i].heard_ms;
-    }
     return 0;
 }

@@ -124,9 +124,8 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
     append->done = done;
     append->term = guard->raft->current_term;
     append->leading = guard->raft->state == RAFT_LEADER;
-    for (unsigned i = 0; i < count && !append->leading; i++) {
+    for (unsigned i = 0; i < count && !append->leading; i++)
         append->changes_members = append->changes_members || entries[i].type == RAFT_CHANGE;
-    }
     if (guard->frozen) {
         guard_withhold(append);
         return 0;
@@ -148,9 +147,8 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
 int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
                      const struct raft_buffer *buffers, unsigned count, raft_apply_cb done)
 {
-    for (unsigned i = 0; i < count && raft_guard_stands(RAFT_GUARD_H1); i++) {
+    for (unsigned i = 0; i < count && raft_guard_stands(RAFT_GUARD_H1); i++)
         g_assert(buffers[i].len > 0 && buffers[i].len % 8 == 0);
-    }
     if (guard->frozen) return RAFT_NOTLEADER;
     return raft_apply(guard->raft, request, buffers, count, done);
 }
@@ -204,9 +202,8 @@ static void guard_put_finish(struct guarded_put *put, int status)
     bool dropped = status != 0 || raft_state(guard->raft) == RAFT_UNAVAILABLE; /* it is closing */
     guard->restore_failed = false;
     put->done(put->original, status);
-    if (put->install && (dropped || guard->restore_failed) && raft_guard_stands(RAFT_GUARD_H5)) {
+    if (put->install && (dropped || guard->restore_failed) && raft_guard_stands(RAFT_GUARD_H5))
         raft_free(put->buffers); /* which libraft forgets */
-    }
     g_free(put);
 }
 
@@ -253,9 +250,8 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
     put->term = guard->raft->current_term;
     put->install = trailing == 0;
     put->buffers = snapshot->bufs;
-    if (put->install && guard->hooks.installing != NULL) {
+    if (put->install && guard->hooks.installing != NULL)
         guard->hooks.installing(guard->hooks.data, snapshot->term, snapshot->index);
-    }
     int status =
         guard->original.snapshot_put(io, trailing, &put->request, snapshot, guard_put_done);
     if (status != 0 && put->install) {
@@ -301,11 +297,8 @@ static void guard_close(struct raft_io *io, raft_io_close_cb closed)
     guard->closed = closed;
     guard->close_waits =
         guard->shortening && guard->writing > 0 && raft_guard_stands(RAFT_GUARD_H21);
-    if (guard->close_waits) {
-        raft_guard_count(guard, RAFT_GUARD_H21);
-    } else {
-        guard->original.close(io, guard_closed);
-    }
+    if (guard->close_waits) raft_guard_count(guard, RAFT_GUARD_H21);
+    else guard->original.close(io, guard_closed);
 }
 
 /* H21: libraft frees what a deletion at the log's end works with, even while another thread does.
@@ -393,12 +386,10 @@ static void guard_fsm_attach(struct raft_guard *guard)
     guard->fsm.apply = guard_fsm_apply;
     guard->fsm.snapshot = guard_fsm_snapshot;
     guard->fsm.restore = guard_fsm_restore;
-    if (machine->version >= 2 && machine->snapshot_finalize) {
+    if (machine->version >= 2 && machine->snapshot_finalize)
         guard->fsm.snapshot_finalize = guard_fsm_snapshot_finalize;
-    }
-    if (machine->version >= 3 && machine->snapshot_async) {
+    if (machine->version >= 3 && machine->snapshot_async)
         guard->fsm.snapshot_async = guard_fsm_snapshot_async;
-    }
     guard->raft->fsm = &guard->fsm;
 }
 

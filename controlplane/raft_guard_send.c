@@ -42,9 +42,8 @@ static struct raft_progress *guard_progress_of_silent(struct raft_guard *guard, 
     }
     for (unsigned i = 0; i < raft->configuration.n; i++) {
         struct raft_progress *progress = &raft->leader_state.progress[i];
-        if (raft->configuration.servers[i].id == id) {
+        if (raft->configuration.servers[i].id == id)
             return progress->state == PROBING ? progress : NULL;
-        }
     }
     return NULL;
 }
@@ -88,9 +87,8 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     }
     if (message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.n_entries > 0) {
         struct raft_progress *silent = guard_progress_of_silent(guard, message->server_id);
-        if (silent != NULL && raft_guard_stands(RAFT_GUARD_H8)) {
+        if (silent != NULL && raft_guard_stands(RAFT_GUARD_H8))
             return guard_ask(guard, silent, message);
-        }
     }
     if (result && guard->handled.active) {
         struct raft_message answer = *message;

@@ -82,9 +82,8 @@ static void node_installing(void *data, uint64_t term, uint64_t index)
 {
     const struct raft_node *node = data;
     g_autoptr(GError) error = NULL;
-    if (!raft_directory_note_install(node->data_dir, term, index, &error)) {
+    if (!raft_directory_note_install(node->data_dir, term, index, &error))
         g_warning("the installation of a snapshot could not be noted: %s", error->message);
-    }
 }
 
 struct fsm_hooks raft_node_fsm_hooks(struct raft_node *node)
@@ -128,11 +127,8 @@ static void batch_apply_done(struct raft_apply *request, int status, void *resul
 static void batch_barrier_done(struct raft_barrier *request, int status)
 {
     struct batch *batch = request->data;
-    if (status != 0) {
-        batch->lost = true;
-    } else {
-        batch->done = true;
-    }
+    if (status != 0) batch->lost = true;
+    else batch->done = true;
     batch_called(batch);
 }
 
@@ -167,9 +163,8 @@ bool raft_node_propose(struct raft_node *node, uint8_t **entries, const size_t *
                                     batch_apply_done) == 0;
         if (!proposed) g_clear_pointer(&node->batch, g_free);
     }
-    for (size_t i = 0; !proposed && i < count; i++) {
+    for (size_t i = 0; !proposed && i < count; i++)
         raft_node_entry_free(entries[i]);
-    }
     return proposed;
 }
 
@@ -300,9 +295,8 @@ uint64_t raft_node_leader(const struct raft_node *node, char *address, size_t si
 {
     raft_id id = 0;
     const char *found = NULL;
-    if (!node->closing && !raft_guard_is_frozen(node->guard)) {
+    if (!node->closing && !raft_guard_is_frozen(node->guard))
         raft_leader((struct raft *)&node->raft, &id, &found);
-    }
     if (address != NULL && size_max > 0) g_strlcpy(address, found != NULL ? found : "", size_max);
     return id;
 }

@@ -73,9 +73,8 @@ static bool write_members(uv_loop_t *loop, const char *files,
             raft_configuration_close(&members);
             raft.data = &closed;
             raft_close(&raft, note_closed);
-            while (!closed) {
+            while (!closed)
                 uv_run(loop, UV_RUN_ONCE);
-            }
         }
     }
     if (status != 0) {
@@ -125,11 +124,11 @@ static void describe_server(const struct state *state, const struct raft_directo
                             const char *http, Brood__ServerRecord *server)
 {
     const Brood__ServerRecord *known = state_find_server(state, mark->id);
-    if (known != NULL) { *server = *known; }
+    if (known != NULL) *server = *known;
     server->has_id = true;
     server->id = mark->id;
     server->raft = (char *)mark->address;
-    if (http != NULL) { server->http = (char *)http; }
+    if (http != NULL) server->http = (char *)http;
     server->leaving = server->awaited = false;
     server->replaces = 0;
 }
@@ -155,14 +154,12 @@ static bool begin_era(struct recovery *recovery, const struct raft_directory_mar
     uv_timer_init(recovery->loop, &recovery->limit);
     recovery->limit.data = recovery;
     uv_timer_start(&recovery->limit, on_limit, LIMIT_MS, 0);
-    while (!recovery->failed && !raft_node_is_ready(recovery->node)) {
+    while (!recovery->failed && !raft_node_is_ready(recovery->node))
         uv_run(recovery->loop, UV_RUN_ONCE);
-    }
     recovery->over = false;
     bool proposed = !recovery->failed && propose_era(recovery, mark);
-    while (proposed && !recovery->failed && !recovery->over) {
+    while (proposed && !recovery->failed && !recovery->over)
         uv_run(recovery->loop, UV_RUN_ONCE);
-    }
     uv_close((uv_handle_t *)&recovery->limit, NULL);
     if (proposed && !recovery->failed && !recovery->lost) return true;
     g_set_error_literal(error, ALONE_ERROR, 0,
@@ -190,9 +187,8 @@ static bool settle_state(uv_loop_t *loop, const char *data_dir,
     if (recovery.node == NULL) return false;
     bool done = begin_era(&recovery, mark, error);
     raft_node_close(recovery.node, on_closed, &recovery);
-    while (!recovery.closed) {
+    while (!recovery.closed)
         uv_run(loop, UV_RUN_ONCE);
-    }
     uv_run(loop, UV_RUN_DEFAULT);
     raft_node_free(recovery.node);
     return done;
@@ -229,7 +225,7 @@ bool raft_node_recover(const char *data_dir, const char *raft, const char *http,
     if (files == NULL) return false;
     if (!read_term(files, &term, error)) return false;
     mark.recovering = true;
-    if (raft != NULL) { g_strlcpy(mark.address, raft, sizeof mark.address); }
+    if (raft != NULL) g_strlcpy(mark.address, raft, sizeof mark.address);
     if (!raft_directory_write_mark(data_dir, &mark, error)) return false;
     uv_loop_init(&loop);
     bool done = write_members(&loop, files, &mark, term, error) &&

@@ -104,7 +104,7 @@ static bool node_begin_directory(struct raft_node *node, const struct raft_node_
     if (!node_check_mark(options, mark, error)) return false;
     node->files = raft_directory_files(node->data_dir, error);
     if (node->files == NULL) return false;
-    if (mark->phase == RAFT_DIRECTORY_INITIALISED) { return node_check_files(node, mark, error); }
+    if (mark->phase == RAFT_DIRECTORY_INITIALISED) return node_check_files(node, mark, error);
     mark->phase = RAFT_DIRECTORY_BEGUN;
     mark->id = options->id;
     g_strlcpy(mark->address, options->address, sizeof mark->address);
@@ -165,9 +165,8 @@ static const char *node_address_of(void *data, uint64_t id)
     const struct raft_node *node = data;
     const struct raft_configuration *members = &node->raft.configuration;
     /* libraft frees its configuration when it has been closed. */
-    for (unsigned i = 0; i < members->n && node->started && !node->closing; i++) {
+    for (unsigned i = 0; i < members->n && node->started && !node->closing; i++)
         if (members->servers[i].id == id) return members->servers[i].address;
-    }
     return NULL;
 }
 
@@ -251,9 +250,8 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
         return true;
     }
     raft_close(&node->raft, node_noted_closed);
-    while (!node->raft_closed) {
+    while (!node->raft_closed)
         uv_run(node->loop, UV_RUN_ONCE);
-    }
     g_clear_pointer(&node->guard, raft_guard_free);
     return false;
 }

@@ -58,12 +58,10 @@ static int put_snapshot(uv_loop_t *loop, struct writing *writing,
     int status =
         raft_configuration_add(&snapshot.configuration, restore->id, restore->raft, RAFT_VOTER);
     writing->request.data = writing;
-    if (status == 0) {
+    if (status == 0)
         status = writing->io.snapshot_put(&writing->io, 1, &writing->request, &snapshot, on_put);
-    }
-    while (status == 0 && !writing->over) {
+    while (status == 0 && !writing->over)
         uv_run(loop, UV_RUN_ONCE);
-    }
     raft_configuration_close(&snapshot.configuration);
     return status != 0 ? status : writing->status;
 }

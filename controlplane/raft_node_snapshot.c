@@ -50,11 +50,9 @@ static void node_set_threshold(struct raft_node *node)
     const struct raft_node_snapshots *snapshots = &node->snapshots;
     uint64_t since = snapshots->applied - snapshots->counted_from;
     unsigned threshold = snapshots->threshold;
-    if (since >= snapshots->bytes_max) {
-        threshold = 1;
-    } else if (since < MIN(fsm_snapshot_size(node->fsm), snapshots->bytes_max / 2)) {
+    if (since >= snapshots->bytes_max) threshold = 1;
+    else if (since < MIN(fsm_snapshot_size(node->fsm), snapshots->bytes_max / 2))
         threshold = UINT_MAX;
-    }
     raft_set_snapshot_threshold(&node->raft, threshold);
 }
 
@@ -146,7 +144,6 @@ void raft_node_free_replaced(void *data, struct state *old)
     struct replaced *replaced = g_new0(struct replaced, 1);
     replaced->work.data = replaced;
     replaced->state = old;
-    if (uv_queue_work(node->loop, &replaced->work, replaced_free, replaced_freed) != 0) {
+    if (uv_queue_work(node->loop, &replaced->work, replaced_free, replaced_freed) != 0)
         replaced_freed(&replaced->work, UV_ECANCELED);
-    }
 }

@@ -70,9 +70,8 @@ static int check_batch(const uint8_t *bytes, size_t size, size_t *batch_size)
         return BAD_HEADER;
     }
     if (data_size > size - WORD - header_size) return CUT;
-    if (raft_crc32(bytes + WORD + header_size, (size_t)data_size, 0) != get32(bytes + 4)) {
+    if (raft_crc32(bytes + WORD + header_size, (size_t)data_size, 0) != get32(bytes + 4))
         return BAD_DATA;
-    }
     *batch_size = WORD + header_size + (size_t)data_size;
     return WHOLE;
 }
@@ -104,9 +103,8 @@ static bool only_zeros(const uint8_t *bytes, size_t size)
 static bool holds_batch(const uint8_t *bytes, size_t size)
 {
     size_t ignored;
-    for (size_t at = 0; at + BATCH_HEAD + ENTRY_HEADER <= size; at += WORD) {
+    for (size_t at = 0; at + BATCH_HEAD + ENTRY_HEADER <= size; at += WORD)
         if (check_batch(bytes + at, size - at, &ignored) == WHOLE) return true;
-    }
     return false;
 }
 
@@ -172,9 +170,8 @@ bool raft_members_read(const uint8_t *bytes, size_t size,
         const uint8_t *address = bytes + at + WORD;
         const uint8_t *end = memchr(address, '\0', size - at - WORD);
         if (end == NULL || (size_t)(end - bytes) + 1 >= size) return false;
-        if (visitor->member != NULL) {
+        if (visitor->member != NULL)
             visitor->member(visitor->data, get64(bytes + at), (const char *)address, end[1]);
-        }
         at = (size_t)(end - bytes) + 2;
     }
     return count > 0;
@@ -190,9 +187,8 @@ const char *raft_snapshot_meta_read(const uint8_t *bytes, size_t size, uint64_t 
     crc = raft_crc32(bytes + 4 * WORD, (size_t)members_size, crc);
     if (crc != (uint32_t)get64(bytes + WORD)) return "it does not fit its checksum";
     *members_index = get64(bytes + 2 * WORD);
-    if (!raft_members_read(bytes + 4 * WORD, (size_t)members_size, visitor)) {
+    if (!raft_members_read(bytes + 4 * WORD, (size_t)members_size, visitor))
         return "it holds no members";
-    }
     return NULL;
 }
 

@@ -61,7 +61,7 @@ void rebalance_clear(struct rebalance *rebalance)
 
 void rebalance_free(struct rebalance *rebalance)
 {
-    if (rebalance == NULL) { return; }
+    if (rebalance == NULL) return;
     rebalance_clear(rebalance);
     g_ptr_array_unref(rebalance->moving);
     g_hash_table_unref(rebalance->tried);
@@ -77,30 +77,26 @@ static bool is_over(const struct state *state, const struct moving *moving, uint
         child->ended_at_ms != 0 || took_ms > MOVE_MAX_MS) {
         return true;
     }
-    if (child->node == NULL) { return false; }
-    if (strcmp(child->node, moving->from) == 0) { /* it leaves, stays, or was never asked to */
+    if (child->node == NULL) return false;
+    if (strcmp(child->node, moving->from) == 0) /* it leaves, stays, or was never asked to */
         return !rebalance_is_leaving(child) && took_ms > BEGIN_MAX_MS;
-    }
     return child->state != BROOD__CHILD_STATE__STARTING;
 }
 
 static void drop_what_is_over(struct rebalance *rebalance, const struct state *state,
                               uint64_t now_ms)
 {
-    for (guint i = 0; i < rebalance->moving->len;) {
-        if (is_over(state, g_ptr_array_index(rebalance->moving, i), now_ms)) {
+    for (guint i = 0; i < rebalance->moving->len;)
+        if (is_over(state, g_ptr_array_index(rebalance->moving, i), now_ms))
             g_ptr_array_remove_index(rebalance->moving, i);
-        } else {
-            i++;
-        }
-    }
+        else i++;
 }
 
 static bool is_busy(const struct rebalance *rebalance, const char *from)
 {
     for (guint i = 0; i < rebalance->moving->len; i++) {
         const struct moving *moving = g_ptr_array_index(rebalance->moving, i);
-        if (strcmp(moving->from, from) == 0) { return true; }
+        if (strcmp(moving->from, from) == 0) return true;
     }
     return false;
 }
@@ -143,11 +139,10 @@ static void begin_what_may(struct rebalance *rebalance, const struct state *stat
          at != NULL && rebalance->moving->len < REBALANCE_IN_FLIGHT; at = next) {
         Brood__Move *move = at->data;
         next = at->next;
-        if (is_busy(rebalance, move->from)) { continue; }
+        if (is_busy(rebalance, move->from)) continue;
         const struct child *child = state_child(state, move->name);
-        if (child != NULL && rebalance_may_move(child) && strcmp(child->node, move->from) == 0) {
+        if (child != NULL && rebalance_may_move(child) && strcmp(child->node, move->from) == 0)
             begin(rebalance, child, move, now_ms, commands);
-        }
         move_free(move);
         g_queue_delete_link(&rebalance->plan, at);
     }
@@ -187,11 +182,11 @@ void rebalance_look(struct rebalance *rebalance, const struct state *state, uint
                     GPtrArray *commands)
 {
     uint64_t asked_index = state_rebalance_index(state);
-    if (asked_index != rebalance->asked_index) { begin_anew(rebalance, asked_index); }
-    if (asked_index == 0) { return; }
+    if (asked_index != rebalance->asked_index) begin_anew(rebalance, asked_index);
+    if (asked_index == 0) return;
     drop_what_is_over(rebalance, state, now_ms);
     if (g_queue_is_empty(&rebalance->plan)) {
-        if (rebalance->moving->len > 0) { return; }
+        if (rebalance->moving->len > 0) return;
         if (!plan_anew(rebalance, state)) {
             add_done(rebalance, commands);
             return;

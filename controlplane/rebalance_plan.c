@@ -35,7 +35,7 @@ static void move_free(void *data)
 static void place_free(void *data)
 {
     struct place *place = data;
-    if (place->movable != NULL) { g_ptr_array_unref(place->movable); }
+    if (place->movable != NULL) g_ptr_array_unref(place->movable);
     g_free(place);
 }
 
@@ -62,7 +62,7 @@ static bool count_moving(const struct child *child, void *data)
     struct place *goal = rebalance_is_leaving(child) && child->move_to != NULL
                              ? g_hash_table_lookup(plan->by_name, child->move_to)
                              : NULL;
-    if (goal == NULL) { return true; }
+    if (goal == NULL) return true;
     struct place *place = g_hash_table_lookup(plan->by_name, child->node);
     place->children -= 1;
     goal->children += 1;
@@ -92,7 +92,7 @@ struct movable {
 static bool add_movable(const struct child *child, void *data)
 {
     const struct movable *movable = data;
-    if (is_movable(movable->plan, child)) { g_ptr_array_add(movable->children, (void *)child); }
+    if (is_movable(movable->plan, child)) g_ptr_array_add(movable->children, (void *)child);
     return true;
 }
 
@@ -112,7 +112,7 @@ static int fitness(const struct look *look, const struct place *place)
 {
     const char *constraint = NULL;
     const char *refusal = state_node_refuses(place->node, look->spec, &constraint);
-    if (refusal != NULL && constraint != NULL) { return -1; }
+    if (refusal != NULL && constraint != NULL) return -1;
     return (int)scheduler_preferred(place->node, look->spec);
 }
 
@@ -124,15 +124,14 @@ static bool is_open(const struct plan *plan, const struct look *look, const stru
         state_node_penalty(plan->state, node, look->child->name, state_at_ms(plan->state)) > 0) {
         return false;
     }
-    if (look->apart == NULL) { return true; }
-    if (g_hash_table_contains(look->apart, node)) { return false; }
+    if (look->apart == NULL) return true;
+    if (g_hash_table_contains(look->apart, node)) return false;
     for (guint i = 0; i < plan->result->moves->len; i++) { /* who is to come there */
         const Brood__Move *move = g_ptr_array_index(plan->result->moves, i);
         const struct child *other = state_child(plan->state, move->name);
-        if (strcmp(move->to, node) != 0) { continue; }
-        for (size_t j = 0; j < look->spec->placement->n_apart_from; j++) {
-            if (apart_names(look->spec->placement->apart_from[j], other)) { return false; }
-        }
+        if (strcmp(move->to, node) != 0) continue;
+        for (size_t j = 0; j < look->spec->placement->n_apart_from; j++)
+            if (apart_names(look->spec->placement->apart_from[j], other)) return false;
     }
     return true;
 }
@@ -150,7 +149,7 @@ static int compare_load(const struct place *a, size_t more_a, const struct place
 static bool improves(const struct look *look, const struct place *from, const struct place *to)
 {
     int was = fitness(look, from), would_be = fitness(look, to);
-    if (would_be != was) { return would_be > was; }
+    if (would_be != was) return would_be > was;
     switch (look->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
         return scheduler_ring_score(look->child->name, to->node) >
@@ -163,7 +162,7 @@ static bool improves(const struct look *look, const struct place *from, const st
 static bool is_better(const struct look *look, const struct place *a, const struct place *b)
 {
     int left = fitness(look, a), right = fitness(look, b);
-    if (left != right) { return left > right; }
+    if (left != right) return left > right;
     switch (look->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
         return scheduler_ring_score(look->child->name, a->node) >
@@ -179,10 +178,8 @@ static struct place *find_target(const struct plan *plan, const struct look *loo
     struct place *best = NULL;
     for (guint i = 0; i < plan->places->len; i++) {
         struct place *place = g_ptr_array_index(plan->places, i);
-        if (place == from || !improves(look, from, place) || !is_open(plan, look, place)) {
-            continue;
-        }
-        if (best == NULL || is_better(look, place, best)) { best = place; }
+        if (place == from || !improves(look, from, place) || !is_open(plan, look, place)) continue;
+        if (best == NULL || is_better(look, place, best)) best = place;
     }
     return best;
 }
@@ -207,16 +204,16 @@ static bool try_child(struct plan *plan, const struct child *child, struct place
 {
     struct arena arena;
     struct look look = {.child = child, .only_fit = only_fit};
-    if (g_hash_table_contains(plan->moved, child->name)) { return false; }
+    if (g_hash_table_contains(plan->moved, child->name)) return false;
     arena_begin(&arena);
     if (child->spec->constrained) {
         look.spec = spec_unpack_in(child->spec, &arena.allocator);
-        if (look.spec->placement != NULL) { look.strategy = look.spec->placement->strategy; }
+        if (look.spec->placement != NULL) look.strategy = look.spec->placement->strategy;
     }
-    if (child->spec->apart) { look.apart = state_apart_nodes(plan->state, child->name, look.spec); }
+    if (child->spec->apart) look.apart = state_apart_nodes(plan->state, child->name, look.spec);
     struct place *to = find_target(plan, &look, from);
-    if (to != NULL) { add_move(plan, child, from, to); }
-    if (look.apart != NULL) { g_hash_table_unref(look.apart); }
+    if (to != NULL) add_move(plan, child, from, to);
+    if (look.apart != NULL) g_hash_table_unref(look.apart);
     arena_end(&arena);
     return to != NULL;
 }
@@ -232,10 +229,10 @@ static bool is_full(const struct plan *plan)
 static bool visit_choosy(const struct child *child, void *data)
 {
     struct plan *plan = data;
-    if (!child->spec->constrained || !is_movable(plan, child)) { return true; }
+    if (!child->spec->constrained || !is_movable(plan, child)) return true;
     try_child(plan, child, g_hash_table_lookup(plan->by_name, child->node), true);
     plan->looks += plan->places->len;
-    if (plan->looks < LOOKS_MAX && !is_full(plan)) { return true; }
+    if (plan->looks < LOOKS_MAX && !is_full(plan)) return true;
     plan->result->after = g_strdup(child->name);
     return false;
 }
@@ -245,8 +242,8 @@ static struct place *find_fullest(const struct plan *plan)
     struct place *fullest = NULL;
     for (guint i = 0; i < plan->places->len; i++) {
         struct place *place = g_ptr_array_index(plan->places, i);
-        if (place->done) { continue; }
-        if (fullest == NULL || compare_load(place, 0, fullest, 0) > 0) { fullest = place; }
+        if (place->done) continue;
+        if (fullest == NULL || compare_load(place, 0, fullest, 0) > 0) fullest = place;
     }
     return fullest;
 }
@@ -274,15 +271,15 @@ static bool give_one(struct plan *plan, struct place *place)
     while (place->next < place->movable->len) {
         const struct child *child = g_ptr_array_index(place->movable, place->next++);
         bool choosy = child->spec->constrained;
-        if (g_hash_table_contains(plan->moved, child->name)) { continue; }
+        if (g_hash_table_contains(plan->moved, child->name)) continue;
         if (choosy && plan->looks >= LOOKS_MAX) {
             plan->result->cut_short = true;
             continue;
         }
-        if (choosy) { plan->looks += plan->places->len; }
-        if (try_child(plan, child, place, false)) { return true; }
+        if (choosy) plan->looks += plan->places->len;
+        if (try_child(plan, child, place, false)) return true;
         /* What keeps an ordinary one from a node keeps others too, unless it failed there. */
-        if (!choosy && !has_failed(plan, child)) { return false; }
+        if (!choosy && !has_failed(plan, child)) return false;
     }
     return false;
 }
@@ -291,7 +288,7 @@ static void even_out(struct plan *plan)
 {
     for (;;) {
         struct place *place = find_fullest(plan);
-        if (place == NULL) { return; }
+        if (place == NULL) return;
         if (is_full(plan)) {
             plan->result->cut_short = true;
             return;
@@ -316,7 +313,7 @@ struct rebalance_plan *rebalance_plan_new(const struct state *state, const char 
                             &plan);
     }
     state_each_child(state, after, visit_choosy, &plan);
-    if (plan.result->after == NULL) { even_out(&plan); }
+    if (plan.result->after == NULL) even_out(&plan);
     g_ptr_array_unref(plan.places);
     g_hash_table_unref(plan.by_name);
     g_hash_table_unref(plan.moved);
@@ -325,7 +322,7 @@ struct rebalance_plan *rebalance_plan_new(const struct state *state, const char 
 
 void rebalance_plan_free(struct rebalance_plan *plan)
 {
-    if (plan == NULL) { return; }
+    if (plan == NULL) return;
     g_ptr_array_unref(plan->moves);
     g_free(plan->after);
     g_free(plan);

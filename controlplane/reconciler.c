@@ -33,7 +33,7 @@ static int compare_due(const void *a, const void *b, void *data)
 {
     const struct due *left = a, *right = b;
     (void)data;
-    if (left->at_ms != right->at_ms) { return left->at_ms < right->at_ms ? -1 : 1; }
+    if (left->at_ms != right->at_ms) return left->at_ms < right->at_ms ? -1 : 1;
     return strcmp(left->name, right->name);
 }
 
@@ -64,7 +64,7 @@ struct reconciler *reconciler_new(void)
 
 void reconciler_free(struct reconciler *reconciler)
 {
-    if (reconciler == NULL) { return; }
+    if (reconciler == NULL) return;
     g_queue_clear(&reconciler->list);
     g_hash_table_unref(reconciler->listed);
     g_hash_table_unref(reconciler->due_of);
@@ -79,7 +79,7 @@ void reconciler_free(struct reconciler *reconciler)
 
 static void list_child(struct reconciler *reconciler, const char *name)
 {
-    if (g_hash_table_contains(reconciler->listed, name)) { return; }
+    if (g_hash_table_contains(reconciler->listed, name)) return;
     char *key = g_strdup(name);
     g_hash_table_add(reconciler->listed, key);
     g_queue_push_tail(&reconciler->list, key);
@@ -88,7 +88,7 @@ static void list_child(struct reconciler *reconciler, const char *name)
 static void forget_due(struct reconciler *reconciler, const char *name)
 {
     struct due *due = g_hash_table_lookup(reconciler->due_of, name);
-    if (due == NULL) { return; }
+    if (due == NULL) return;
     g_hash_table_remove(reconciler->due_of, name);
     g_tree_remove(reconciler->due, due);
 }
@@ -115,13 +115,13 @@ static uint64_t forget_at_ms(const struct child *child)
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
                     (child->state == BROOD__CHILD_STATE__FAILED &&
                      child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY);
-    if (child->ended_at_ms == 0 || child->node != NULL || !for_good) { return 0; }
+    if (child->ended_at_ms == 0 || child->node != NULL || !for_good) return 0;
     return child->ended_at_ms + (uint64_t)child->spec->retain_ms;
 }
 
 static bool rebuild_child(const struct child *child, void *data)
 {
-    if (wants_placement(child) || forget_at_ms(child) != 0) { list_child(data, child->name); }
+    if (wants_placement(child) || forget_at_ms(child) != 0) list_child(data, child->name);
     return true;
 }
 
@@ -141,15 +141,14 @@ static void list_unplaced(struct reconciler *reconciler)
     GHashTableIter iterator;
     void *name;
     g_hash_table_iter_init(&iterator, reconciler->unplaced);
-    while (g_hash_table_iter_next(&iterator, &name, NULL)) {
+    while (g_hash_table_iter_next(&iterator, &name, NULL))
         list_child(reconciler, name);
-    }
 }
 
 /* A child leaves a node, or what others keep apart from. */
 static bool may_free_a_place(const struct event *event)
 {
-    if (event->previous_node == NULL) { return false; }
+    if (event->previous_node == NULL) return false;
     return event->node == NULL || strcmp(event->type, "group_left") == 0 ||
            strcmp(event->type, "updated") == 0;
 }
@@ -159,16 +158,12 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
     if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
         /* A child that has a node is the agent's business; one without may need a place, or may
          * have ended. */
-        if (event->node == NULL || g_hash_table_contains(reconciler->due_of, event->name)) {
+        if (event->node == NULL || g_hash_table_contains(reconciler->due_of, event->name))
             list_child(reconciler, event->name);
-        }
         guint waiting = g_hash_table_size(reconciler->unplaced);
-        if (waiting == 0 || !may_free_a_place(event)) { return; }
-        if (waiting <= LOOKED_AT_ONCE) {
-            list_unplaced(reconciler);
-        } else {
-            reconciler->freed = true;
-        }
+        if (waiting == 0 || !may_free_a_place(event)) return;
+        if (waiting <= LOOKED_AT_ONCE) list_unplaced(reconciler);
+        else reconciler->freed = true;
     } else if (event->topic == BROOD__EVENT__TOPIC__NODE ||
                event->topic == BROOD__EVENT__TOPIC__CLUSTER) {
         list_unplaced(reconciler);
@@ -177,15 +172,12 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
 
 void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *command)
 {
-    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) {
-        for (size_t i = 0; i < command->assign->n_items; i++) {
+    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN)
+        for (size_t i = 0; i < command->assign->n_items; i++)
             list_child(reconciler, command->assign->items[i]->name);
-        }
-    } else if (command->kind_case == BROOD__COMMAND__KIND_FORGET) {
-        for (size_t i = 0; i < command->forget->n_items; i++) {
+    else if (command->kind_case == BROOD__COMMAND__KIND_FORGET)
+        for (size_t i = 0; i < command->forget->n_items; i++)
             list_child(reconciler, command->forget->items[i]->name);
-        }
-    }
 }
 
 /* --------------------------------------------------------------- decisions */
@@ -216,8 +208,8 @@ static const struct node *choose(struct round *round, const struct child *child,
                   reason_size);
         return NULL;
     }
-    if (!state_may_place(round->state, child, reason, reason_size)) { return NULL; }
-    if (round->scheduler == NULL) { round->scheduler = scheduler_new(round->state); }
+    if (!state_may_place(round->state, child, reason, reason_size)) return NULL;
+    if (round->scheduler == NULL) round->scheduler = scheduler_new(round->state);
     return scheduler_choose(round->scheduler, child, reason, reason_size);
 }
 
@@ -236,9 +228,8 @@ static void decide_placement(struct round *round, const struct child *child)
     const struct node *node = choose(round, child, reason, sizeof reason);
     if (node == NULL) {
         g_hash_table_add(round->reconciler->unplaced, g_strdup(child->name));
-        if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0) {
+        if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
             return;
-        }
     }
     Brood__Assign__Item *item = g_new(Brood__Assign__Item, 1);
     brood__assign__item__init(item);
@@ -273,12 +264,9 @@ static void decide(struct round *round, const char *name)
     const struct child *child = state_child(round->state, name);
     g_hash_table_remove(round->reconciler->unplaced, name);
     forget_due(round->reconciler, name);
-    if (child == NULL) { return; }
-    if (wants_placement(child)) {
-        decide_placement(round, child);
-    } else if (forget_at_ms(child) != 0) {
-        decide_forget(round, child, forget_at_ms(child));
-    }
+    if (child == NULL) return;
+    if (wants_placement(child)) decide_placement(round, child);
+    else if (forget_at_ms(child) != 0) decide_forget(round, child, forget_at_ms(child));
 }
 
 static Brood__Command *command_new(void)
@@ -307,11 +295,8 @@ static void add_assign(GPtrArray *items, GPtrArray *commands)
 
 static void add_commands(struct round *round, GPtrArray *commands)
 {
-    if (round->assign->len > 0) {
-        add_assign(round->assign, commands);
-    } else {
-        g_ptr_array_unref(round->assign);
-    }
+    if (round->assign->len > 0) add_assign(round->assign, commands);
+    else g_ptr_array_unref(round->assign);
     if (round->forget->len > 0) {
         Brood__Command *command = command_new();
         command->kind_case = BROOD__COMMAND__KIND_FORGET;
@@ -326,7 +311,7 @@ static void add_commands(struct round *round, GPtrArray *commands)
 
 void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands)
 {
-    if (reconciler->reasons->len == 0) { return; }
+    if (reconciler->reasons->len == 0) return;
     add_assign(reconciler->reasons, commands);
     reconciler->reasons = g_ptr_array_new_with_free_func(item_free);
 }
@@ -336,7 +321,7 @@ static void list_what_is_due(struct reconciler *reconciler, uint64_t at_ms)
     for (;;) {
         GTreeNode *first = g_tree_node_first(reconciler->due);
         struct due *due = first != NULL ? g_tree_node_key(first) : NULL;
-        if (due == NULL || due->at_ms > at_ms) { return; }
+        if (due == NULL || due->at_ms > at_ms) return;
         list_child(reconciler, due->name);
         forget_due(reconciler, due->name);
     }
@@ -346,7 +331,7 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
                      bool (*is_time_up)(void *data), void *data, GPtrArray *commands)
 {
     list_what_is_due(reconciler, at_ms);
-    if (g_queue_is_empty(&reconciler->list)) { return; }
+    if (g_queue_is_empty(&reconciler->list)) return;
     struct round round = {.reconciler = reconciler,
                           .state = state,
                           .at_ms = at_ms,
@@ -385,7 +370,7 @@ static const struct node *find_alive(const struct watch *watch, const char *name
 static void count_lease(const char *name, uint64_t session, enum lease_state lease, void *data)
 {
     struct watch *watch = data;
-    if (find_alive(watch, name, session) == NULL) { return; }
+    if (find_alive(watch, name, session) == NULL) return;
     watch->count.nodes += 1;
     watch->count.missing += lease != LEASE_RUNS;
     watch->count.over += lease == LEASE_OVER;
@@ -414,7 +399,7 @@ static void watch_lease(const char *name, uint64_t session, enum lease_state lea
     const struct watch *watch = data;
     const struct node *node = find_alive(watch, name, session);
     Brood__NodeChange__Kind kind;
-    if (node == NULL) { return; }
+    if (node == NULL) return;
     if (lease == LEASE_OVER && !watch->held) {
         kind = BROOD__NODE_CHANGE__KIND__LOST;
         uint64_t *lost_ms = g_new(uint64_t, 1);
@@ -454,7 +439,7 @@ void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *s
         reconciler->freed = false;
         reconciler->looked_ms = now_ms;
     }
-    if (look_again || (was_held && !watch.held)) { list_unplaced(reconciler); }
+    if (look_again || (was_held && !watch.held)) list_unplaced(reconciler);
 }
 
 /* --------------------------------------------------------------- questions */
@@ -483,15 +468,13 @@ static int compare_strings(const void *a, const void *b)
 GPtrArray *reconciler_work(const struct reconciler *reconciler)
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
-    for (const GList *at = reconciler->list.head; at != NULL; at = at->next) {
+    for (const GList *at = reconciler->list.head; at != NULL; at = at->next)
         g_ptr_array_add(names, g_strdup(at->data));
-    }
     for (GTreeNode *at = g_tree_node_first(reconciler->due); at != NULL;
          at = g_tree_node_next(at)) {
         const struct due *due = g_tree_node_key(at);
-        if (!g_hash_table_contains(reconciler->listed, due->name)) {
+        if (!g_hash_table_contains(reconciler->listed, due->name))
             g_ptr_array_add(names, g_strdup(due->name));
-        }
     }
     g_ptr_array_sort(names, compare_strings);
     return names;

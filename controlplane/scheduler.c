@@ -47,7 +47,7 @@ struct scheduler *scheduler_new(const struct state *state)
 
 void scheduler_free(struct scheduler *scheduler)
 {
-    if (scheduler == NULL) { return; }
+    if (scheduler == NULL) return;
     g_array_unref(scheduler->candidates);
     g_array_unref(scheduler->chosen);
     g_free(scheduler);
@@ -57,7 +57,7 @@ unsigned scheduler_preferred(const struct node *node, const Brood__ChildSpec *sp
 {
     struct constraint constraint;
     unsigned count = 0;
-    if (spec == NULL || spec->placement == NULL) { return 0; }
+    if (spec == NULL || spec->placement == NULL) return 0;
     for (size_t i = 0; i < spec->placement->n_prefer; i++) {
         if (constraint_parse(spec->placement->prefer[i], &constraint) &&
             constraint_holds(&constraint, node->labels, node->label_count)) {
@@ -109,9 +109,8 @@ static void explain(const struct scheduler *scheduler, char *reason, size_t size
         const struct refusals *refusals = &g_array_index(counted, struct refusals, i);
         g_string_append_printf(text, "%s %u of %u: %s", i > 0 ? ";" : "", refusals->nodes,
                                scheduler->candidates->len, refusals->first->refusal);
-        if (refusals->first->constraint != NULL) {
+        if (refusals->first->constraint != NULL)
             g_string_append_printf(text, " '%s'", refusals->first->constraint);
-        }
     }
     g_strlcpy(reason, text->str, size);
 }
@@ -123,12 +122,10 @@ static void explain(const struct scheduler *scheduler, char *reason, size_t size
 static uint64_t hash_pair(const char *name, const char *node)
 {
     uint64_t hash = 14695981039346656037u;
-    for (const char *at = name; *at != '\0'; at++) {
+    for (const char *at = name; *at != '\0'; at++)
         hash = (hash ^ (uint8_t)*at) * 1099511628211u;
-    }
-    for (const char *at = node; *at != '\0'; at++) {
+    for (const char *at = node; *at != '\0'; at++)
         hash = (hash ^ (uint8_t)*at) * 1099511628211u;
-    }
     hash = (hash ^ (hash >> 30)) * 0xbf58476d1ce4e5b9u;
     hash = (hash ^ (hash >> 27)) * 0x94d049bb133111ebu;
     return hash ^ (hash >> 31);
@@ -156,7 +153,7 @@ static int compare_scores(const struct candidate *a, const struct candidate *b,
                b_score = scheduler_ring_score(child->name, b->node);
         return (a_score < b_score) - (a_score > b_score);
     }
-    if (strategy == BROOD__PLACEMENT__STRATEGY__BINPACK) { return (left < right) - (left > right); }
+    if (strategy == BROOD__PLACEMENT__STRATEGY__BINPACK) return (left < right) - (left > right);
     return (left > right) - (left < right);
 }
 
@@ -166,16 +163,16 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
 {
     bool a_asked = g_strcmp0(child->move_to, a->node->name) == 0;
     bool b_asked = g_strcmp0(child->move_to, b->node->name) == 0;
-    if (a_asked != b_asked) { return a_asked; }
+    if (a_asked != b_asked) return a_asked;
     bool a_avoided = g_strcmp0(child->avoid_node, a->node->name) == 0;
     bool b_avoided = g_strcmp0(child->avoid_node, b->node->name) == 0;
-    if (a_avoided != b_avoided) { return b_avoided; }
-    if (a->penalty != b->penalty) { return a->penalty < b->penalty; }
+    if (a_avoided != b_avoided) return b_avoided;
+    if (a->penalty != b->penalty) return a->penalty < b->penalty;
     bool a_last = g_strcmp0(child->previous_node, a->node->name) == 0;
     bool b_last = g_strcmp0(child->previous_node, b->node->name) == 0;
     /* On a ring the hash is what makes a child stay. */
-    if (a_last != b_last && strategy != BROOD__PLACEMENT__STRATEGY__RING) { return a_last; }
-    if (a->preferred != b->preferred) { return a->preferred > b->preferred; }
+    if (a_last != b_last && strategy != BROOD__PLACEMENT__STRATEGY__RING) return a_last;
+    if (a->preferred != b->preferred) return a->preferred > b->preferred;
     /* Names are walked in their order, so the first of equals stays. */
     return compare_scores(a, b, child, strategy) < 0;
 }
@@ -188,12 +185,10 @@ static const char *apart_from_chosen(const struct scheduler *scheduler, const st
 {
     for (guint i = 0; i < scheduler->chosen->len; i++) {
         const struct chosen *chosen = &g_array_index(scheduler->chosen, struct chosen, i);
-        if (strcmp(chosen->node, node) != 0 || chosen->child == child) { continue; }
-        for (size_t j = 0; j < placement->n_apart_from; j++) {
-            if (apart_names(placement->apart_from[j], chosen->child)) {
+        if (strcmp(chosen->node, node) != 0 || chosen->child == child) continue;
+        for (size_t j = 0; j < placement->n_apart_from; j++)
+            if (apart_names(placement->apart_from[j], chosen->child))
                 return placement->apart_from[j];
-            }
-        }
     }
     return NULL;
 }
@@ -202,16 +197,14 @@ static void look(const struct scheduler *scheduler, struct candidate *candidate,
                  const struct child *child, const Brood__ChildSpec *spec, GHashTable *apart)
 {
     candidate->refusal = state_node_refuses(candidate->node, spec, &candidate->constraint);
-    if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name)) {
+    if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
         candidate->refusal = "it could not be started there";
-    }
-    if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN) {
+    if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN)
         candidate->refusal = "full";
-    }
     if (candidate->refusal == NULL && apart != NULL) {
         const char *node = candidate->node->name;
         const char *entry = g_hash_table_lookup(apart, node);
-        if (entry == NULL) { entry = apart_from_chosen(scheduler, child, spec->placement, node); }
+        if (entry == NULL) entry = apart_from_chosen(scheduler, child, spec->placement, node);
         if (entry != NULL) {
             candidate->refusal = "it keeps apart from";
             candidate->constraint = entry;
@@ -236,8 +229,8 @@ static struct candidate *find_best(struct scheduler *scheduler, const struct chi
     for (guint i = 0; i < scheduler->candidates->len; i++) {
         struct candidate *candidate = &g_array_index(scheduler->candidates, struct candidate, i);
         look(scheduler, candidate, child, spec, apart);
-        if (candidate->refusal != NULL) { continue; }
-        if (best == NULL || is_better(candidate, best, child, strategy)) { best = candidate; }
+        if (candidate->refusal != NULL) continue;
+        if (best == NULL || is_better(candidate, best, child, strategy)) best = candidate;
     }
     return best;
 }
@@ -250,9 +243,9 @@ const struct node *scheduler_choose(struct scheduler *scheduler, const struct ch
     const Brood__ChildSpec *spec =
         child->spec->constrained ? spec_unpack_in(child->spec, &arena.allocator) : NULL;
     struct candidate *best = find_best(scheduler, child, spec);
-    if (best == NULL) { explain(scheduler, reason, reason_size); }
+    if (best == NULL) explain(scheduler, reason, reason_size);
     arena_end(&arena);
-    if (best == NULL) { return NULL; }
+    if (best == NULL) return NULL;
     best->children += 1;
     struct chosen chosen = {.child = child, .node = best->node->name};
     g_array_append_val(scheduler->chosen, chosen);
@@ -261,7 +254,7 @@ const struct node *scheduler_choose(struct scheduler *scheduler, const struct ch
 
 static char *refusal_text(const struct candidate *candidate)
 {
-    if (candidate->refusal == NULL) { return g_strdup(""); }
+    if (candidate->refusal == NULL) return g_strdup("");
     return candidate->constraint == NULL
                ? g_strdup(candidate->refusal)
                : g_strdup_printf("%s '%s'", candidate->refusal, candidate->constraint);
@@ -296,6 +289,6 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
         fit->has_penalty = true;
         fit->penalty = at->penalty;
     }
-    if (spec != NULL) { brood__child_spec__free_unpacked(spec, NULL); }
+    if (spec != NULL) brood__child_spec__free_unpacked(spec, NULL);
     return placing;
 }

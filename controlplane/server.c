@@ -43,9 +43,9 @@ static void stop(struct server *server);
 static bool write_pid_file(const char *path, GError **error)
 {
     char text[24];
-    if (path == NULL) { return true; }
+    if (path == NULL) return true;
     snprintf(text, sizeof text, "%ld\n", (long)getpid());
-    if (g_file_set_contents(path, text, -1, error)) { return true; }
+    if (g_file_set_contents(path, text, -1, error)) return true;
     g_prefix_error(error, "write the pid file: ");
     return false;
 }
@@ -53,13 +53,13 @@ static bool write_pid_file(const char *path, GError **error)
 static void on_transfer(uv_async_t *async)
 {
     struct server *server = async->data;
-    if (server->node != NULL) { raft_node_transfer(server->node); }
+    if (server->node != NULL) raft_node_transfer(server->node);
 }
 
 static void on_removed(uv_async_t *async)
 {
     struct server *server = async->data;
-    if (server->stopping) { return; }
+    if (server->stopping) return;
     server->exit_code = SERVER_EXIT_REMOVED;
     stop(server);
 }
@@ -76,7 +76,7 @@ static void on_hangup(uv_signal_t *handle, int signal_number)
     const struct server *server = handle->data;
     (void)signal_number;
     g_message("SIGHUP: reads again the files by which servers know each other");
-    if (server->node != NULL) { peer_stream_read_files(raft_node_peers(server->node)); }
+    if (server->node != NULL) peer_stream_read_files(raft_node_peers(server->node));
 }
 
 /* SIG_BLOCK, before any other thread is there: what comes while nobody turns a loop waits for the
@@ -111,7 +111,7 @@ struct server *server_open(const struct server_options *options, GError **error)
     mask_signals(SIG_BLOCK);
     server->options = options;
     server->lock = raft_directory_lock(options->data_dir, error);
-    if (server->lock < 0) { goto fail; }
+    if (server->lock < 0) goto fail;
     status = uv_loop_init(&server->loop);
     if (status != 0) {
         g_set_error(error, server_error_quark(), status, "open the event loop: %s",
@@ -121,9 +121,9 @@ struct server *server_open(const struct server_options *options, GError **error)
     /* Held up for longer, the loop is about to cost this server its leadership. */
     server->watch = loop_watch_open(&server->loop, options->election_timeout_ms / 3);
     server->operations = operations_open(&server->loop, options->id, error);
-    if (server->operations == NULL) { goto close_watch; }
+    if (server->operations == NULL) goto close_watch;
     operations_watch(server->operations, server->watch);
-    if (!write_pid_file(options->pid_file, error)) { goto close_operations; }
+    if (!write_pid_file(options->pid_file, error)) goto close_operations;
     open_signals(server);
     uv_async_init(&server->loop, &server->transfer, on_transfer);
     uv_async_init(&server->loop, &server->removed, on_removed);
@@ -193,7 +193,7 @@ static void heed_scarcity(struct server *server, const struct disk_state *disk)
         return;
     }
     uint64_t now_ms = uv_now(&server->loop);
-    if (now_ms < server->scarce_until_ms) { return; }
+    if (now_ms < server->scarce_until_ms) return;
     server->scarce_until_ms = now_ms + SCARCE_PAUSE_MS;
     g_message("hands leadership over, for its disk is full");
     raft_node_transfer(server->node);
@@ -234,7 +234,7 @@ bool server_start(struct server *server, const struct server_member *members, si
                                    server->options->disk_reserve, on_disk, server);
     server->leader_loop = leader_loop_open(&server->loop, server->operations, &options);
     server->node = open_node(server, count > 0 ? raft_members : NULL, count, cluster, error);
-    if (server->node == NULL) { return false; }
+    if (server->node == NULL) return false;
     operations_attach(server->operations, server->node);
     server->copies = snapshot_copies_open(&server->loop, server->operations, server->options->id,
                                           &server->options->copies);
@@ -264,9 +264,9 @@ static void on_quiesce(uv_timer_t *timer)
 {
     struct server *server = timer->data;
     bool waited = uv_now(&server->loop) - server->stopped_ms >= QUIESCE_MS;
-    if (!waited && !operations_is_idle(server->operations)) { return; }
+    if (!waited && !operations_is_idle(server->operations)) return;
     if (!waited && leads_others(server)) {
-        if (!server->handing_over) { raft_node_transfer(server->node); }
+        if (!server->handing_over) raft_node_transfer(server->node);
         server->handing_over = true;
         return;
     }
@@ -281,7 +281,7 @@ static void on_quiesce(uv_timer_t *timer)
 
 static void stop(struct server *server)
 {
-    if (server->stopping) { return; }
+    if (server->stopping) return;
     server->stopping = true;
     server->stopped_ms = uv_now(&server->loop);
     operations_stop(server->operations);
@@ -307,7 +307,7 @@ int server_run(struct server *server)
 
 void server_close(struct server *server)
 {
-    if (server == NULL) { return; }
+    if (server == NULL) return;
     server->stopping = true; /* a signal that comes now asks for nothing more */
     mask_signals(SIG_UNBLOCK);
     operations_stop(server->operations);
@@ -335,7 +335,7 @@ void server_close(struct server *server)
     raft_node_free(server->node);
     loop_watch_free(server->watch);
     uv_loop_close(&server->loop);
-    if (server->options->pid_file != NULL) { unlink(server->options->pid_file); }
+    if (server->options->pid_file != NULL) unlink(server->options->pid_file);
     close(server->lock); /* last: until here nobody else may write a pid file, or anything, in this
                             directory */
     g_free(server);

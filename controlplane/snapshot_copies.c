@@ -89,11 +89,10 @@ static void job_start(struct snapshot_copies *copies, struct snapshot_file *copy
 static void tell(struct snapshot_copies *copies, const char *trouble)
 {
     struct copies_state *told = &copies->told;
-    if (trouble[0] != '\0' && g_strcmp0(told->trouble, trouble) != 0) {
+    if (trouble[0] != '\0' && g_strcmp0(told->trouble, trouble) != 0)
         g_warning("no copy of the state could be kept, which is tried again: %s", trouble);
-    } else if (trouble[0] == '\0' && told->trouble[0] != '\0') {
+    else if (trouble[0] == '\0' && told->trouble[0] != '\0')
         g_message("copies of the state are kept again in '%s'", copies->options.folder);
-    }
     g_strlcpy(told->trouble, trouble, sizeof told->trouble);
     told->newest_ms = copies->looked ? copies->newest_ms : 0;
     operations_set_copies(copies->operations, told);
@@ -111,9 +110,8 @@ static void job_finish(struct snapshot_copies *copies)
     }
     copies->newest_ms = job->newest_ms;
     /* A look is no proof that the next copy can be stored: that one is made at once. */
-    if (job->error != NULL || job->copies || copies->told.trouble[0] == '\0') {
+    if (job->error != NULL || job->copies || copies->told.trouble[0] == '\0')
         tell(copies, job->error != NULL ? job->error->message : "");
-    }
     job_unref(job);
 }
 

@@ -28,24 +28,21 @@ static bool same(const char *a, const char *b)
 
 static bool in_groups(const char *group, const struct waiter_groups *groups)
 {
-    if (groups == NULL || !groups->known) { return true; }
-    for (size_t i = 0; i < groups->count; i++) {
-        if (strcmp(groups->names[i], group) == 0) { return true; }
-    }
+    if (groups == NULL || !groups->known) return true;
+    for (size_t i = 0; i < groups->count; i++)
+        if (strcmp(groups->names[i], group) == 0) return true;
     return false;
 }
 
 static bool list_matches(const struct waiter_interest *interest, const struct event *event,
                          const struct waiter_groups *groups)
 {
-    if (event->topic != BROOD__EVENT__TOPIC__CHILD) { return false; }
+    if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
     if (interest->supervisor != NULL && !same(interest->supervisor, event->supervisor) &&
         !same(interest->supervisor, event->previous_supervisor)) {
         return false;
     }
-    if (interest->prefix != NULL && !g_str_has_prefix(event->name, interest->prefix)) {
-        return false;
-    }
+    if (interest->prefix != NULL && !g_str_has_prefix(event->name, interest->prefix)) return false;
     if (interest->node != NULL && !same(interest->node, event->node) &&
         !same(interest->node, event->previous_node)) {
         return false;
@@ -59,16 +56,16 @@ static bool list_matches(const struct waiter_interest *interest, const struct ev
 
 static bool changes_node(const char *name, const struct event *event)
 {
-    if (event->topic == BROOD__EVENT__TOPIC__NODE) { return same(name, event->name); }
-    if (event->topic != BROOD__EVENT__TOPIC__CHILD) { return false; }
+    if (event->topic == BROOD__EVENT__TOPIC__NODE) return same(name, event->name);
+    if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
     /* Its count of children. */
     return same(name, event->node) != same(name, event->previous_node);
 }
 
 static bool changes_supervisor(const char *name, const struct event *event)
 {
-    if (event->topic == BROOD__EVENT__TOPIC__SUPERVISOR) { return same(name, event->name); }
-    if (event->topic != BROOD__EVENT__TOPIC__CHILD) { return false; }
+    if (event->topic == BROOD__EVENT__TOPIC__SUPERVISOR) return same(name, event->name);
+    if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
     /* Its counts by state. */
     bool moves = event->previous_supervisor != NULL;
     return (same(name, event->supervisor) && (moves || event->state != event->previous_state)) ||
@@ -113,31 +110,27 @@ static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
 {
     const struct waiter *left = a, *right = b;
     (void)data;
-    if (left->deadline_ms != right->deadline_ms) {
+    if (left->deadline_ms != right->deadline_ms)
         return left->deadline_ms < right->deadline_ms ? -1 : 1;
-    }
     return left->number < right->number ? -1 : left->number > right->number;
 }
 
 struct waiters *waiters_new(void)
 {
     struct waiters *waiters = g_new0(struct waiters, 1);
-    for (int kind = 0; kind < KINDS; kind++) {
-        if (kind_is_named((enum waiter_kind)kind)) {
+    for (int kind = 0; kind < KINDS; kind++)
+        if (kind_is_named((enum waiter_kind)kind))
             waiters->named[kind] = g_hash_table_new(g_str_hash, g_str_equal);
-        }
-    }
     waiters->deadlines = g_tree_new_full(compare_deadlines, NULL, NULL, NULL);
     return waiters;
 }
 
 void waiters_free(struct waiters *waiters)
 {
-    if (waiters == NULL) { return; }
+    if (waiters == NULL) return;
     g_assert(waiters->count == 0);
-    for (int kind = 0; kind < KINDS; kind++) {
-        if (waiters->named[kind] != NULL) { g_hash_table_destroy(waiters->named[kind]); }
-    }
+    for (int kind = 0; kind < KINDS; kind++)
+        if (waiters->named[kind] != NULL) g_hash_table_destroy(waiters->named[kind]);
     g_tree_destroy(waiters->deadlines);
     g_free(waiters);
 }
@@ -153,13 +146,9 @@ static struct waiter *first_of(const struct waiters *waiters, enum waiter_kind k
 static void set_first(struct waiters *waiters, enum waiter_kind kind, const char *name,
                       struct waiter *first)
 {
-    if (!kind_is_named(kind)) {
-        waiters->lists[kind] = first;
-    } else if (first == NULL) {
-        g_hash_table_remove(waiters->named[kind], name);
-    } else {
-        g_hash_table_replace(waiters->named[kind], (gpointer)first->interest.name, first);
-    }
+    if (!kind_is_named(kind)) waiters->lists[kind] = first;
+    else if (first == NULL) g_hash_table_remove(waiters->named[kind], name);
+    else g_hash_table_replace(waiters->named[kind], (gpointer)first->interest.name, first);
 }
 
 void waiters_add(struct waiters *waiters, struct waiter *waiter)
@@ -172,24 +161,21 @@ void waiters_add(struct waiters *waiters, struct waiter *waiter)
     waiter->number = ++waiters->last_number;
     waiter->previous = NULL;
     waiter->next = first;
-    if (first != NULL) { first->previous = waiter; }
+    if (first != NULL) first->previous = waiter;
     set_first(waiters, kind, waiter->interest.name, waiter);
-    if (waiter->deadline_ms != UINT64_MAX) { g_tree_insert(waiters->deadlines, waiter, waiter); }
-    if (waiter->interest.group != NULL) { waiters->group_count++; }
+    if (waiter->deadline_ms != UINT64_MAX) g_tree_insert(waiters->deadlines, waiter, waiter);
+    if (waiter->interest.group != NULL) waiters->group_count++;
     waiters->count++;
 }
 
 void waiters_remove(struct waiters *waiters, struct waiter *waiter)
 {
-    if (!waiter->added) { return; }
-    if (waiter->next != NULL) { waiter->next->previous = waiter->previous; }
-    if (waiter->previous != NULL) {
-        waiter->previous->next = waiter->next;
-    } else {
-        set_first(waiters, waiter->interest.kind, waiter->interest.name, waiter->next);
-    }
-    if (waiter->deadline_ms != UINT64_MAX) { g_tree_remove(waiters->deadlines, waiter); }
-    if (waiter->interest.group != NULL) { waiters->group_count--; }
+    if (!waiter->added) return;
+    if (waiter->next != NULL) waiter->next->previous = waiter->previous;
+    if (waiter->previous != NULL) waiter->previous->next = waiter->next;
+    else set_first(waiters, waiter->interest.kind, waiter->interest.name, waiter->next);
+    if (waiter->deadline_ms != UINT64_MAX) g_tree_remove(waiters->deadlines, waiter);
+    if (waiter->interest.group != NULL) waiters->group_count--;
     waiters->count--;
     waiter->added = false;
     waiter->previous = waiter->next = NULL;
@@ -224,7 +210,7 @@ static void wake_list(struct waiters *waiters, enum waiter_kind kind, const char
                       GPtrArray *woken)
 {
     struct waiter *next = NULL;
-    if (kind_is_named(kind) && name == NULL) { return; }
+    if (kind_is_named(kind) && name == NULL) return;
     for (struct waiter *waiter = first_of(waiters, kind, name); waiter != NULL; waiter = next) {
         next = waiter->next;
         if (event->index > waiter->after &&
@@ -236,9 +222,8 @@ static void wake_list(struct waiters *waiters, enum waiter_kind kind, const char
 
 static void in_order(GPtrArray *woken, guint from)
 {
-    if (woken->len - from > 1) {
+    if (woken->len - from > 1)
         qsort(woken->pdata + from, woken->len - from, sizeof(gpointer), compare_numbers);
-    }
 }
 
 void waiters_wake_event(struct waiters *waiters, const struct event *event,
@@ -248,7 +233,7 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
                                              WAITER_CLUSTER, WAITER_EVENTS};
     guint from = woken->len;
 
-    if (waiters->count == 0) { return; }
+    if (waiters->count == 0) return;
     wake_list(waiters, WAITER_CHILD, event->name, event, groups, woken);
     wake_list(waiters, WAITER_SUPERVISOR, event->name, event, groups, woken);
     wake_list(waiters, WAITER_SUPERVISOR, event->supervisor, event, groups, woken);
@@ -258,9 +243,8 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
     wake_list(waiters, WAITER_NODE, event->previous_node, event, groups, woken);
     wake_list(waiters, WAITER_ASSIGNMENTS, event->node, event, groups, woken);
     wake_list(waiters, WAITER_ASSIGNMENTS, event->previous_node, event, groups, woken);
-    for (size_t i = 0; i < G_N_ELEMENTS(lists); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(lists); i++)
         wake_list(waiters, lists[i], NULL, event, groups, woken);
-    }
     in_order(woken, from);
 }
 
@@ -270,7 +254,7 @@ void waiters_wake_revision(struct waiters *waiters, uint64_t revision, GPtrArray
     struct waiter *next = NULL;
     for (struct waiter *waiter = waiters->lists[WAITER_REVISION]; waiter != NULL; waiter = next) {
         next = waiter->next;
-        if (revision >= waiter->after) { wake(waiters, waiter, woken); }
+        if (revision >= waiter->after) wake(waiters, waiter, woken);
     }
     in_order(woken, from);
 }
@@ -284,9 +268,8 @@ static struct waiter *first_due(const struct waiters *waiters)
 void waiters_wake_due(struct waiters *waiters, uint64_t now_ms, GPtrArray *woken)
 {
     struct waiter *waiter = NULL;
-    while ((waiter = first_due(waiters)) != NULL && waiter->deadline_ms <= now_ms) {
+    while ((waiter = first_due(waiters)) != NULL && waiter->deadline_ms <= now_ms)
         wake(waiters, waiter, woken);
-    }
 }
 
 static void wake_kind(struct waiters *waiters, int kind, GPtrArray *woken)
@@ -294,10 +277,9 @@ static void wake_kind(struct waiters *waiters, int kind, GPtrArray *woken)
     GHashTableIter names;
     gpointer first = NULL;
 
-    while (waiters->lists[kind] != NULL) {
+    while (waiters->lists[kind] != NULL)
         wake(waiters, waiters->lists[kind], woken);
-    }
-    if (waiters->named[kind] == NULL) { return; }
+    if (waiters->named[kind] == NULL) return;
     g_hash_table_iter_init(&names, waiters->named[kind]);
     while (g_hash_table_iter_next(&names, NULL, &first)) {
         wake(waiters, first, woken);
@@ -315,9 +297,8 @@ void waiters_wake_kind(struct waiters *waiters, enum waiter_kind kind, GPtrArray
 void waiters_wake_all(struct waiters *waiters, GPtrArray *woken)
 {
     guint from = woken->len;
-    for (int kind = 0; kind < KINDS; kind++) {
+    for (int kind = 0; kind < KINDS; kind++)
         wake_kind(waiters, kind, woken);
-    }
     in_order(woken, from);
 }
 

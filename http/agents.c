@@ -12,7 +12,7 @@
 static bool check_name(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
-    if (name_check(request->arguments[0], "", &fault)) { return true; }
+    if (name_check(request->arguments[0], "", &fault)) return true;
     response_fault(request, &fault);
     return false;
 }
@@ -30,7 +30,7 @@ static void register_done(struct request *request, struct apply_result *result)
         response_empty(request, MHD_HTTP_NO_CONTENT);
         return;
     }
-    if (result->registered != NULL) { answer = *result->registered; }
+    if (result->registered != NULL) answer = *result->registered;
     state = operations_read_lock(request->thread->operations);
     settings = state_settings(state);
     servers = agent_answers_servers(state);
@@ -79,10 +79,10 @@ void agents_register(struct request *request)
     Brood__RegisterNode registration = BROOD__REGISTER_NODE__INIT;
     struct fault fault = {.code = FAULT_NONE};
 
-    if (!check_name(request)) { return; }
+    if (!check_name(request)) return;
     registration.registration =
         request_decode_tolerant(request, &brood__agent_registration__descriptor);
-    if (registration.registration == NULL) { return; }
+    if (registration.registration == NULL) return;
     if (!check_registration(registration.registration, &fault)) {
         response_fault(request, &fault);
     } else {
@@ -123,14 +123,12 @@ void agents_lease(struct request *request)
 {
     Brood__LeaseRequest *body = NULL;
 
-    if (!check_name(request)) { return; }
+    if (!check_name(request)) return;
     body = request_decode_tolerant(request, &brood__lease_request__descriptor);
-    if (body == NULL) { return; }
-    if (!body->has_session) {
+    if (body == NULL) return;
+    if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
-    } else {
-        request_renew(request, request->arguments[0], body, lease_done);
-    }
+    else request_renew(request, request->arguments[0], body, lease_done);
     brood__lease_request__free_unpacked(body, NULL);
 }
 
@@ -174,9 +172,9 @@ void agents_report(struct request *request)
     Brood__Command command = BROOD__COMMAND__INIT;
     Brood__Report report = BROOD__REPORT__INIT;
 
-    if (!check_name(request)) { return; }
+    if (!check_name(request)) return;
     report.report = request_decode_tolerant(request, &brood__agent_report__descriptor);
-    if (report.report == NULL) { return; }
+    if (report.report == NULL) return;
     if (report.report->n_children > LIMIT_REPORT_CHILDREN) {
         response_problem(request, FAULT_INVALID, "/children", "a report has at most %d statuses",
                          LIMIT_REPORT_CHILDREN);

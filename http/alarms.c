@@ -30,14 +30,13 @@ static void raise_alarm(const struct alarms *alarms, const char *code, const cha
 static void of_this_server(const struct alarms *alarms, const struct server_status *status)
 {
     char text[200];
-    if (status->failed) { raise_alarm(alarms, "server_failed", "%s", status->failure); }
+    if (status->failed) raise_alarm(alarms, "server_failed", "%s", status->failure);
     if (status->disk.level != DISK_ENOUGH) {
         operations_describe_disk(&status->disk, text, sizeof text);
         raise_alarm(alarms, "disk_low", "%s", text);
     }
-    if (operations_describe_certificate(status, time(NULL), text, sizeof text)) {
+    if (operations_describe_certificate(status, time(NULL), text, sizeof text))
         raise_alarm(alarms, "certificate_expires", "%s", text);
-    }
     if (status->credentials_fault[0] != '\0') {
         raise_alarm(alarms, "credentials_refused",
                     "server %" G_GUINT64_FORMAT " keeps to its former certificate and secrets, "
@@ -48,7 +47,7 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
         raise_alarm(alarms, "snapshot_failed", "no copy of the state could be kept: %s",
                     status->copies.trouble);
     }
-    if (status->leader_id == 0) { raise_alarm(alarms, "no_leader", "no leader is known"); }
+    if (status->leader_id == 0) raise_alarm(alarms, "no_leader", "no leader is known");
     if (!status->leads && status->last_contact_ms > CONTACT_MAX_MS) {
         raise_alarm(alarms, "leader_silent", "this server has not heard the leader for %d seconds",
                     CONTACT_MAX_MS / 1000);
@@ -61,7 +60,7 @@ static void of_other_servers(const struct alarms *alarms)
     size_t count = operations_peers(alarms->thread->operations, peers, PEERS_MAX);
 
     for (size_t i = 0; i < count; i++) {
-        if (peers[i].reachable) { continue; }
+        if (peers[i].reachable) continue;
         raise_alarm(alarms, "server_unreachable",
                     "server %" G_GUINT64_FORMAT " (%s) does not answer%s%s", peers[i].id,
                     peers[i].role, peers[i].refusal[0] != '\0' ? ": " : "", peers[i].refusal);
@@ -83,7 +82,7 @@ static bool count_bad_node(const struct node *node, void *data)
         bad->lost += 1;
     }
     bad->aside += node->aside_reason != NULL;
-    if (bad->first_aside == NULL && node->aside_reason != NULL) { bad->first_aside = node; }
+    if (bad->first_aside == NULL && node->aside_reason != NULL) bad->first_aside = node;
     return true;
 }
 
@@ -93,9 +92,8 @@ static bool of_waiting_agent(const struct node *node, void *data)
     const struct alarms *alarms = data;
     const struct agent_trouble *trouble =
         operations_agent_trouble(alarms->thread->operations, node);
-    if (trouble == NULL || node->aside_reason != NULL || trouble->waited_ms < WAITED_MIN_MS) {
+    if (trouble == NULL || node->aside_reason != NULL || trouble->waited_ms < WAITED_MIN_MS)
         return true;
-    }
     g_autofree char *what = agent_trouble_describe(trouble);
     raise_alarm(alarms, "agent_waits", "node %s: %s", node->name, what);
     return true;
@@ -109,7 +107,7 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     struct bad_nodes bad = {0};
 
     of_this_server(&alarms, status);
-    if (status->leads) { of_other_servers(&alarms); }
+    if (status->leads) of_other_servers(&alarms);
     if (status->leads && status->moves_held_ms > 0) {
         raise_alarm(&alarms, "moves_held",
                     "more than half of the nodes were lost at once: moves are held for another "
@@ -117,12 +115,10 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
                     (status->moves_held_ms + 999) / 1000);
     }
     state_each_node(state, NULL, count_bad_node, &bad);
-    if (bad.lost > 0) {
-        raise_alarm(&alarms, "nodes_lost", "%u nodes are silent or lost", bad.lost);
-    }
+    if (bad.lost > 0) raise_alarm(&alarms, "nodes_lost", "%u nodes are silent or lost", bad.lost);
     if (bad.aside > 0) {
         raise_alarm(&alarms, "nodes_set_aside", "nodes that are set aside: %u; %s: %s", bad.aside,
                     bad.first_aside->name, bad.first_aside->aside_reason);
     }
-    if (status->leads) { state_each_node(state, NULL, of_waiting_agent, &alarms); }
+    if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);
 }

@@ -15,7 +15,7 @@ static void apply_done(struct request *request, struct apply_result *result)
     for (guint i = 0; result->plan != NULL && i < result->plan->len; i++) {
         const Brood__PlanStep *step = result->plan->pdata[i];
         g_autofree char *step_text = json_encode_text(&step->base, &size);
-        if (i > 0) { g_string_append_c(text, ','); }
+        if (i > 0) g_string_append_c(text, ',');
         g_string_append_len(text, step_text, (gssize)size);
     }
     g_string_append(text, "],\"left_over\":[");
@@ -38,7 +38,7 @@ static bool read_manifest(struct request *request, struct manifest *manifest)
     bool read = body != NULL && manifest_from_json(body, manifest, &fault);
 
     cJSON_Delete(body);
-    if (!read) { response_fault(request, &fault); }
+    if (!read) response_fault(request, &fault);
     return read;
 }
 
@@ -54,7 +54,7 @@ void apply_post(struct request *request)
         response_fault(request, &fault);
         return;
     }
-    if (!read_manifest(request, &manifest)) { return; }
+    if (!read_manifest(request, &manifest)) return;
     apply.supervisor = manifest.supervisor;
     apply.supervisor_spec = manifest.supervisor_spec;
     apply.children = manifest.children;

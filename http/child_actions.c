@@ -15,7 +15,7 @@ void children_request(struct request *request, Brood__ChildRequest__Kind kind, c
     Brood__ChildRequest asked = BROOD__CHILD_REQUEST__INIT;
     Brood__Condition condition;
 
-    if (!writing_condition(request, &condition, &asked.condition)) { return; }
+    if (!writing_condition(request, &condition, &asked.condition)) return;
     asked.name = (char *)request->arguments[0];
     asked.kind = kind;
     asked.node = (char *)node;
@@ -34,7 +34,7 @@ static void action_done(struct request *request, struct apply_result *result)
 {
     struct child_wait wait;
 
-    if (!child_wait_parse(request, &wait)) { return; }
+    if (!child_wait_parse(request, &wait)) return;
     if (wait.until != CHILD_WAIT_NOT && !request->dry_run) {
         child_wait_start(request, &wait, request->arguments[0], result->child, MHD_HTTP_OK,
                          reached);
@@ -46,9 +46,8 @@ static void action_done(struct request *request, struct apply_result *result)
 static void act(struct request *request, Brood__ChildRequest__Kind kind)
 {
     struct child_wait wait;
-    if (child_wait_parse(request, &wait) && request_check_empty(request)) {
+    if (child_wait_parse(request, &wait) && request_check_empty(request))
         children_request(request, kind, NULL, NULL, action_done);
-    }
 }
 
 void children_start(struct request *request)
@@ -71,9 +70,9 @@ void children_move(struct request *request)
     struct child_wait wait;
     Brood__MoveRequest *body = NULL;
 
-    if (!child_wait_parse(request, &wait)) { return; }
+    if (!child_wait_parse(request, &wait)) return;
     body = request_decode(request, &brood__move_request__descriptor);
-    if (body == NULL) { return; }
+    if (body == NULL) return;
     children_request(request, BROOD__CHILD_REQUEST__KIND__MOVE, body->node, NULL, action_done);
     brood__move_request__free_unpacked(body, NULL);
 }
@@ -87,7 +86,7 @@ void children_signal(struct request *request)
 {
     Brood__SignalRequest *body = request_decode(request, &brood__signal_request__descriptor);
 
-    if (body == NULL) { return; }
+    if (body == NULL) return;
     if (body->signal == NULL || signal_from_name(body->signal) == 0) {
         response_problem(request, FAULT_INVALID, "/signal",
                          body->signal == NULL

@@ -31,7 +31,7 @@ static bool write_child(const struct child *child, void *data)
     g_string_append_printf(metrics->restarts,
                            "brood_child_restarts_total{name=\"%s\",supervisor=\"%s\"} %u\n",
                            child->name, supervisor, child_restarts(child));
-    if (++metrics->written < WRITTEN_AT_ONCE) { return true; }
+    if (++metrics->written < WRITTEN_AT_ONCE) return true;
     g_free(metrics->after);
     metrics->after = g_strdup(child->name);
     return false;

@@ -48,7 +48,7 @@ bool child_wait_parse(struct request *request, struct child_wait *wait)
         response_fault(request, &fault);
         return false;
     }
-    if (until == NULL) { return true; }
+    if (until == NULL) return true;
     if (request->method == HTTP_DELETE) {
         wait->until = CHILD_WAIT_GONE;
     } else if (strcmp(until, "running") == 0) {
@@ -79,13 +79,11 @@ static enum verdict judge(const struct waiting *waiting, const struct child *chi
             child->handoff_index == 0) { /* one that is asked for its state is about to move */
             return VERDICT_REACHED;
         }
-        if (child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
+        if (child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED)
             return VERDICT_NEVER;
-        }
-        if (child->node != NULL || child->turn != TURN_NONE) { return VERDICT_NOT_YET; }
-        if (child->state == BROOD__CHILD_STATE__COMPLETED && child->epoch != waiting->over_epoch) {
+        if (child->node != NULL || child->turn != TURN_NONE) return VERDICT_NOT_YET;
+        if (child->state == BROOD__CHILD_STATE__COMPLETED && child->epoch != waiting->over_epoch)
             return VERDICT_REACHED; /* it ran, and is done already */
-        }
         /* What was written here has spent its restart_limit, or can start nowhere. One that is
          * moved during its back-off has not: it waits for the rest of it. */
         if (over || (child->state == BROOD__CHILD_STATE__BACKOFF && child->exhausted > 0 &&
@@ -96,7 +94,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child *chi
                    ? VERDICT_UNPLACED
                    : VERDICT_NOT_YET;
     case CHILD_WAIT_STOPPED:
-        if (child->node == NULL && over) { return VERDICT_REACHED; }
+        if (child->node == NULL && over) return VERDICT_REACHED;
         /* One that is not restarted for ever may end by itself. */
         return child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                        child->spec->restart == BROOD__RESTART_POLICY__PERMANENT &&
@@ -135,11 +133,8 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
 
 static void answer_gone(struct request *request, const struct waiting *waiting)
 {
-    if (waiting->wait.until == CHILD_WAIT_GONE) {
-        waiting->reached(request, MHD_HTTP_NO_CONTENT);
-    } else {
-        children_answer_none(request, waiting->name);
-    }
+    if (waiting->wait.until == CHILD_WAIT_GONE) waiting->reached(request, MHD_HTTP_NO_CONTENT);
+    else children_answer_none(request, waiting->name);
 }
 
 /* Settles whether one without a node stays so, and when to look again at the latest. */
@@ -151,7 +146,7 @@ static enum verdict weigh(struct request *request, struct waiting *waiting, enum
         request->waiter.deadline_ms = waiting->limit_ms;
         return verdict;
     }
-    if (waiting->unplaced_ms == 0) { waiting->unplaced_ms = now_ms; }
+    if (waiting->unplaced_ms == 0) waiting->unplaced_ms = now_ms;
     request->waiter.deadline_ms = MIN(waiting->limit_ms, waiting->unplaced_ms + PLACING_MS);
     return now_ms >= request->waiter.deadline_ms ? VERDICT_NEVER : VERDICT_NOT_YET;
 }
@@ -166,10 +161,9 @@ static void be_patient(const struct request *request, struct waiting *waiting,
     bool starts = child->state == BROOD__CHILD_STATE__STARTING && child->pid > 0;
     bool stops = child->state == BROOD__CHILD_STATE__STOPPING && !child->unkillable;
 
-    if (starts && waiting->readied == 0) { waiting->readied = fence; }
-    if (waiting->wait.patient && stops && waiting->readied == 0) {
+    if (starts && waiting->readied == 0) waiting->readied = fence;
+    if (waiting->wait.patient && stops && waiting->readied == 0)
         waiting->deadline_ms = MIN(until_ms, last_ms);
-    }
     bool is_own = waiting->wait.patient && starts && fence == waiting->readied;
     waiting->limit_ms = is_own ? last_ms : waiting->deadline_ms;
 }
@@ -191,7 +185,7 @@ static enum verdict settle(struct request *request, struct waiting *waiting,
         waiting->fence = child_fence(child);
         waiting->running_ms = now_ms - MIN(before_ms, now_ms);
     }
-    if (now_ms >= waiting->running_ms + stable_ms) { return VERDICT_REACHED; }
+    if (now_ms >= waiting->running_ms + stable_ms) return VERDICT_REACHED;
     request->waiter.deadline_ms = MIN(waiting->limit_ms, waiting->running_ms + stable_ms);
     return VERDICT_NOT_YET;
 }
@@ -233,9 +227,9 @@ static void look(struct request *request, enum wake_reason reason)
     }
     be_patient(request, waiting, child);
     verdict = judge(waiting, child);
-    if (held && verdict == VERDICT_UNPLACED) { verdict = VERDICT_NOT_YET; }
+    if (held && verdict == VERDICT_UNPLACED) verdict = VERDICT_NOT_YET;
     verdict = weigh(request, waiting, verdict);
-    if (verdict == VERDICT_REACHED) { verdict = settle(request, waiting, child); }
+    if (verdict == VERDICT_REACHED) verdict = settle(request, waiting, child);
     waiting->looked = true;
     if (waiting->generation != 0 && child->generation != waiting->generation) {
         answer_changed(request, waiting);
@@ -249,7 +243,7 @@ static void look(struct request *request, enum wake_reason reason)
         request_wait(request, look);
     }
     child_unref(child);
-    if (node != NULL) { node_unref(node); }
+    if (node != NULL) node_unref(node);
 }
 
 static void free_waiting(struct request *request)

@@ -45,7 +45,7 @@ static void answer_with(struct request *request, unsigned status, struct child *
 
     request->etag = child->modify_index;
     text = render_child(child, node, &size, &kept);
-    if (node != NULL) { node_unref(node); }
+    if (node != NULL) node_unref(node);
     if (kept) {
         response_child_text(request, status, child, text, size);
     } else {
@@ -191,7 +191,7 @@ static void clear_place(void *data)
 {
     struct place *place = data;
     child_unref(place->child);
-    if (place->node != NULL) { node_unref(place->node); }
+    if (place->node != NULL) node_unref(place->node);
 }
 
 /* False: the list is full. */
@@ -202,7 +202,7 @@ static bool add_places(struct list *list, const GArray *places)
         g_autofree char *text = NULL;
         size_t size = 0;
 
-        if (!list_has_room(list)) { return false; }
+        if (!list_has_room(list)) return false;
         text = render_child_text(place->child, place->node, &size);
         list_add(list, place->child->name, text, size);
     }
@@ -221,9 +221,9 @@ bool children_interest(struct request *request, struct waiter_interest *interest
         .group = request_parameter(request, "group"),
         .state = -1,
     };
-    if (state == NULL) { return true; }
+    if (state == NULL) return true;
     interest->state = render_child_state_from_name(state);
-    if (interest->state >= 0) { return true; }
+    if (interest->state >= 0) return true;
     response_problem(request, FAULT_INVALID, "/state",
                      "query parameter 'state' must be a child's state, such as 'running', not '%s'",
                      state);
@@ -237,14 +237,14 @@ void children_list(struct request *request)
     bool first = true, room = true;
     uint64_t index = 0;
 
-    if (!children_interest(request, &filter) || !list_open(&list, request)) { return; }
+    if (!children_interest(request, &filter) || !list_open(&list, request)) return;
     g_autofree char *after = g_strdup(list.after);
     for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
         GArray *found = g_array_new(FALSE, FALSE, sizeof(struct place));
         g_array_set_clear_func(found, clear_place);
         scan = (struct scan){.filter = &filter, .found = found, .end = true};
         scan.state = request_read_lock(request);
-        if (first) { index = request->shown_index; }
+        if (first) index = request->shown_index;
         state_each_child(scan.state, after, scan_child, &scan);
         g_free(after);
         after = g_strdup(scan.last);
@@ -274,7 +274,7 @@ static void put_done(struct request *request, struct apply_result *result)
     unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
     struct child_wait wait;
 
-    if (!child_wait_parse(request, &wait)) { return; }
+    if (!child_wait_parse(request, &wait)) return;
     if (request->dry_run) {
         children_answer_plan(request, result);
     } else if (wait.until != CHILD_WAIT_NOT) {
@@ -303,8 +303,8 @@ Brood__ChildSpec *children_decode(struct request *request, const char *name, con
     struct fault fault = {.code = FAULT_NONE};
     Brood__ChildSpec *spec = request_decode(request, &brood__child_spec__descriptor);
 
-    if (spec == NULL) { return NULL; }
-    if (name != NULL && spec->name == NULL) { spec->name = g_strdup(name); }
+    if (spec == NULL) return NULL;
+    if (name != NULL && spec->name == NULL) spec->name = g_strdup(name);
     if (name != NULL && strcmp(spec->name, name) != 0) {
         fault_set(&fault, FAULT_INVALID, "/name",
                   "the name in the body is not '%s', as in the path", name);
@@ -321,9 +321,7 @@ void children_set_supervisor(Brood__ChildSpec *spec, const char *supervisor)
 {
     /* protobuf-c marks an unset string by the very pointer of its default, which is not on the
      * heap. */
-    if (spec->supervisor != brood__child_spec__supervisor__default_value) {
-        g_free(spec->supervisor);
-    }
+    if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
     spec->supervisor = g_strdup(supervisor);
     spec_canonicalise(spec);
 }
@@ -335,10 +333,12 @@ void children_put(struct request *request)
     Brood__Condition condition;
     struct child_wait wait;
 
-    if (!child_wait_parse(request, &wait)) { return; } /* before anything happens */
-    if (!writing_condition(request, &condition, &put.condition)) { return; }
+    if (!child_wait_parse(request, &wait)) {
+        return;
+    } /* before anything happens */
+    if (!writing_condition(request, &condition, &put.condition)) return;
     put.spec = children_decode(request, request->arguments[0], NULL);
-    if (put.spec == NULL) { return; }
+    if (put.spec == NULL) return;
     command.kind_case = BROOD__COMMAND__KIND_PUT_CHILD;
     command.put_child = &put;
     writing_propose(request, &command, put_done);
@@ -355,7 +355,7 @@ static void delete_done(struct request *request, struct apply_result *result)
     struct child_wait wait;
     char *text = NULL;
 
-    if (!child_wait_parse(request, &wait)) { return; }
+    if (!child_wait_parse(request, &wait)) return;
     if (wait.until == CHILD_WAIT_GONE && !request->dry_run) {
         if (result->child == NULL) {
             response_empty(request, MHD_HTTP_NO_CONTENT);
@@ -373,6 +373,6 @@ void children_delete(struct request *request)
 {
     struct child_wait wait;
 
-    if (!child_wait_parse(request, &wait)) { return; }
+    if (!child_wait_parse(request, &wait)) return;
     children_request(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL, delete_done);
 }

@@ -31,9 +31,8 @@ static void append_text(GString *out, const char *name, const char *text)
 static const struct server_peer *find_peer(const struct server_peer *peers, size_t count,
                                            uint64_t id)
 {
-    for (size_t i = 0; i < count; i++) {
-        if (peers[i].id == id) { return &peers[i]; }
-    }
+    for (size_t i = 0; i < count; i++)
+        if (peers[i].id == id) return &peers[i];
     return NULL;
 }
 
@@ -73,7 +72,7 @@ static void append_servers(GString *out, struct http_thread *thread, const struc
 static void append_alarm(const char *code, const char *text, void *data)
 {
     GString *out = data;
-    if (out->str[out->len - 1] == '}') { g_string_append_c(out, ','); }
+    if (out->str[out->len - 1] == '}') g_string_append_c(out, ',');
     g_string_append_c(out, '{');
     append_text(out, "code", code);
     g_string_append_c(out, ',');
@@ -203,7 +202,7 @@ static Brood__ServerRequest *decode_server_request(struct request *request)
 {
     const ProtobufCMessageDescriptor *type = &brood__server_request__descriptor;
     Brood__ServerRequest *asked = request_decode_tolerant(request, type);
-    if (asked == NULL || asked->token != NULL) { return asked; }
+    if (asked == NULL || asked->token != NULL) return asked;
     brood__server_request__free_unpacked(asked, NULL);
     return request_decode(request, type);
 }
@@ -214,7 +213,7 @@ void cluster_add_server(struct request *request)
     Brood__AddServer add = BROOD__ADD_SERVER__INIT;
     Brood__ServerRequest *asked = decode_server_request(request);
 
-    if (asked == NULL) { return; }
+    if (asked == NULL) return;
     if (check_server(request, asked)) {
         request->number = add.id = asked->id;
         add.raft = asked->raft;
@@ -259,10 +258,10 @@ void cluster_put_release(struct request *request)
     Brood__Command command = BROOD__COMMAND__INIT;
     Brood__PutServerRelease put = BROOD__PUT_SERVER_RELEASE__INIT;
 
-    if (!read_server_id(request)) { return; }
+    if (!read_server_id(request)) return;
     put.id = request->number;
     put.release = request_decode_tolerant(request, &brood__server_release__descriptor);
-    if (put.release == NULL) { return; }
+    if (put.release == NULL) return;
     if (!is_version(put.release->version)) {
         response_problem(request, FAULT_INVALID, "/version",
                          "'version' is a release such as 0.1.0, of at most %d bytes", VERSION_MAX);
@@ -290,7 +289,7 @@ void cluster_remove_server(struct request *request)
     Brood__Command command = BROOD__COMMAND__INIT;
     Brood__RemoveServer remove = BROOD__REMOVE_SERVER__INIT;
 
-    if (!request_check_empty(request) || !read_server_id(request)) { return; }
+    if (!request_check_empty(request) || !read_server_id(request)) return;
     remove.id = request->number;
     command.kind_case = BROOD__COMMAND__KIND_REMOVE_SERVER;
     command.remove_server = &remove;
@@ -304,11 +303,9 @@ static bool has_heir(struct http_thread *thread)
     size_t count = operations_peers(thread->operations, peers, PEERS_MAX);
     uint64_t own_id = http_thread_status(thread)->id;
 
-    for (size_t i = 0; i < count; i++) {
-        if (peers[i].id != own_id && peers[i].reachable && strcmp(peers[i].role, "voter") == 0) {
+    for (size_t i = 0; i < count; i++)
+        if (peers[i].id != own_id && peers[i].reachable && strcmp(peers[i].role, "voter") == 0)
             return true;
-        }
-    }
     return false;
 }
 
@@ -316,7 +313,7 @@ void cluster_transfer(struct request *request)
 {
     const struct http_options *options = &request->thread->server->options;
 
-    if (!request_check_empty(request)) { return; }
+    if (!request_check_empty(request)) return;
     if (options->transfer == NULL) {
         response_problem(request, FAULT_CONFLICT, "", "this server cannot hand leadership over");
         return;
@@ -326,6 +323,6 @@ void cluster_transfer(struct request *request)
                          "nobody can take over: no other server that votes can be reached");
         return;
     }
-    if (!request->dry_run) { options->transfer(options->transfer_data); }
+    if (!request->dry_run) options->transfer(options->transfer_data);
     response_empty(request, MHD_HTTP_ACCEPTED);
 }

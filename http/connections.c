@@ -16,7 +16,7 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
         connection = g_new0(struct connection, 1);
         connection->handle = handle;
         connection->next = thread->connections;
-        if (connection->next != NULL) { connection->next->previous = connection; }
+        if (connection->next != NULL) connection->next->previous = connection;
         thread->connections = connection;
         *context = connection;
         return;
@@ -27,12 +27,9 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
         void *state = connection->request;
         request_completed(thread, handle, &state, MHD_REQUEST_TERMINATED_READ_ERROR);
     }
-    if (connection->next != NULL) { connection->next->previous = connection->previous; }
-    if (connection->previous != NULL) {
-        connection->previous->next = connection->next;
-    } else {
-        thread->connections = connection->next;
-    }
+    if (connection->next != NULL) connection->next->previous = connection->previous;
+    if (connection->previous != NULL) connection->previous->next = connection->next;
+    else thread->connections = connection->next;
     *context = NULL;
     g_free(connection);
 }
@@ -64,7 +61,7 @@ void connections_sweep(struct http_thread *thread)
         struct request *request = connection->request;
         next = connection->next;
         waiting += request != NULL && request->suspended;
-        if (!connections_is_closed(connection->handle)) { continue; }
+        if (!connections_is_closed(connection->handle)) continue;
         if (request != NULL && request->begun) {
             request_client_gone(request);
         } else {

@@ -28,19 +28,17 @@ struct departure {
 
 static void tell_servers(const struct departure *departure)
 {
-    if (departure->options.servers == NULL) { return; }
+    if (departure->options.servers == NULL) return;
     GPtrArray *found = g_ptr_array_new();
     const struct state *state = operations_read_lock(departure->options.operations);
     g_autofree char *cluster_id = g_strdup(state_settings(state).cluster_id);
-    for (size_t i = 0; i < state_server_count(state); i++) {
+    for (size_t i = 0; i < state_server_count(state); i++)
         g_ptr_array_add(found, g_strdup(state_server(state, i)->http));
-    }
     operations_read_unlock(departure->options.operations);
     g_ptr_array_add(found, NULL);
     g_auto(GStrv) addresses = (char **)g_ptr_array_free(found, FALSE);
-    if (addresses[0] != NULL) {
+    if (addresses[0] != NULL)
         departure->options.servers(departure->options.servers_data, cluster_id, addresses);
-    }
 }
 
 /* Is it a reason to ask? Copies what is asked for and about. */
@@ -61,13 +59,10 @@ static GPtrArray *look(struct departure *departure)
     if (!status.leads && (silent || self == NULL || self->leaving)) {
         for (size_t i = 0; i < state_server_count(state); i++) {
             const Brood__ServerRecord *server = state_server(state, i);
-            if (server->id != departure->options.id) {
-                g_ptr_array_add(found, g_strdup(server->http));
-            }
+            if (server->id != departure->options.id) g_ptr_array_add(found, g_strdup(server->http));
         }
-        for (size_t i = 0; departure->addresses[i] != NULL; i++) {
+        for (size_t i = 0; departure->addresses[i] != NULL; i++)
             g_ptr_array_add(found, g_strdup(departure->addresses[i]));
-        }
     }
     operations_read_unlock(departure->options.operations);
     return found;
@@ -87,9 +82,8 @@ static bool says_removed(const struct departure *departure, const cJSON *answer)
     cJSON_ArrayForEach(server, servers)
     {
         const cJSON *number = cJSON_GetObjectItemCaseSensitive(server, "id");
-        if (!cJSON_IsNumber(number) || number->valuedouble == (double)departure->options.id) {
+        if (!cJSON_IsNumber(number) || number->valuedouble == (double)departure->options.id)
             return false;
-        }
     }
     return true;
 }
@@ -108,14 +102,13 @@ static void on_self(const struct client_answer *answer, void *data)
 {
     struct departure *departure = data;
     struct fault fault;
-    if (!take_answer(departure, answer) || departure->cluster_id != NULL) { return; }
+    if (!take_answer(departure, answer) || departure->cluster_id != NULL) return;
     Brood__ServerSelf *other = (Brood__ServerSelf *)json_decode_tolerant(
         &brood__server_self__descriptor, answer->body, answer->size, &fault);
-    if (other == NULL) { return; }
+    if (other == NULL) return;
     g_autofree char *name = bootstrap_cluster_name(other);
-    if (name != NULL && g_strcmp0(name, departure->cluster_name) == 0) {
+    if (name != NULL && g_strcmp0(name, departure->cluster_name) == 0)
         departure->cluster_id = g_strdup(other->cluster_id);
-    }
     brood__server_self__free_unpacked(other, NULL);
 }
 
@@ -123,7 +116,7 @@ static void on_cluster(const struct client_answer *answer, void *data)
 {
     struct departure *departure = data;
     struct fault fault;
-    if (!take_answer(departure, answer)) { return; }
+    if (!take_answer(departure, answer)) return;
     cJSON *document = json_parse(answer->body, answer->size, &fault);
     if (document != NULL && says_removed(departure, document)) {
         departure->told = true;
@@ -160,7 +153,7 @@ static void tell_release(struct departure *departure)
         return;
     }
     operations_status(departure->options.operations, &status);
-    if (status.leader_http[0] == '\0' || release_is_known(departure)) { return; }
+    if (status.leader_http[0] == '\0' || release_is_known(departure)) return;
     g_autofree char *url =
         g_strdup_printf("http://%s/v1/cluster/servers/%" G_GUINT64_FORMAT "/release",
                         status.leader_http, departure->options.id);
@@ -183,7 +176,7 @@ static void on_look(uv_timer_t *timer)
     struct departure *departure = timer->data;
     tell_servers(departure);
     tell_release(departure);
-    if (departure->asked > 0 || departure->told) { return; }
+    if (departure->asked > 0 || departure->told) return;
     g_autoptr(GPtrArray) addresses = look(departure);
     bool named = departure->cluster_id != NULL;
     for (guint i = 0; i < addresses->len; i++) {
@@ -256,7 +249,7 @@ struct departure *departure_open(const struct departure_options *options, GError
 
 void departure_close(struct departure *departure)
 {
-    if (departure == NULL) { return; }
+    if (departure == NULL) return;
     uv_async_send(&departure->stop);
     pthread_join(departure->thread, NULL);
     departure_free(departure);

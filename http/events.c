@@ -43,11 +43,10 @@ static bool take_events(struct request *request, struct stream *stream, GPtrArra
     for (uint64_t position = events_after(ring, stream->index); whole && position < end;
          position++) {
         const struct event *event = events_at(ring, position);
-        if (events->len >= EVENTS_AT_ONCE && event->index != stream->index) { break; }
+        if (events->len >= EVENTS_AT_ONCE && event->index != stream->index) break;
         stream->index = event->index;
-        if (waiter_interest_matches(&interest, event, NULL)) {
+        if (waiter_interest_matches(&interest, event, NULL))
             g_ptr_array_add(events, event_ref(event));
-        }
     }
     operations_read_unlock(request->thread->operations);
     return whole;
@@ -61,9 +60,8 @@ static void append_event(struct stream *stream, const struct event *event, bool 
     g_autofree char *text = render_event(event, &size);
 
     if (stream->sse) {
-        if (last_of_index) {
+        if (last_of_index)
             g_string_append_printf(stream->out, "id: %" G_GUINT64_FORMAT "\n", event->index);
-        }
         g_string_append(stream->out, "data: ");
     }
     g_string_append_len(stream->out, text, (gssize)size);
@@ -77,7 +75,7 @@ static void fill(struct request *request, struct stream *stream)
     g_string_truncate(stream->out, 0);
     stream->sent = 0;
     if (!take_events(request, stream, events)) { /* too slow */
-        if (stream->sse) { g_string_append(stream->out, ": too slow, events were missed\n\n"); }
+        if (stream->sse) g_string_append(stream->out, ": too slow, events were missed\n\n");
         stream->over = true;
         return;
     }
@@ -86,13 +84,13 @@ static void fill(struct request *request, struct stream *stream)
         const struct event *next = i + 1 < events->len ? events->pdata[i + 1] : NULL;
         append_event(stream, event, next == NULL || next->index != event->index);
     }
-    if (events->len == 0 && !stream->follow) { stream->over = true; }
+    if (events->len == 0 && !stream->follow) stream->over = true;
 }
 
 static void stream_woken(struct request *request, enum wake_reason reason)
 {
     struct stream *stream = request->data;
-    if (reason == WAKE_TIME && stream->sse) { g_string_append(stream->out, ": still here\n\n"); }
+    if (reason == WAKE_TIME && stream->sse) g_string_append(stream->out, ": still here\n\n");
     request_resume_stream(request);
 }
 
@@ -114,15 +112,15 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
     size_t size = 0;
     (void)position;
 
-    if (request->client_gone) { return MHD_CONTENT_READER_END_WITH_ERROR; }
-    if (stream->sent == stream->out->len && !stream->over) { fill(request, stream); }
+    if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (stream->sent == stream->out->len && !stream->over) fill(request, stream);
     size = MIN(size_max, stream->out->len - stream->sent);
     if (size > 0) {
         memcpy(out, stream->out->str + stream->sent, size);
         stream->sent += size;
         return (ssize_t)size;
     }
-    if (stream->over || request->thread->closing) { return MHD_CONTENT_READER_END_OF_STREAM; }
+    if (stream->over || request->thread->closing) return MHD_CONTENT_READER_END_OF_STREAM;
     wait_for_events(request, stream);
     return 0;
 }
@@ -143,9 +141,8 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
     words = g_strsplit(text, ",", -1);
     for (char **word = words; *word != NULL; word++) {
         size_t i = 0;
-        while (i < G_N_ELEMENTS(names) && strcmp(names[i], *word) != 0) {
+        while (i < G_N_ELEMENTS(names) && strcmp(names[i], *word) != 0)
             i++;
-        }
         if (i == G_N_ELEMENTS(names)) {
             return fault_set(fault, FAULT_INVALID, "/topic",
                              "query parameter 'topic' takes child, node, cluster, supervisor, "
@@ -193,7 +190,7 @@ static void answer_stream(struct request *request, const struct stream *asked)
                                                                       read_stream, request, NULL);
 
     stream->out = g_string_sized_new(1024);
-    if (stream->sse) { g_string_append(stream->out, "retry: 1000\n\n"); }
+    if (stream->sse) g_string_append(stream->out, "retry: 1000\n\n");
     request->data = stream;
     request->data_free = free_stream;
     request->answered_with_stream = true;
@@ -240,7 +237,7 @@ void events_get(struct request *request)
         response_fault(request, &fault);
         return;
     }
-    if (reading_refuses_lost(request, after, "/after")) { return; }
+    if (reading_refuses_lost(request, after, "/after")) return;
     reading_check_index(request, after, "/after", open_stream);
 }
 
@@ -274,9 +271,8 @@ void children_events(struct request *request)
     for (uint64_t end = events_end_position(ring), first = events_after(ring, after);
          end > first && events->len < limit; end--) {
         const struct event *event = events_at(ring, end - 1);
-        if (event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0) {
+        if (event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0)
             g_ptr_array_add(events, event_ref(event));
-        }
     }
     request_read_unlock(request);
     if (!known && events->len == 0) {
@@ -287,7 +283,7 @@ void children_events(struct request *request)
     for (guint i = events->len; i > 0; i--) {
         g_autofree char *text = render_event(events->pdata[i - 1], &size);
         g_string_append_len(out, text, (gssize)size);
-        if (i > 1) { g_string_append_c(out, ','); }
+        if (i > 1) g_string_append_c(out, ',');
     }
     g_string_append(out, "],\"next_cursor\":null}");
     size = out->len;

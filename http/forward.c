@@ -42,9 +42,8 @@ static void on_header(struct client_call *call, const char *line, void *data)
 {
     struct forwarded *forwarded = ((struct request *)data)->data;
     (void)call;
-    if (forwarded != NULL && strchr(line, ':') != NULL && is_passed_on(line)) {
+    if (forwarded != NULL && strchr(line, ':') != NULL && is_passed_on(line))
         g_ptr_array_add(forwarded->headers, g_strdup(line));
-    }
 }
 
 static void pass_on(struct request *request, const struct client_answer *answer)
@@ -80,7 +79,7 @@ static void show_here(struct request *request)
 
     for (guint i = 0; i < forwarded->headers->len; i++) {
         const char *line = forwarded->headers->pdata[i];
-        if (g_ascii_strncasecmp(line, name, strlen(name)) != 0) { continue; }
+        if (g_ascii_strncasecmp(line, name, strlen(name)) != 0) continue;
         revision = g_ascii_strtoull(line + strlen(name), NULL, 10);
     }
     free_forwarded(request);
@@ -101,9 +100,9 @@ static bool wait_for_leader(struct request *request)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread);
 
-    if (request->forwarded || g_str_has_prefix(request->raw, "/v1/agents/")) { return false; }
-    if (request->leader_by_ms == 0) { request->leader_by_ms = now_ms + LEADER_MS; }
-    if (now_ms >= request->leader_by_ms) { return false; }
+    if (request->forwarded || g_str_has_prefix(request->raw, "/v1/agents/")) return false;
+    if (request->leader_by_ms == 0) request->leader_by_ms = now_ms + LEADER_MS;
+    if (now_ms >= request->leader_by_ms) return false;
     if (request->data_free == free_forwarded) {
         free_forwarded(request);
         request->data_free = NULL;
@@ -125,26 +124,26 @@ static void forward_done(const struct client_answer *answer, void *data)
 {
     struct request *request = data;
 
-    if (request->call == NULL) { return; } /* the request has ended before */
+    if (request->call == NULL) {
+        return;
+    } /* the request has ended before */
     request->call = NULL;
     switch (answer->outcome) {
     case CLIENT_ANSWERED:
-        if (is_no_leader(answer) && wait_for_leader(request)) { break; }
-        if (request->route->kind == ROUTE_WHOLE && answer->status == MHD_HTTP_OK) {
+        if (is_no_leader(answer) && wait_for_leader(request)) break;
+        if (request->route->kind == ROUTE_WHOLE && answer->status == MHD_HTTP_OK)
             show_here(request);
-        } else {
-            pass_on(request, answer);
-        }
+        else pass_on(request, answer);
         break;
     case CLIENT_UNREACHABLE:
-        if (wait_for_leader(request)) { break; }
+        if (wait_for_leader(request)) break;
         response_problem(request, FAULT_NO_LEADER, "", "the leader cannot be reached: %s",
                          answer->error);
         break;
     case CLIENT_BROKEN:
     case CLIENT_CANCELLED:
         if (request->method == HTTP_GET) {
-            if (wait_for_leader(request)) { break; }
+            if (wait_for_leader(request)) break;
             response_problem(request, FAULT_UNAVAILABLE, "", "the leader did not answer: %s",
                              answer->error);
         } else {
@@ -160,13 +159,14 @@ static uint64_t longest_ms(const struct request *request)
 {
     uint64_t wait_ms = 0, timeout_ms = 0;
     const char *until = request_parameter(request, "wait");
-    if (request->route->kind == ROUTE_WRITE && until == NULL) { return FORWARD_MS; }
-    if (until != NULL && request_parameter(request, "timeout_ms") == NULL) {
+    if (request->route->kind == ROUTE_WRITE && until == NULL) return FORWARD_MS;
+    if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
         return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
-    }
     target_number(&request->target, "wait_ms", 0, UINT64_MAX / 4, &wait_ms, NULL);
     target_number(&request->target, "timeout_ms", 0, UINT64_MAX / 4, &timeout_ms, NULL);
-    if (wait_ms == 0) { wait_ms = 30000; } /* the default of both */
+    if (wait_ms == 0) {
+        wait_ms = 30000;
+    } /* the default of both */
     wait_ms = MIN(wait_ms, 600000);
     timeout_ms = MIN(timeout_ms, 600000);
     return FORWARD_MS + MAX(wait_ms + wait_ms / 16, timeout_ms);
@@ -182,12 +182,11 @@ static void send_on(struct request *request, const char *leader)
 
     for (size_t i = 0; i < G_N_ELEMENTS(request_headers); i++) {
         const char *value = request_header(request, request_headers[i]);
-        if (value == NULL) { continue; }
+        if (value == NULL) continue;
         g_ptr_array_add(headers, g_strdup_printf("%s: %s", request_headers[i], value));
     }
-    if (request->body != NULL && request_header(request, "Content-Type") == NULL) {
+    if (request->body != NULL && request_header(request, "Content-Type") == NULL)
         g_ptr_array_add(headers, g_strdup("Content-Type: application/json"));
-    }
     g_ptr_array_add(headers, g_strdup_printf("X-Request-Id: %s", request->id));
     g_ptr_array_add(headers, g_strdup_printf("X-Brood-Forwarded: %" G_GUINT64_FORMAT,
                                              request->thread->server->options.server_id));
@@ -225,7 +224,7 @@ void forward_heed_leader(struct http_thread *thread)
 {
     uint64_t leader_id = http_thread_status(thread)->leader_id;
 
-    if (leader_id == 0) { return; }
+    if (leader_id == 0) return;
     for (struct request *request = thread->requests, *next = NULL; request != NULL;
          request = next) {
         bool sent = request->call != NULL && request->data_free == free_forwarded;
@@ -269,7 +268,7 @@ void forward_to_leader(struct request *request)
     bool known = status->leader_http[0] != '\0' && status->leader_id != 0 &&
                  status->leader_id != request->thread->server->options.server_id;
 
-    if (!known && !status->failed && wait_for_leader(request)) { return; }
+    if (!known && !status->failed && wait_for_leader(request)) return;
     if (status->leader_http[0] == '\0' || status->leader_id == 0) {
         response_problem(request, FAULT_NO_LEADER, "",
                          status->failed ? "this server has failed and knows no leader: %s"

@@ -37,7 +37,7 @@ static bool list_one(const char *group, size_t members, void *data)
     g_autofree char *text = NULL;
     size_t running = 0, size = 0;
 
-    if (!list_has_room(listing->list)) { return false; }
+    if (!list_has_room(listing->list)) return false;
     state_each_member(listing->state, group, NULL, count_running, &running);
     text = render_group(group, members, running, &size);
     list_add(listing->list, group, text, size);
@@ -49,7 +49,7 @@ void groups_list(struct request *request)
     struct list list;
     struct listing listing = {.list = &list};
 
-    if (!list_open(&list, request)) { return; }
+    if (!list_open(&list, request)) return;
     listing.state = request_read_lock(request);
     state_each_group(listing.state, list.after, list_one, &listing);
     request_read_unlock(request);
@@ -64,9 +64,9 @@ bool group_interest(struct request *request, struct waiter_interest *interest)
 
     *interest = (struct waiter_interest){
         .kind = WAITER_CHILDREN, .group = request->arguments[0], .state = -1};
-    if (state == NULL) { return true; }
+    if (state == NULL) return true;
     interest->state = render_child_state_from_name(state);
-    if (interest->state >= 0) { return true; }
+    if (interest->state >= 0) return true;
     response_problem(request, FAULT_INVALID, "/state",
                      "query parameter 'state' must be a child's state, such as 'running', not '%s'",
                      state);
@@ -97,7 +97,7 @@ static bool scan_member(const struct child *child, void *data)
     struct scan *scan = data;
     struct member member = {.node = NULL};
 
-    if (scan->wanted >= 0 && (int)child->state != scan->wanted) { return true; }
+    if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
     member.child = child_ref(child);
     if (child->node != NULL) {
         const struct node *node = state_node(scan->state, child->node);
@@ -161,7 +161,7 @@ static void change(struct request *request, bool leave)
     Brood__Command command = BROOD__COMMAND__INIT;
     Brood__PutMember member = BROOD__PUT_MEMBER__INIT;
 
-    if (!request_check_empty(request)) { return; }
+    if (!request_check_empty(request)) return;
     member.group = (char *)request->arguments[0];
     member.name = (char *)request->arguments[1];
     member.has_leave = leave;

@@ -32,13 +32,12 @@ static bool resolve(const char *listen, struct sockaddr_storage *address, sockle
     g_autofree char *host = NULL;
     int code = 0;
 
-    if (colon == NULL || colon == listen) {
+    if (colon == NULL || colon == listen)
         return listen_fault(error, listen, "the address must be host:port", "port is missing");
-    }
     host = listen[0] == '[' && colon[-1] == ']' ? g_strndup(listen + 1, colon - listen - 2)
                                                 : g_strndup(listen, colon - listen);
     code = getaddrinfo(host, colon + 1, &hints, &found);
-    if (code != 0) { return listen_fault(error, listen, "find the address", gai_strerror(code)); }
+    if (code != 0) return listen_fault(error, listen, "find the address", gai_strerror(code));
     memcpy(address, found->ai_addr, found->ai_addrlen);
     *size = found->ai_addrlen;
     freeaddrinfo(found);
@@ -83,22 +82,21 @@ static bool bind_all(const char *listen_on, int *fds, unsigned count, unsigned *
     unsigned bound = 0;
 
     memset(&address, 0, sizeof address);
-    if (!resolve(listen_on, &address, &size, error)) { return false; }
+    if (!resolve(listen_on, &address, &size, error)) return false;
     if (count > 1) { /* sockets that share a port would also share it with another server */
         int probe = bind_socket(listen_on, &address, size, false, error);
-        if (probe < 0) { return false; }
+        if (probe < 0) return false;
         close(probe);
     }
     for (; bound < count; bound++) {
         fds[bound] = bind_socket(listen_on, &address, size, count > 1, error);
-        if (fds[bound] < 0) { goto close_bound; }
+        if (fds[bound] < 0) goto close_bound;
     }
     *port = ntohs(*port_of(&address));
     return true;
 close_bound:
-    while (bound > 0) {
+    while (bound > 0)
         close(fds[--bound]);
-    }
     return false;
 }
 
@@ -107,9 +105,8 @@ close_bound:
 static void state_changed(void *data)
 {
     struct http_server *server = data;
-    for (unsigned i = 0; i < server->thread_count; i++) {
+    for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_notify(&server->threads[i]);
-    }
 }
 
 struct http_server *http_server_open(const struct http_options *options,
@@ -123,7 +120,7 @@ struct http_server *http_server_open(const struct http_options *options,
     /* Neither libcurl nor libuv asks send() for it: who writes to a peer that has gone wants EPIPE,
      * not the end of the process. */
     signal(SIGPIPE, SIG_IGN);
-    if (!bind_all(options->listen, fds, count, &port, error)) { return NULL; }
+    if (!bind_all(options->listen, fds, count, &port, error)) return NULL;
     server = g_new0(struct http_server, 1);
     server->options = *options;
     server->options.threads = count;
@@ -138,9 +135,8 @@ struct http_server *http_server_open(const struct http_options *options,
     for (; server->thread_count < count; server->thread_count++) {
         unsigned i = server->thread_count;
         if (!http_thread_open(&server->threads[i], server, i, fds[i], error)) {
-            for (unsigned rest = i + 1; rest < count; rest++) {
+            for (unsigned rest = i + 1; rest < count; rest++)
                 close(fds[rest]);
-            }
             http_server_close(server);
             http_server_free(server);
             return NULL;
@@ -157,18 +153,16 @@ unsigned http_server_port(const struct http_server *server)
 
 void http_server_close(struct http_server *server)
 {
-    if (server == NULL) { return; }
-    for (unsigned i = 0; i < server->thread_count; i++) {
+    if (server == NULL) return;
+    for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_close(&server->threads[i]);
-    }
 }
 
 void http_server_free(struct http_server *server)
 {
-    if (server == NULL) { return; }
-    for (unsigned i = 0; i < server->thread_count; i++) {
+    if (server == NULL) return;
+    for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_clear(&server->threads[i]);
-    }
     g_free(server->threads);
     g_free((char *)server->options.listen);
     g_free((char *)server->options.advertise);

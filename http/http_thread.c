@@ -30,20 +30,18 @@ static void turn(struct http_thread *thread)
 
     uv_idle_stop(&thread->next_turn);
     uv_timer_stop(&thread->turn_timer);
-    if (thread->daemon == NULL) { return; }
+    if (thread->daemon == NULL) return;
     thread->turning = true;
     for (int i = 0; i < TURNS_MAX; i++) {
         thread->turn_wanted = false;
         MHD_run(thread->daemon);
         timed = MHD_get_timeout(thread->daemon, &wait_ms);
-        if (!thread->turn_wanted && (timed != MHD_YES || wait_ms != 0)) { break; }
+        if (!thread->turn_wanted && (timed != MHD_YES || wait_ms != 0)) break;
     }
     thread->turning = false;
-    if (thread->turn_wanted || (timed == MHD_YES && wait_ms == 0)) {
+    if (thread->turn_wanted || (timed == MHD_YES && wait_ms == 0))
         uv_idle_start(&thread->next_turn, on_next_turn);
-    } else if (timed == MHD_YES) {
-        uv_timer_start(&thread->turn_timer, on_turn_timer, wait_ms, 0);
-    }
+    else if (timed == MHD_YES) uv_timer_start(&thread->turn_timer, on_turn_timer, wait_ms, 0);
 }
 
 static void on_next_turn(uv_idle_t *idle)
@@ -125,9 +123,9 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
         return groups;
     }
     found = state_child(operations_read_lock(thread->operations), event->name);
-    if (found != NULL) { *child = child_ref(found); }
+    if (found != NULL) *child = child_ref(found);
     operations_read_unlock(thread->operations);
-    if (*child == NULL) { return groups; }
+    if (*child == NULL) return groups;
     *names = child_groups(*child);
     groups = (struct waiter_groups){true, (const char *const *)(*names)->pdata, (*names)->len};
     return groups;
@@ -152,10 +150,9 @@ static bool take_news(struct http_thread *thread, struct news *news)
     /* A snapshot brings another ring, whose positions are its own. */
     news->missed = thread->events_ring != ring || thread->events_position < first;
     thread->events_ring = ring;
-    if (news->missed || waiters_count(thread->waiters) == 0) { thread->events_position = end; }
-    while (thread->events_position < end && news->events->len < EVENTS_AT_ONCE) {
+    if (news->missed || waiters_count(thread->waiters) == 0) thread->events_position = end;
+    while (thread->events_position < end && news->events->len < EVENTS_AT_ONCE)
         g_ptr_array_add(news->events, event_ref(events_at(ring, thread->events_position++)));
-    }
     operations_read_unlock(thread->operations);
     return news->events->len > 0;
 }
@@ -180,7 +177,7 @@ static void tell_waiters(struct http_thread *thread)
 
     for (bool more = true; more;) {
         more = take_news(thread, &news);
-        if (news.missed) { waiters_wake_all(thread->waiters, woken); }
+        if (news.missed) waiters_wake_all(thread->waiters, woken);
         for (guint i = 0; i < events->len; i++) {
             struct child *child = NULL;
             g_autoptr(GPtrArray) names = NULL;
@@ -212,7 +209,7 @@ void http_thread_notify(struct http_thread *thread)
     g_mutex_lock(&thread->mutex);
     if (!thread->closed && !thread->state_changed) {
         thread->state_changed = true;
-        if (thread->done_first == NULL) { uv_async_send(&thread->async); }
+        if (thread->done_first == NULL) uv_async_send(&thread->async);
     }
     g_mutex_unlock(&thread->mutex);
 }
@@ -252,11 +249,8 @@ static void on_async(uv_async_t *async)
         tell_waiters(thread);
     }
     finish_operations(first);
-    if (close_asked && !thread->closing) {
-        close_thread(thread);
-    } else if (thread->turn_wanted) {
-        turn(thread);
-    }
+    if (close_asked && !thread->closing) close_thread(thread);
+    else if (thread->turn_wanted) turn(thread);
 }
 
 uint64_t http_thread_now_ms(struct http_thread *thread)
@@ -297,9 +291,8 @@ static void log_daemon(void *data, const char *format, va_list arguments)
 static unsigned connections_max(unsigned thread_count)
 {
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) {
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
         return CONNECTIONS_MAX;
-    }
     rlim_t left = limit.rlim_cur > DESCRIPTORS_KEPT ? limit.rlim_cur - DESCRIPTORS_KEPT : 0;
     return (unsigned)CLAMP(left / 2 / thread_count, CONNECTIONS_MIN, CONNECTIONS_MAX);
 }
@@ -329,7 +322,7 @@ static void thread_main(void *data)
 static void close_handle(uv_handle_t *handle, void *data)
 {
     (void)data;
-    if (!uv_is_closing(handle)) { uv_close(handle, NULL); }
+    if (!uv_is_closing(handle)) uv_close(handle, NULL);
 }
 
 static bool open_handles(struct http_thread *thread, GError **error)
@@ -337,15 +330,13 @@ static bool open_handles(struct http_thread *thread, GError **error)
     int epoll_fd = MHD_get_daemon_info(thread->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
     int code = uv_poll_init(&thread->loop, &thread->poll, epoll_fd);
 
-    if (code == 0) { code = uv_async_init(&thread->loop, &thread->async, on_async); }
-    if (code == 0) { code = uv_timer_init(&thread->loop, &thread->turn_timer); }
-    if (code == 0) { code = uv_idle_init(&thread->loop, &thread->next_turn); }
-    if (code == 0) { code = uv_timer_init(&thread->loop, &thread->wait_timer); }
-    if (code == 0) { code = uv_timer_init(&thread->loop, &thread->sweep_timer); }
-    if (code == 0) { code = uv_poll_start(&thread->poll, UV_READABLE, on_ready); }
-    if (code == 0) {
-        code = uv_timer_start(&thread->sweep_timer, on_sweep_timer, SWEEP_MS, SWEEP_MS);
-    }
+    if (code == 0) code = uv_async_init(&thread->loop, &thread->async, on_async);
+    if (code == 0) code = uv_timer_init(&thread->loop, &thread->turn_timer);
+    if (code == 0) code = uv_idle_init(&thread->loop, &thread->next_turn);
+    if (code == 0) code = uv_timer_init(&thread->loop, &thread->wait_timer);
+    if (code == 0) code = uv_timer_init(&thread->loop, &thread->sweep_timer);
+    if (code == 0) code = uv_poll_start(&thread->poll, UV_READABLE, on_ready);
+    if (code == 0) code = uv_timer_start(&thread->sweep_timer, on_sweep_timer, SWEEP_MS, SWEEP_MS);
     if (code != 0) {
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "start an HTTP thread: %s",
                     uv_strerror(code));
@@ -374,7 +365,7 @@ static void close_thread(struct http_thread *thread)
 {
     int listen_fd = MHD_quiesce_daemon(thread->daemon);
 
-    if (listen_fd >= 0) { close(listen_fd); }
+    if (listen_fd >= 0) close(listen_fd);
     thread->closing = true;
     g_mutex_lock(&thread->mutex);
     thread->closed = true; /* operations that come back from now on find nobody */
@@ -384,9 +375,8 @@ static void close_thread(struct http_thread *thread)
         next = request->next;
         request_abort(request);
     }
-    for (int i = 0; i < CLOSE_TURNS; i++) {
+    for (int i = 0; i < CLOSE_TURNS; i++)
         MHD_run(thread->daemon);
-    }
     uv_poll_stop(&thread->poll);
     uv_idle_stop(&thread->next_turn);
     MHD_stop_daemon(thread->daemon);
@@ -416,9 +406,9 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
         goto close_loop;
     }
     /* Taken from here on: closed with the daemon. */
-    if (!open_handles(thread, error)) { goto stop_daemon; }
+    if (!open_handles(thread, error)) goto stop_daemon;
     thread->client = client_open(&thread->loop, error);
-    if (thread->client == NULL) { goto stop_daemon; }
+    if (thread->client == NULL) goto stop_daemon;
     if (uv_thread_create(&thread->thread, thread_main, thread) != 0) {
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "create an HTTP thread");
         client_close(thread->client, client_closed, thread);
@@ -434,7 +424,7 @@ close_loop:
     uv_run(&thread->loop, UV_RUN_DEFAULT);
     uv_loop_close(&thread->loop);
 close_fd:
-    if (listen_fd >= 0) { close(listen_fd); }
+    if (listen_fd >= 0) close(listen_fd);
     waiters_free(thread->waiters);
     g_mutex_clear(&thread->mutex);
     return false;
@@ -442,7 +432,7 @@ close_fd:
 
 void http_thread_close(struct http_thread *thread)
 {
-    if (!thread->started) { return; }
+    if (!thread->started) return;
     g_mutex_lock(&thread->mutex);
     thread->close_asked = true;
     uv_async_send(&thread->async);

@@ -68,7 +68,7 @@ static bool write_document(struct join *join, GError **error)
     size_t size;
     kept.has_tls = kept.has_peer_secret = false; /* the next start may have other flags */
     g_autofree char *text = json_encode_text(&kept.base, &size);
-    if (!new_file_replace(join->path, text, size, error)) { return false; }
+    if (!new_file_replace(join->path, text, size, error)) return false;
     join->written = true;
     /* Only now: what was shown must not be forgotten by a crash. */
     show(join, json_encode_text(&join->self->base, &size));
@@ -82,7 +82,7 @@ static bool read_document(struct join *join, const struct join_options *options,
     struct fault fault;
     size_t size;
     if (!g_file_get_contents(join->path, &text, &size, &read_error)) {
-        if (g_error_matches(read_error, G_FILE_ERROR, G_FILE_ERROR_NOENT)) { return true; }
+        if (g_error_matches(read_error, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return true;
         g_propagate_error(error, g_steal_pointer(&read_error));
         return false;
     }
@@ -107,7 +107,7 @@ static bool read_document(struct join *join, const struct join_options *options,
         join->written = true;
     }
     brood__server_self__free_unpacked(kept, NULL);
-    if (contradiction == NULL) { return true; }
+    if (contradiction == NULL) return true;
     g_set_error(error, JOIN_ERROR, 0, "'%s' %s", join->path, contradiction);
     return false;
 }
@@ -119,9 +119,8 @@ struct join *join_open(const struct join_options *options, GError **error)
     join->addresses = g_strsplit(options->addresses != NULL ? options->addresses : "", ",", -1);
     pthread_mutex_init(&join->self_mutex, NULL);
     join->expect = options->expect;
-    if (join->expect > 0) {
+    if (join->expect > 0)
         g_snprintf(join->expected_text, sizeof join->expected_text, ", %u in all", join->expect);
-    }
     join->self = join_document_new(options);
     pthread_mutex_init(&join->mutex, NULL);
     show_unwritten(join);
@@ -141,7 +140,7 @@ struct join *join_open(const struct join_options *options, GError **error)
 
 void join_close(struct join *join)
 {
-    if (join == NULL) { return; }
+    if (join == NULL) return;
     brood__server_self__free_unpacked(join->self, NULL);
     pthread_mutex_destroy(&join->mutex);
     pthread_mutex_destroy(&join->self_mutex);
@@ -181,7 +180,7 @@ char *join_cluster_name(const struct join *join)
 static void add_other(const struct join *join, GPtrArray *found, const char *address)
 {
     bool own = address == NULL || *address == '\0' || g_strcmp0(address, join->self->http) == 0;
-    if (own || g_ptr_array_find_with_equal_func(found, address, g_str_equal, NULL)) { return; }
+    if (own || g_ptr_array_find_with_equal_func(found, address, g_str_equal, NULL)) return;
     g_ptr_array_add(found, g_strdup(address));
 }
 
@@ -189,15 +188,12 @@ char **join_other_addresses(struct join *join)
 {
     GPtrArray *found = g_ptr_array_new();
     pthread_mutex_lock(&join->self_mutex);
-    for (size_t i = 0; join->addresses[i] != NULL; i++) {
+    for (size_t i = 0; join->addresses[i] != NULL; i++)
         add_other(join, found, join->addresses[i]);
-    }
-    for (size_t i = 0; i < join->self->n_members; i++) {
+    for (size_t i = 0; i < join->self->n_members; i++)
         add_other(join, found, join->self->members[i]->http);
-    }
-    for (size_t i = 0; i < join->self->n_known; i++) {
+    for (size_t i = 0; i < join->self->n_known; i++)
         add_other(join, found, join->self->known[i]);
-    }
     pthread_mutex_unlock(&join->self_mutex);
     g_ptr_array_add(found, NULL);
     return (char **)g_ptr_array_free(found, FALSE);
@@ -213,10 +209,9 @@ char *join_cluster_id(struct join *join)
 
 static bool is_known(const Brood__ServerSelf *self, char *const *addresses)
 {
-    if (g_strv_length((char **)addresses) != self->n_known) { return false; }
-    for (size_t i = 0; i < self->n_known; i++) {
-        if (strcmp(addresses[i], self->known[i]) != 0) { return false; }
-    }
+    if (g_strv_length((char **)addresses) != self->n_known) return false;
+    for (size_t i = 0; i < self->n_known; i++)
+        if (strcmp(addresses[i], self->known[i]) != 0) return false;
     return true;
 }
 
@@ -228,14 +223,13 @@ void join_note_servers(void *data, const char *cluster_id, char *const *addresse
     if (!is_known(join->self, addresses) || g_strcmp0(join->self->cluster_id, cluster_id) != 0) {
         g_free(join->self->cluster_id);
         join->self->cluster_id = g_strdup(cluster_id);
-        for (size_t i = 0; i < join->self->n_known; i++) {
+        for (size_t i = 0; i < join->self->n_known; i++)
             g_free(join->self->known[i]);
-        }
         g_free(join->self->known);
         join->self->known = g_strdupv((char **)addresses);
         join->self->n_known = g_strv_length((char **)addresses);
         /* On a full disk the next change writes it. */
-        if (!write_document(join, &error)) { g_warning("%s", error->message); }
+        if (!write_document(join, &error)) g_warning("%s", error->message);
     }
     pthread_mutex_unlock(&join->self_mutex);
 }
@@ -252,7 +246,7 @@ static void stop_waiting(struct join *join)
 static void say(struct join *join)
 {
     uint64_t now = uv_now(&join->loop);
-    if (join->said_ms != 0 && now < join->said_ms + SAY_MS) { return; }
+    if (join->said_ms != 0 && now < join->said_ms + SAY_MS) return;
     join->said_ms = now;
     if (join->silent->len > 0) {
         g_message("waiting for the first servers%s; no answer from %s", join->expected_text,
@@ -269,7 +263,7 @@ static void learn_cluster(struct join *join)
 {
     for (guint i = 0; i < join->answers->len && join->self->cluster == NULL; i++) {
         const Brood__ServerSelf *other = join->answers->pdata[i];
-        if (g_strcmp0(other->phase, BOOTSTRAP_INITIALISED) != 0) { continue; }
+        if (g_strcmp0(other->phase, BOOTSTRAP_INITIALISED) != 0) continue;
         join->self->cluster = bootstrap_cluster_name(other);
     }
 }
@@ -282,16 +276,14 @@ static bool make_token(struct join *join)
     char token[2 * sizeof random + 1];
     bool knew = join->self->cluster != NULL;
     learn_cluster(join);
-    if (join->self->token != NULL) {
+    if (join->self->token != NULL)
         return knew || join->self->cluster == NULL || write_document(join, &join->error);
-    }
     if (getrandom(random, sizeof random, 0) != sizeof random) {
         g_set_error_literal(&join->error, JOIN_ERROR, 0, "cannot read random bytes");
         return false;
     }
-    for (size_t i = 0; i < sizeof random; i++) {
+    for (size_t i = 0; i < sizeof random; i++)
         g_snprintf(token + 2 * i, 3, "%02x", random[i]);
-    }
     join->self->token = g_strdup(token);
     return write_document(join, &join->error);
 }
@@ -302,7 +294,7 @@ static void on_registered(void *data, enum registration_outcome outcome, const c
     uint64_t now = uv_now(&join->loop);
     join->asked -= 1;
     join->next_address += 1;
-    if (join->over) { return; }
+    if (join->over) return;
     if (outcome == REGISTRATION_DONE) {
         g_message("the cluster takes this server in");
         stop_waiting(join);
@@ -335,13 +327,13 @@ static bool decide(struct join *join)
     case BOOTSTRAP_WAIT: say(join); return false;
     case BOOTSTRAP_PREPARE:
     case BOOTSTRAP_AGREE:
-        if (write_document(join, &join->error)) { return true; }
+        if (write_document(join, &join->error)) return true;
         stop_waiting(join);
         return false;
     case BOOTSTRAP_START: stop_waiting(join); return false;
     case BOOTSTRAP_JOIN:
         join->joining = make_token(join);
-        if (!join->joining) { stop_waiting(join); }
+        if (!join->joining) stop_waiting(join);
         return false;
     case BOOTSTRAP_REFUSE:
         g_set_error(&join->error, JOIN_ERROR, 0, "%s", reason);
@@ -384,14 +376,14 @@ static void on_answer(const struct client_answer *answer, void *data)
         g_string_append_printf(join->silent, "%s%s (%s)", join->silent->len > 0 ? ", " : "",
                                question->address, fault.detail);
     }
-    if (join->asked > 0 || join->over) { return; }
+    if (join->asked > 0 || join->over) return;
     while (decide(join)) {}
 }
 
 static void on_ask(uv_timer_t *timer)
 {
     struct join *join = timer->data;
-    if (join->asked > 0) { return; }
+    if (join->asked > 0) return;
     if (join->joining) {
         ask_to_join(join);
         return;
@@ -430,7 +422,7 @@ static void on_stop(void *data)
 
 bool join_wait(struct join *join, GError **error)
 {
-    if (strcmp(join->self->phase, BOOTSTRAP_INITIALISED) == 0) { return true; }
+    if (strcmp(join->self->phase, BOOTSTRAP_INITIALISED) == 0) return true;
     uv_loop_init(&join->loop);
     join->client = client_open(&join->loop, error);
     if (join->client == NULL) {
@@ -443,9 +435,8 @@ bool join_wait(struct join *join, GError **error)
     join->timer.data = join;
     uv_timer_start(&join->timer, on_ask, 0, ASK_MS);
     stop_signals_open(&join->signals, &join->loop, on_stop, join);
-    while (!join->over) {
+    while (!join->over)
         uv_run(&join->loop, UV_RUN_DEFAULT);
-    }
     stop_signals_close(&join->signals);
     uv_close((uv_handle_t *)&join->timer, NULL);
     client_close(join->client, NULL, NULL);
@@ -453,8 +444,8 @@ bool join_wait(struct join *join, GError **error)
     uv_loop_close(&join->loop);
     g_ptr_array_unref(join->answers);
     g_string_free(join->silent, TRUE);
-    if (join->stopped) { return false; }
-    if (join->error == NULL) { return true; }
+    if (join->stopped) return false;
+    if (join->error == NULL) return true;
     g_propagate_error(error, join->error);
     return false;
 }

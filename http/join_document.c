@@ -63,7 +63,7 @@ static Brood__ServerSelf *read_document(const char *path, GError **error)
     g_autofree char *text = NULL;
     struct fault fault;
     size_t size;
-    if (!g_file_get_contents(path, &text, &size, error)) { return NULL; }
+    if (!g_file_get_contents(path, &text, &size, error)) return NULL;
     Brood__ServerSelf *kept = (Brood__ServerSelf *)json_decode_tolerant(
         &brood__server_self__descriptor, text, size, &fault);
     if (kept == NULL) {
@@ -75,7 +75,7 @@ static Brood__ServerSelf *read_document(const char *path, GError **error)
 
 static void replace_address(char **address, const char *with)
 {
-    if (with == NULL) { return; }
+    if (with == NULL) return;
     g_free(*address);
     *address = g_strdup(with);
 }
@@ -86,13 +86,13 @@ bool join_document_readdress(const char *data_dir, const char *raft, const char 
     g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
     Brood__ServerSelf *self = read_document(path, error);
     size_t size;
-    if (self == NULL) { return false; }
+    if (self == NULL) return false;
     /* The first members name the cluster among its servers: it keeps that name. */
-    if (self->cluster == NULL) { self->cluster = bootstrap_cluster_name(self); }
+    if (self->cluster == NULL) self->cluster = bootstrap_cluster_name(self);
     replace_address(&self->raft, raft);
     replace_address(&self->http, http);
     for (size_t i = 0; i < self->n_members; i++) {
-        if (self->members[i]->id != self->id) { continue; }
+        if (self->members[i]->id != self->id) continue;
         replace_address(&self->members[i]->raft, raft);
         replace_address(&self->members[i]->http, http);
     }
@@ -105,7 +105,7 @@ char *join_document_http(const char *data_dir)
 {
     g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
     Brood__ServerSelf *self = read_document(path, NULL);
-    if (self == NULL) { return NULL; }
+    if (self == NULL) return NULL;
     char *http = g_steal_pointer(&self->http);
     brood__server_self__free_unpacked(self, NULL);
     return http;
@@ -116,10 +116,9 @@ uint64_t join_own_id(const char *data_dir, uint64_t given)
     g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
     uint64_t id = given;
     Brood__ServerSelf *kept = read_document(path, NULL);
-    if (kept == NULL) { return given; }
-    for (size_t i = 0; i < kept->n_former_ids; i++) {
-        if (kept->former_ids[i] == given) { id = kept->id; }
-    }
+    if (kept == NULL) return given;
+    for (size_t i = 0; i < kept->n_former_ids; i++)
+        if (kept->former_ids[i] == given) id = kept->id;
     brood__server_self__free_unpacked(kept, NULL);
     return id;
 }

@@ -64,8 +64,8 @@ static void append(struct log_stream *log, const char *bytes, size_t size)
         return;
     }
     for (size_t i = 0; i < size; i++) {
-        if (bytes[i] == '\n' || log->line->len >= LINE_BYTES) { append_line(log); }
-        if (bytes[i] != '\n' && bytes[i] != '\r') { g_string_append_c(log->line, bytes[i]); }
+        if (bytes[i] == '\n' || log->line->len >= LINE_BYTES) append_line(log);
+        if (bytes[i] != '\n' && bytes[i] != '\r') g_string_append_c(log->line, bytes[i]);
     }
 }
 
@@ -76,7 +76,7 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
     size_t size = MIN(size_max, log->out->len - log->sent);
     (void)position;
 
-    if (request->client_gone) { return MHD_CONTENT_READER_END_WITH_ERROR; }
+    if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (size > 0) {
         memcpy(out, log->out->str + log->sent, size);
         log->sent += size;
@@ -87,9 +87,9 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
         }
         return (ssize_t)size;
     }
-    if (log->broken) { return MHD_CONTENT_READER_END_WITH_ERROR; }
-    if (log->over) { return MHD_CONTENT_READER_END_OF_STREAM; }
-    if (request->thread->closing) { return MHD_CONTENT_READER_END_WITH_ERROR; }
+    if (log->broken) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (log->over) return MHD_CONTENT_READER_END_OF_STREAM;
+    if (request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
     request_suspend_stream(request);
     return 0;
 }
@@ -108,7 +108,7 @@ static void start_answer(struct request *request, struct log_stream *log)
     MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
     response_add_headers(request, response);
     request_answer(request, MHD_HTTP_OK, response);
-    if (log->goes_on) { go_on(request, WAKE_EVENT); }
+    if (log->goes_on) go_on(request, WAKE_EVENT);
 }
 
 /* ------------------------------------------------------------------ from the agent */
@@ -118,13 +118,13 @@ static void on_header(struct client_call *call, const char *line, void *data)
     struct request *request = data;
     struct log_stream *log = request->data;
     (void)line;
-    if (request->call == NULL || client_call_status(call) != MHD_HTTP_OK) { return; }
+    if (request->call == NULL || client_call_status(call) != MHD_HTTP_OK) return;
     if (log->lost && log->told) { /* it is back, and does not know what we have of it */
         log->broken = true;
         request_resume_stream(request);
     }
     log->lost = false;
-    if (!log->started && log->may_be_empty) { start_answer(request, log); }
+    if (!log->started && log->may_be_empty) start_answer(request, log);
 }
 
 static bool on_body(struct client_call *call, const char *bytes, size_t size, void *data)
@@ -132,14 +132,13 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
     struct request *request = data;
     struct log_stream *log = request->data;
 
-    if (request->call == NULL || log->broken) { return true; }
+    if (request->call == NULL || log->broken) return true;
     if (client_call_status(call) != MHD_HTTP_OK) {
-        if (log->problem->len < BUFFER_BYTES) {
+        if (log->problem->len < BUFFER_BYTES)
             g_string_append_len(log->problem, bytes, (gssize)size);
-        }
         return true;
     }
-    if (!log->started) { start_answer(request, log); }
+    if (!log->started) start_answer(request, log);
     if (log->out->len - log->sent > BUFFER_BYTES) {
         log->paused = true;
         return false;
@@ -184,14 +183,14 @@ static void log_done(const struct client_answer *answer, void *data)
     struct request *request = data;
     struct log_stream *log = request->data;
 
-    if (request->call == NULL) { return; }
+    if (request->call == NULL) return;
     request->call = NULL;
     if (!log->started) {
         answer_without_output(request, log, answer);
         return;
     }
     log->lost = answer->outcome != CLIENT_ANSWERED;
-    if (log->line->len > 0) { append_line(log); }
+    if (log->line->len > 0) append_line(log);
     if (log->goes_on) {
         log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
         request_resume_stream(request);
@@ -213,7 +212,7 @@ static bool ask_agent(struct request *request, const struct log_stream *log)
         has_agent(node) ? g_strdup_printf("http://%s%s", node->http, log->path) : NULL;
 
     operations_read_unlock(request->thread->operations);
-    if (url == NULL) { return false; }
+    if (url == NULL) return false;
     request->call = client_send(request->thread->client, &(struct client_request){
                                                              .method = "GET",
                                                              .url = url,
@@ -265,8 +264,8 @@ static enum log_turn take_turn(struct request *request, struct log_stream *log)
 
 static void begin_epoch(struct request *request, struct log_stream *log)
 {
-    if (log->line->len > 0) { append_line(log); }
-    if (log->in_line && !log->sse) { append(log, "\n", 1); }
+    if (log->line->len > 0) append_line(log);
+    if (log->in_line && !log->sse) append(log, "\n", 1);
     log->told = log->in_line = log->moved = log->paused = false;
     log->lost = !ask_agent(request, log);
     log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
@@ -275,7 +274,7 @@ static void begin_epoch(struct request *request, struct log_stream *log)
 /* The child has moved on, and its former agent has not ended its answer yet. Is it lost? */
 static bool is_silent(struct log_stream *log, uint64_t now_ms)
 {
-    if (!log->moved || log->paused) { log->heard_ms = now_ms; }
+    if (!log->moved || log->paused) log->heard_ms = now_ms;
     log->moved = true;
     return now_ms >= log->heard_ms + SILENCE_MS;
 }
@@ -386,13 +385,11 @@ static char *first_path(const struct request *request, const struct log_question
         g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, question->epoch);
     } else { /* what another child of this name wrote, which was removed, is not this one's */
         g_string_append_printf(path, "&since=%" G_GUINT64_FORMAT, log->created);
-        if (question->follow) {
-            g_string_append_printf(path, "&until=%" G_GUINT64_FORMAT, log->epoch);
-        }
+        if (question->follow) g_string_append_printf(path, "&until=%" G_GUINT64_FORMAT, log->epoch);
     }
-    if (question->follow) { g_string_append(path, "&follow"); }
-    if (question->timestamps) { g_string_append(path, "&timestamps"); }
-    if (question->positions) { g_string_append(path, "&positions"); }
+    if (question->follow) g_string_append(path, "&follow");
+    if (question->timestamps) g_string_append(path, "&timestamps");
+    if (question->positions) g_string_append(path, "&positions");
     return g_string_free(path, FALSE);
 }
 
@@ -413,7 +410,7 @@ static void ask_first(struct request *request, const struct log_question *questi
         bool started = child->incarnation > 0 || child->node == NULL;
         log->created = child->create_index;
         log->epoch = started ? child->epoch : child->epoch - 1;
-        if (question->from_epoch > 0) { log->epoch = question->from_epoch; }
+        if (question->from_epoch > 0) log->epoch = question->from_epoch;
         /* Of an epoch that is over, nothing means that it is not known here. */
         log->may_be_empty = question->epoch == 0 || (question->follow && child->node != NULL &&
                                                      question->epoch == child->epoch);
@@ -421,7 +418,7 @@ static void ask_first(struct request *request, const struct log_question *questi
         log->path = first_path(request, question, log);
     }
     request_read_unlock(request);
-    if (log->path != NULL && ask_agent(request, log)) { return; }
+    if (log->path != NULL && ask_agent(request, log)) return;
     if (!known) {
         children_answer_none(request, name);
     } else {

@@ -12,11 +12,8 @@
 
 static enum fault_code code_from_name(const char *name)
 {
-    for (int code = FAULT_NONE + 1; name != NULL && code < FAULT_CODES; code++) {
-        if (strcmp(fault_code_name((enum fault_code)code), name) == 0) {
-            return (enum fault_code)code;
-        }
-    }
+    for (int code = FAULT_NONE + 1; name != NULL && code < FAULT_CODES; code++)
+        if (strcmp(fault_code_name((enum fault_code)code), name) == 0) return (enum fault_code)code;
     return FAULT_INTERNAL;
 }
 
@@ -58,13 +55,12 @@ static void to_one(struct request *request, bool call)
     const struct child *child = NULL;
     bool registered = false;
 
-    if (sending == NULL) { return; }
+    if (sending == NULL) return;
     state = request_read_lock(request);
     child = state_child(state, name);
     registered = state_name(state, name) != NULL;
-    if (child != NULL) {
+    if (child != NULL)
         sending_add(sending, child, child->node == NULL ? NULL : state_node(state, child->node));
-    }
     request_read_unlock(request);
     if (registered) {
         response_problem(request, FAULT_CONFLICT, "",
@@ -96,8 +92,8 @@ static void append_replies(const struct sending *sending, bool failed_only, GStr
     for (size_t i = 0; i < sending_count(sending); i++) {
         struct json_text reply = sending_reply(sending, i);
 
-        if (failed_only && sending_succeeded(sending, i)) { continue; }
-        if (!first) { g_string_append_c(text, ','); }
+        if (failed_only && sending_succeeded(sending, i)) continue;
+        if (!first) g_string_append_c(text, ',');
         g_string_append_len(text, reply.text, (gssize)reply.size);
         first = false;
     }
@@ -112,9 +108,8 @@ static void group_finished(struct sending *sending)
         g_string_append(text, "{\"replies\":[");
         append_replies(sending, false, text);
     } else {
-        for (size_t i = 0; i < sending_count(sending); i++) {
+        for (size_t i = 0; i < sending_count(sending); i++)
             count += sending_succeeded(sending, i);
-        }
         g_string_append_printf(text, "{\"count\":%zu,\"failed\":[", count);
         append_replies(sending, true, text);
     }
@@ -145,12 +140,11 @@ static void to_group(struct request *request, bool call)
     struct scan scan = {.sending = sending_open(request, call)};
     size_t members = 0;
 
-    if (scan.sending == NULL) { return; }
+    if (scan.sending == NULL) return;
     scan.state = request_read_lock(request);
     members = state_member_count(scan.state, group);
-    if (members <= LIMIT_CALL_MEMBERS) {
+    if (members <= LIMIT_CALL_MEMBERS)
         state_each_member(scan.state, group, NULL, add_member, &scan);
-    }
     request_read_unlock(request);
     if (members <= LIMIT_CALL_MEMBERS) {
         sending_start(scan.sending, group_finished);

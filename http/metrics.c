@@ -34,10 +34,9 @@ void metrics_count(struct metrics *metrics, const struct route *route, unsigned 
     size_t bucket = 0;
 
     add(&metrics->answers[row][MIN(status / 100, 5)], 1);
-    if (duration_us == UINT64_MAX) { return; }
-    while (bucket < METRICS_BUCKETS && duration_us > bounds_us[bucket]) {
+    if (duration_us == UINT64_MAX) return;
+    while (bucket < METRICS_BUCKETS && duration_us > bounds_us[bucket])
         bucket++;
-    }
     add(&metrics->durations[bucket], 1);
     add(&metrics->duration_sum_us, duration_us);
 }
@@ -152,7 +151,7 @@ static void append_servers(GString *out, struct request *request)
     struct server_peer peers[PEERS_MAX];
     size_t count = operations_peers(request->thread->operations, peers, PEERS_MAX);
 
-    if (!request->thread->status.leads) { return; }
+    if (!request->thread->status.leads) return;
     append_head(out, "brood_server_up", "gauge",
                 "1 when a server answers the leader, which alone has these lines.");
     for (size_t i = 0; i < count; i++) {
@@ -174,7 +173,7 @@ static void append_interventions(GString *out, const struct server_status *statu
     append_head(out, "brood_raft_guard_interventions_total", "counter",
                 "How often libraft was kept from a known fault, by hazard (docs/decisions/0002).");
     for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++) {
-        if (uncounted[i]) { continue; }
+        if (uncounted[i]) continue;
         g_string_append_printf(
             out, "brood_raft_guard_interventions_total{hazard=\"%s\"} %" G_GUINT64_FORMAT "\n",
             names[i], status->interventions[i]);
@@ -244,9 +243,8 @@ static void append_raft(GString *out, const struct server_status *status)
 static uint64_t sum(const struct http_server *server, size_t offset)
 {
     uint64_t total = 0;
-    for (unsigned i = 0; i < server->thread_count; i++) {
+    for (unsigned i = 0; i < server->thread_count; i++)
         total += get((const uint64_t *)((const char *)&server->threads[i].metrics + offset));
-    }
     return total;
 }
 
@@ -257,7 +255,7 @@ static void append_answers(GString *out, const struct http_server *server)
         for (size_t class = 1; class < 6; class ++) {
             uint64_t count = sum(server, offsetof(struct metrics, answers) +
                                              (row * 6 + class) * sizeof(uint64_t));
-            if (count == 0) { continue; }
+            if (count == 0) continue;
             g_string_append_printf(
                 out,
                 "brood_http_requests_total{method=\"%s\",route=\"%s\",status=\"%zuxx\"} "
@@ -309,7 +307,7 @@ void metrics_get(struct request *request)
     GString *out = g_string_sized_new(8192);
     const struct server_status *status = http_thread_status(request->thread);
     append_state(out, request);
-    if (with_children) { child_metrics_append(out, request); }
+    if (with_children) child_metrics_append(out, request);
     append_servers(out, request);
     append_raft(out, status);
     append_answers(out, request->thread->server);

@@ -43,7 +43,7 @@ static void names_show(struct request *request)
     }
     request->etag = child->modify_index;
     text = render_name(child, node, &size, &kept);
-    if (node != NULL) { node_unref(node); }
+    if (node != NULL) node_unref(node);
     if (kept) {
         response_child_text(request, MHD_HTTP_OK, child, text, size);
     } else {
@@ -70,14 +70,14 @@ void names_get(struct request *request)
     struct child_wait wait;
 
     if (request->target.parameter_count > 0) {
-        if (!child_wait_parse(request, &wait)) { return; }
+        if (!child_wait_parse(request, &wait)) return;
         if (wait.until == CHILD_WAIT_STOPPED) {
             response_problem(request, FAULT_INVALID, "/wait",
                              "query parameter 'wait' can only be 'running' here");
             return;
         }
         if (wait.until == CHILD_WAIT_RUNNING && !is_external(request)) {
-            if (request_parameter(request, "stable_ms") == NULL) { wait.stable_ms = 0; }
+            if (request_parameter(request, "stable_ms") == NULL) wait.stable_ms = 0;
             child_wait_start(request, &wait, request->arguments[0], NULL, MHD_HTTP_OK,
                              names_running);
             return;
@@ -129,7 +129,7 @@ void names_check(struct request *request)
 {
     Brood__FenceCheck *body = request_decode(request, &brood__fence_check__descriptor);
 
-    if (body == NULL) { return; }
+    if (body == NULL) return;
     if (!body->has_fence) {
         response_problem(request, FAULT_INVALID, "/fence", "'fence' is missing");
     } else {
@@ -167,9 +167,9 @@ void names_put(struct request *request)
     Brood__Condition condition;
     struct fault fault = {.code = FAULT_NONE};
 
-    if (!writing_condition(request, &condition, &put.condition)) { return; }
+    if (!writing_condition(request, &condition, &put.condition)) return;
     put.spec = request_decode(request, &brood__name_spec__descriptor);
-    if (put.spec == NULL) { return; }
+    if (put.spec == NULL) return;
     put.name = (char *)request->arguments[0];
     if (!name_check(put.name, "/name", &fault) || !name_spec_check(put.spec, &fault)) {
         response_fault(request, &fault);
@@ -185,11 +185,8 @@ void names_put(struct request *request)
 static void delete_done(struct request *request, struct apply_result *result)
 {
     (void)result;
-    if (request->dry_run) {
-        answer_plan(request, "delete");
-    } else {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
-    }
+    if (request->dry_run) answer_plan(request, "delete");
+    else response_empty(request, MHD_HTTP_NO_CONTENT);
 }
 
 void names_delete(struct request *request)
@@ -198,10 +195,8 @@ void names_delete(struct request *request)
     Brood__DeleteName asked = BROOD__DELETE_NAME__INIT;
     Brood__Condition condition;
 
-    if (!request_check_empty(request) ||
-        !writing_condition(request, &condition, &asked.condition)) {
+    if (!request_check_empty(request) || !writing_condition(request, &condition, &asked.condition))
         return;
-    }
     asked.name = (char *)request->arguments[0];
     command.kind_case = BROOD__COMMAND__KIND_DELETE_NAME;
     command.delete_name = &asked;

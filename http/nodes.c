@@ -49,7 +49,7 @@ static bool list_one(const struct node *node, void *data)
     g_autofree char *text = NULL;
     size_t size = 0;
 
-    if (!list_has_room(listing->list)) { return false; }
+    if (!list_has_room(listing->list)) return false;
     text = render(listing->operations, listing->state, node, &size);
     list_add(listing->list, node->name, text, size);
     return true;
@@ -60,7 +60,7 @@ void nodes_list(struct request *request)
     struct list list;
     struct listing listing = {.list = &list, .operations = request->thread->operations};
 
-    if (!list_open(&list, request)) { return; }
+    if (!list_open(&list, request)) return;
     listing.state = request_read_lock(request);
     state_each_node(listing.state, list.after, list_one, &listing);
     request_read_unlock(request);
@@ -80,11 +80,8 @@ void nodes_get(struct request *request)
         request->etag = node->modify_index;
     }
     request_read_unlock(request);
-    if (text == NULL) {
-        response_problem(request, FAULT_NOT_FOUND, "", "there is no node '%s'", name);
-    } else {
-        response_json(request, MHD_HTTP_OK, text, size);
-    }
+    if (text == NULL) response_problem(request, FAULT_NOT_FOUND, "", "there is no node '%s'", name);
+    else response_json(request, MHD_HTTP_OK, text, size);
 }
 
 /* ------------------------------------------------------------------ writes */
@@ -92,11 +89,8 @@ void nodes_get(struct request *request)
 static void change_done(struct request *request, struct apply_result *result)
 {
     (void)result;
-    if (request->method == HTTP_DELETE) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
-    } else {
-        nodes_get(request);
-    }
+    if (request->method == HTTP_DELETE) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else nodes_get(request);
 }
 
 static void change(struct request *request, Brood__NodeChange *asked)
@@ -104,7 +98,7 @@ static void change(struct request *request, Brood__NodeChange *asked)
     Brood__Command command = BROOD__COMMAND__INIT;
     Brood__Condition condition;
 
-    if (!writing_condition(request, &condition, &asked->condition)) { return; }
+    if (!writing_condition(request, &condition, &asked->condition)) return;
     asked->name = (char *)request->arguments[0];
     command.kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
     command.node_change = asked;
@@ -118,12 +112,10 @@ void nodes_patch(struct request *request)
 
     asked.kind = BROOD__NODE_CHANGE__KIND__PATCH;
     asked.patch = request_decode(request, &brood__node_patch__descriptor);
-    if (asked.patch == NULL) { return; }
-    if (labels_check(asked.patch->labels, asked.patch->n_labels, "/labels", &fault)) {
+    if (asked.patch == NULL) return;
+    if (labels_check(asked.patch->labels, asked.patch->n_labels, "/labels", &fault))
         change(request, &asked);
-    } else {
-        response_fault(request, &fault);
-    }
+    else response_fault(request, &fault);
     brood__node_patch__free_unpacked(asked.patch, NULL);
 }
 
@@ -131,7 +123,7 @@ void nodes_delete(struct request *request)
 {
     Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
     asked.kind = BROOD__NODE_CHANGE__KIND__REMOVE_NODE;
-    if (request_check_empty(request)) { change(request, &asked); }
+    if (request_check_empty(request)) change(request, &asked);
 }
 
 void nodes_drain(struct request *request)
@@ -139,7 +131,7 @@ void nodes_drain(struct request *request)
     Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
     Brood__DrainRequest *body = request_decode(request, &brood__drain_request__descriptor);
 
-    if (body == NULL) { return; }
+    if (body == NULL) return;
     if (body->has_deadline_ms && body->deadline_ms < 0) {
         response_problem(request, FAULT_INVALID, "/deadline_ms",
                          "'deadline_ms' cannot be negative");
@@ -156,12 +148,12 @@ void nodes_undrain(struct request *request)
 {
     Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
     asked.kind = BROOD__NODE_CHANGE__KIND__UNDRAIN;
-    if (request_check_empty(request)) { change(request, &asked); }
+    if (request_check_empty(request)) change(request, &asked);
 }
 
 static bool check_words(struct request *request, const char *field, const char *words)
 {
-    if (words == NULL || strlen(words) <= LIMIT_TEXT_BYTES) { return true; }
+    if (words == NULL || strlen(words) <= LIMIT_TEXT_BYTES) return true;
     response_problem(request, FAULT_INVALID, field, "'%s' has at most %d bytes", field + 1,
                      LIMIT_TEXT_BYTES);
     return false;
@@ -173,7 +165,7 @@ void nodes_confirm_dead(struct request *request)
     Brood__ConfirmDeadRequest *body =
         request_decode(request, &brood__confirm_dead_request__descriptor);
 
-    if (body == NULL) { return; }
+    if (body == NULL) return;
     if (check_words(request, "/by", body->by) && check_words(request, "/reason", body->reason)) {
         asked.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
         asked.confirmed = body;

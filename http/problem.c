@@ -37,11 +37,8 @@ void json_append_string(GString *out, const char *text)
         case '\r': g_string_append(out, "\\r"); break;
         case '\t': g_string_append(out, "\\t"); break;
         default:
-            if ((unsigned char)*c < 0x20) {
-                g_string_append_printf(out, "\\u%04x", (unsigned)*c);
-            } else {
-                g_string_append_c(out, *c);
-            }
+            if ((unsigned char)*c < 0x20) g_string_append_printf(out, "\\u%04x", (unsigned)*c);
+            else g_string_append_c(out, *c);
         }
     }
     g_string_append_c(out, '"');
@@ -72,9 +69,7 @@ char *problem_render(const struct fault *fault, const char *request_id, const ch
     g_string_append_printf(out, "\"retryable\":%s,",
                            fault->retryable || fault_retryable(fault->code) ? "true" : "false");
     append_member(out, "request_id", request_id);
-    if (member != NULL && value != NULL) {
-        g_string_append_printf(out, "\"%s\":%s,", member, value);
-    }
+    if (member != NULL && value != NULL) g_string_append_printf(out, "\"%s\":%s,", member, value);
     out->str[out->len - 1] = '}';
     *size = out->len;
     return g_string_free(out, FALSE);
@@ -83,9 +78,8 @@ char *problem_render(const struct fault *fault, const char *request_id, const ch
 static void new_line(GString *out, size_t depth)
 {
     g_string_append_c(out, '\n');
-    for (size_t i = 0; i < depth; i++) {
+    for (size_t i = 0; i < depth; i++)
         g_string_append(out, "  ");
-    }
 }
 
 char *json_lay_out(const char *text, size_t size, size_t *laid_out_size)
@@ -98,11 +92,8 @@ char *json_lay_out(const char *text, size_t size, size_t *laid_out_size)
         char c = text[i];
         if (quoted) {
             g_string_append_c(out, c);
-            if (c == '\\' && i + 1 < size) {
-                g_string_append_c(out, text[++i]);
-            } else if (c == '"') {
-                quoted = false;
-            }
+            if (c == '\\' && i + 1 < size) g_string_append_c(out, text[++i]);
+            else if (c == '"') quoted = false;
         } else if ((c == '{' || c == '[') && i + 1 < size &&
                    (text[i + 1] == '}' || text[i + 1] == ']')) {
             g_string_append_c(out, c);
@@ -116,8 +107,8 @@ char *json_lay_out(const char *text, size_t size, size_t *laid_out_size)
         } else {
             g_string_append_c(out, c);
             quoted = c == '"';
-            if (c == ',') { new_line(out, depth); }
-            if (c == ':') { g_string_append_c(out, ' '); }
+            if (c == ',') new_line(out, depth);
+            if (c == ':') g_string_append_c(out, ' ');
         }
     }
     g_string_append_c(out, '\n');

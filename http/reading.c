@@ -49,22 +49,21 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
     uint64_t end = events_end_position(ring);
     const struct child *child = NULL;
 
-    if (index >= state_revision(state)) { return false; }
+    if (index >= state_revision(state)) return false;
     switch (interest->kind) { /* some answers are known without looking at events */
     case WAITER_ASSIGNMENTS: return state_node_wanted_index(state, interest->name) > index;
     case WAITER_CHILD:
         child = state_child(state, interest->name);
-        if (child != NULL) { return child->modify_index > index; }
+        if (child != NULL) return child->modify_index > index;
         break;
     case WAITER_CHILDREN:
-        if (state_children_index(state) <= index) { return false; }
+        if (state_children_index(state) <= index) return false;
         break;
     default: break;
     }
-    if (!events_reach_back_to(ring, index)) { return true; }
-    for (uint64_t position = events_after(ring, index); position < end; position++) {
-        if (waiter_interest_matches(interest, events_at(ring, position), NULL)) { return true; }
-    }
+    if (!events_reach_back_to(ring, index)) return true;
+    for (uint64_t position = events_after(ring, index); position < end; position++)
+        if (waiter_interest_matches(interest, events_at(ring, position), NULL)) return true;
     return false;
 }
 
@@ -126,13 +125,10 @@ static void index_heard(struct request *request, enum wake_reason reason)
     const struct index_check *check = request->data;
     uint64_t revision = state_revision(request_read_lock(request));
     request_read_unlock(request);
-    if (reason != WAKE_TIME && revision < check->index) {
-        request_wait(request, index_heard);
-    } else if (revision < check->index && http_thread_status(request->thread)->leads) {
+    if (reason != WAKE_TIME && revision < check->index) request_wait(request, index_heard);
+    else if (revision < check->index && http_thread_status(request->thread)->leads)
         request_barrier(request, index_applied); /* elected meanwhile */
-    } else {
-        settle_index(request);
-    }
+    else settle_index(request);
 }
 
 static void free_check(struct request *request)
@@ -177,7 +173,7 @@ static void block_after_index(struct request *request)
         return;
     }
     interest->state = -1;
-    if (!request->route->interest(request, interest)) { return; }
+    if (!request->route->interest(request, interest)) return;
     if (request->index > 0 && request->wait_ms > 0) {
         changed = has_changed(request_read_lock(request), interest, request->index);
         request_read_unlock(request);
@@ -195,11 +191,9 @@ static void block_after_index(struct request *request)
 /* An agent's index is settled by its session. */
 static void block(struct request *request)
 {
-    if (request->has_index && request->route->kind != ROUTE_STALE) {
+    if (request->has_index && request->route->kind != ROUTE_STALE)
         reading_check_index(request, request->index, "/index", block_after_index);
-    } else {
-        block_after_index(request);
-    }
+    else block_after_index(request);
 }
 
 /* ------------------------------------------------------------------ at least a revision */
@@ -246,7 +240,7 @@ static bool refuses_lost(struct request *request)
 
 static void wait_for_revision(struct request *request)
 {
-    if (refuses_lost(request)) { return; }
+    if (refuses_lost(request)) return;
     request->waiter.deadline_ms = http_thread_now_ms(request->thread) + request->wait_ms;
     look_for_revision(request);
 }
@@ -295,7 +289,7 @@ static bool parse(struct request *request, struct fault *fault)
 void reading_reach(struct request *request, uint64_t revision)
 {
     request->min_index = MAX(request->min_index, revision);
-    if (request->wait_ms == 0) { request->wait_ms = WAIT_DEFAULT_MS; }
+    if (request->wait_ms == 0) request->wait_ms = WAIT_DEFAULT_MS;
     wait_for_revision(request);
 }
 
@@ -307,15 +301,12 @@ void reading_begin(struct request *request)
         response_fault(request, &fault);
         return;
     }
-    if (request->route->kind == ROUTE_STALE) { request->stale = true; }
-    if (request->route->kind == ROUTE_WHOLE) { request->consistent = !request->stale; }
-    if (!request->stale && !http_thread_status(request->thread)->leads) {
-        forward_to_leader(request);
-    } else if (request->consistent && request->route->kind != ROUTE_STALE) {
+    if (request->route->kind == ROUTE_STALE) request->stale = true;
+    if (request->route->kind == ROUTE_WHOLE) request->consistent = !request->stale;
+    if (!request->stale && !http_thread_status(request->thread)->leads) forward_to_leader(request);
+    else if (request->consistent && request->route->kind != ROUTE_STALE)
         request_barrier(request, barrier_passed);
-    } else {
-        wait_for_revision(request);
-    }
+    else wait_for_revision(request);
 }
 
 /* ------------------------------------------------------------------ lists */
@@ -357,7 +348,7 @@ bool list_has_room(struct list *list)
 
 void list_add(struct list *list, const char *name, const char *text, size_t size)
 {
-    if (list->count > 0) { g_string_append_c(list->text, ','); }
+    if (list->count > 0) g_string_append_c(list->text, ',');
     g_string_append_len(list->text, text, (gssize)size);
     g_free(list->last);
     list->last = g_strdup(name);
@@ -366,7 +357,7 @@ void list_add(struct list *list, const char *name, const char *text, size_t size
 
 void list_clear(struct list *list)
 {
-    if (list->text != NULL) { g_string_free(list->text, TRUE); }
+    if (list->text != NULL) g_string_free(list->text, TRUE);
     g_free(list->after);
     g_free(list->last);
     *list = (struct list){.text = NULL};

@@ -28,7 +28,7 @@ void rebalance_post(struct request *request)
     Brood__Command command = BROOD__COMMAND__INIT;
     Brood__Rebalance rebalance = BROOD__REBALANCE__INIT;
 
-    if (!request_check_empty(request)) { return; }
+    if (!request_check_empty(request)) return;
     command.kind_case = BROOD__COMMAND__KIND_REBALANCE;
     command.rebalance = &rebalance;
     writing_propose(request, &command, answer_moves);
@@ -46,7 +46,7 @@ void cluster_patch(struct request *request)
     Brood__PutCluster put = BROOD__PUT_CLUSTER__INIT;
     Brood__ClusterPatch *patch = request_decode(request, &brood__cluster_patch__descriptor);
 
-    if (patch == NULL) { return; }
+    if (patch == NULL) return;
     if (patch->format > STATE_FORMAT) { /* whatever the servers are said to run */
         response_problem(request, FAULT_CONFLICT, "/format",
                          "this server leads, and understands format %d at most", STATE_FORMAT);

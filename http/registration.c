@@ -28,13 +28,9 @@ static void on_answer(const struct client_answer *answer, void *data)
     g_autofree struct registration *registration = data;
     g_autofree char *why = NULL;
     enum registration_outcome outcome = REGISTRATION_AGAIN;
-    if (answer->outcome != CLIENT_ANSWERED) {
-        why = g_strdup(answer->error);
-    } else if (answer->status == 200 || answer->status == 201) {
-        outcome = REGISTRATION_DONE;
-    } else {
-        outcome = read_problem(answer, &why);
-    }
+    if (answer->outcome != CLIENT_ANSWERED) why = g_strdup(answer->error);
+    else if (answer->status == 200 || answer->status == 201) outcome = REGISTRATION_DONE;
+    else outcome = read_problem(answer, &why);
     registration->done(registration->data, outcome, why);
 }
 

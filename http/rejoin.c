@@ -49,12 +49,12 @@ static bool read_message(const char *path, const ProtobufCMessageDescriptor *des
     gsize size;
     *message = NULL;
     if (!g_file_get_contents(path, &text, &size, &problem)) {
-        if (g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) { return true; }
+        if (g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return true;
         g_propagate_error(error, g_steal_pointer(&problem));
         return false;
     }
     *message = json_decode_tolerant(descriptor, text, size, &fault);
-    if (*message != NULL) { return true; }
+    if (*message != NULL) return true;
     g_set_error(error, REJOIN_ERROR, 0, "'%s' is damaged: %s", path, fault.detail);
     return false;
 }
@@ -79,22 +79,21 @@ static bool open_kept(struct rejoin *rejoin)
     ProtobufCMessage *message;
     uint8_t random[16];
     char token[2 * sizeof random + 1];
-    if (!read_message(path, &brood__rejoin__descriptor, &message, &rejoin->error)) { return false; }
+    if (!read_message(path, &brood__rejoin__descriptor, &message, &rejoin->error)) return false;
     rejoin->kept = (Brood__Rejoin *)message;
     if (rejoin->kept != NULL && rejoin->kept->old_id == rejoin->options->id &&
         rejoin->kept->token != NULL) {
         return true;
     }
-    if (message != NULL) { protobuf_c_message_free_unpacked(message, NULL); }
+    if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
     rejoin->kept = g_new(Brood__Rejoin, 1);
     brood__rejoin__init(rejoin->kept);
     if (getrandom(random, sizeof random, 0) != sizeof random) {
         g_set_error_literal(&rejoin->error, REJOIN_ERROR, 0, "cannot read random bytes");
         return false;
     }
-    for (size_t i = 0; i < sizeof random; i++) {
+    for (size_t i = 0; i < sizeof random; i++)
         g_snprintf(token + 2 * i, 3, "%02x", random[i]);
-    }
     rejoin->kept->has_old_id = true;
     rejoin->kept->old_id = rejoin->options->id;
     rejoin->kept->token = g_strdup(token);
@@ -120,7 +119,7 @@ static void fail(struct rejoin *rejoin)
 static void say(struct rejoin *rejoin, const char *why)
 {
     uint64_t now = uv_now(&rejoin->loop);
-    if (g_strcmp0(why, rejoin->said) == 0 && now < rejoin->said_ms + SAY_MS) { return; }
+    if (g_strcmp0(why, rejoin->said) == 0 && now < rejoin->said_ms + SAY_MS) return;
     if (g_strcmp0(why, rejoin->said) != 0) {
         g_autofree char *whole = g_strdup_printf(
             "%s; no file is touched before the others take it in as a new server: %s",
@@ -147,12 +146,12 @@ static bool choose_id(struct rejoin *rejoin, uint64_t id)
 static bool has_certificate(struct rejoin *rejoin)
 {
     g_autoptr(GError) error = NULL;
-    if (rejoin->options->peers->certificate_file == NULL) { return true; }
+    if (rejoin->options->peers->certificate_file == NULL) return true;
     struct peer_options peers = *rejoin->options->peers;
     peers.id = rejoin->kept->asked_id;
     struct peer_credentials *credentials = peer_credentials_read(&peers, NULL, &error);
     peer_credentials_unref(credentials);
-    if (credentials != NULL) { return true; }
+    if (credentials != NULL) return true;
     g_autofree char *why =
         g_strdup_printf("it would be server %" G_GUINT64_FORMAT ", which needs a certificate for "
                         "server-%" G_GUINT64_FORMAT ".brood: %s",
@@ -183,13 +182,15 @@ static void on_registered(void *data, enum registration_outcome outcome, const c
 {
     struct rejoin *rejoin = data;
     rejoin->asking = false;
-    if (rejoin->over) { return; }
+    if (rejoin->over) return;
     if (outcome == REGISTRATION_DONE) {
         agreed(rejoin);
         return;
     }
     say(rejoin, why);
-    if (outcome == REGISTRATION_REFUSED) { rejoin->kept->asked_id = 0; } /* somebody else has it */
+    if (outcome == REGISTRATION_REFUSED) {
+        rejoin->kept->asked_id = 0;
+    } /* somebody else has it */
 }
 
 static uint64_t number_of(const cJSON *object, const char *name)
@@ -203,7 +204,7 @@ static const cJSON *find_server(const cJSON *cluster, uint64_t id)
     const cJSON *server;
     cJSON_ArrayForEach(server, cJSON_GetObjectItemCaseSensitive(cluster, "servers"))
     {
-        if (id != 0 && number_of(server, "id") == id) { return server; }
+        if (id != 0 && number_of(server, "id") == id) return server;
     }
     return NULL;
 }
@@ -225,7 +226,7 @@ static bool judge(struct rejoin *rejoin, const cJSON *cluster)
         say(rejoin, "the others have no leader");
         return false;
     }
-    if (asked != NULL && is_at(asked, rejoin->options->raft)) { return true; }
+    if (asked != NULL && is_at(asked, rejoin->options->raft)) return true;
     if (old == NULL || cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(old, "leaving"))) {
         g_warning("server %" G_GUINT64_FORMAT " has been removed from the cluster, and its files "
                   "are damaged: it ends; a server that is to take its place needs an empty "
@@ -250,7 +251,7 @@ static void on_cluster(const struct client_answer *answer, void *data)
     struct rejoin *rejoin = data;
     struct fault fault;
     rejoin->asking = false;
-    if (rejoin->over) { return; }
+    if (rejoin->over) return;
     const char *address = rejoin->addresses[rejoin->round % g_strv_length(rejoin->addresses)];
     rejoin->round++;
     if (answer->outcome != CLIENT_ANSWERED || answer->status != 200) {
@@ -265,7 +266,7 @@ static void on_cluster(const struct client_answer *answer, void *data)
     cJSON *cluster = json_parse(answer->body, answer->size, &fault);
     bool ask = cluster != NULL && judge(rejoin, cluster);
     cJSON_Delete(cluster);
-    if (!ask) { return; }
+    if (!ask) return;
     Brood__ServerSelf self = BROOD__SERVER_SELF__INIT;
     self.id = rejoin->kept->asked_id;
     self.raft = (char *)rejoin->options->raft;
@@ -279,7 +280,7 @@ static void on_cluster(const struct client_answer *answer, void *data)
 static void on_ask(uv_timer_t *timer)
 {
     struct rejoin *rejoin = timer->data;
-    if (rejoin->asking) { return; }
+    if (rejoin->asking) return;
     g_autofree char *url =
         g_strdup_printf("http://%s/v1/cluster",
                         rejoin->addresses[rejoin->round % g_strv_length(rejoin->addresses)]);
@@ -311,9 +312,8 @@ static void run(struct rejoin *rejoin)
     rejoin->timer.data = rejoin;
     stop_signals_open(&rejoin->signals, &rejoin->loop, on_stop, rejoin);
     uv_timer_start(&rejoin->timer, on_ask, 0, ASK_MS);
-    while (!rejoin->over) {
+    while (!rejoin->over)
         uv_run(&rejoin->loop, UV_RUN_DEFAULT);
-    }
     stop_signals_close(&rejoin->signals);
     uv_close((uv_handle_t *)&rejoin->timer, NULL);
     client_close(rejoin->client, NULL, NULL);
@@ -337,9 +337,9 @@ enum rejoin_outcome rejoin_wait(struct join *join, const struct rejoin_options *
         run(&rejoin);
     }
     g_strfreev(rejoin.addresses);
-    if (rejoin.kept != NULL) { brood__rejoin__free_unpacked(rejoin.kept, NULL); }
+    if (rejoin.kept != NULL) brood__rejoin__free_unpacked(rejoin.kept, NULL);
     g_free(rejoin.said);
-    if (rejoin.error != NULL) { g_propagate_error(error, rejoin.error); }
+    if (rejoin.error != NULL) g_propagate_error(error, rejoin.error);
     return rejoin.outcome;
 }
 
@@ -352,7 +352,7 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
     g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
     g_autofree char *copy = g_build_filename(aside, "server.json", NULL);
     ProtobufCMessage *message;
-    if (!read_message(path, &brood__server_self__descriptor, &message, error)) { return false; }
+    if (!read_message(path, &brood__server_self__descriptor, &message, error)) return false;
     Brood__ServerSelf *self = (Brood__ServerSelf *)message;
     if (self == NULL || self->id != kept->old_id) {
         bool done = self != NULL && self->id == kept->new_id; /* before a crash */
@@ -360,16 +360,15 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
             g_set_error(error, REJOIN_ERROR, 0, "'%s' is not server %" G_GUINT64_FORMAT "'s", path,
                         kept->old_id);
         }
-        if (message != NULL) { protobuf_c_message_free_unpacked(message, NULL); }
+        if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
         return done;
     }
     bool written = write_message(copy, message, error);
     char *cluster = bootstrap_cluster_name(self);
     g_free(self->cluster);
     self->cluster = cluster;
-    for (size_t i = 0; i < self->n_members; i++) {
+    for (size_t i = 0; i < self->n_members; i++)
         brood__server__free_unpacked(self->members[i], NULL);
-    }
     self->n_members = 0;
     g_clear_pointer(&self->members, g_free);
     g_free(self->phase);
@@ -395,7 +394,7 @@ bool rejoin_finish(const char *data_dir, bool *moved, GError **error)
     g_autofree char *path = kept_path(data_dir);
     ProtobufCMessage *message;
     *moved = false;
-    if (!read_message(path, &brood__rejoin__descriptor, &message, error)) { return false; }
+    if (!read_message(path, &brood__rejoin__descriptor, &message, error)) return false;
     Brood__Rejoin *kept = (Brood__Rejoin *)message;
     bool done = true;
     if (kept != NULL && kept->new_id != 0 && kept->aside != NULL) {
@@ -413,6 +412,6 @@ bool rejoin_finish(const char *data_dir, bool *moved, GError **error)
                       kept->old_id, aside, kept->new_id);
         }
     }
-    if (message != NULL) { protobuf_c_message_free_unpacked(message, NULL); }
+    if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
     return done;
 }

@@ -16,7 +16,7 @@ struct kept {
 
 static uint64_t place_of(const struct node *node)
 {
-    if (node == NULL) { return 0; }
+    if (node == NULL) return 0;
     return ((uint64_t)g_str_hash(node->address) << 2 | (uint64_t)node->containment << 1) | 1;
 }
 
@@ -37,7 +37,9 @@ static const char *render_kept(char *const *slot, const struct child *child,
     }
     text = render(child, node, size);
     *kept = false;
-    if (known != NULL) { return text; } /* others may be reading what is kept */
+    if (known != NULL) {
+        return text;
+    } /* others may be reading what is kept */
     next = g_malloc(sizeof *next + *size + 1);
     next->size = *size;
     next->place = place_of(node);
@@ -130,7 +132,7 @@ char *render_child_text(const struct child *child, const struct node *node, size
     }
     message.has_ready = true;
     message.ready = child->ready;
-    if (child->status_text != NULL) { message.status_text = child->status_text; }
+    if (child->status_text != NULL) message.status_text = child->status_text;
     message.has_create_index = message.has_modify_index = true;
     message.create_index = child->create_index;
     message.modify_index = child->modify_index;
@@ -232,7 +234,7 @@ char *render_node(const struct node *node, const char *state_name, const char *t
     message.state = (char *)state_name;
     bool aside = node->aside_reason != NULL;
     message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
-    if (trouble != NULL && message.reason[0] == '\0') { message.reason = (char *)trouble; }
+    if (trouble != NULL && message.reason[0] == '\0') message.reason = (char *)trouble;
     message.has_eligible = message.has_set_aside = message.has_penalty = true;
     message.eligible = node->eligible && !aside && !node->draining;
     message.set_aside = aside;
@@ -319,12 +321,10 @@ char *render_supervisor(const struct supervisor_record *supervisor,
         show_plan(supervisor, counts, &plan);
         message.plan = &plan;
     }
-    for (int i = 0; i < CHILD_STATES; i++) {
-        if (counts->by_state[i] > 0) {
+    for (int i = 0; i < CHILD_STATES; i++)
+        if (counts->by_state[i] > 0)
             add_count(&by_state, render_child_state((Brood__ChildState)i), counts->by_state[i]);
-        }
-    }
-    if (nodes > 0) { g_tree_foreach((GTree *)counts->by_node, add_node_count, &by_node); }
+    if (nodes > 0) g_tree_foreach((GTree *)counts->by_node, add_node_count, &by_node);
     shown.by_state = by_state.pointers;
     shown.n_by_state = by_state.count;
     shown.by_node = by_node.pointers;
@@ -373,8 +373,7 @@ const char *render_child_state(Brood__ChildState state)
 
 int render_child_state_from_name(const char *name)
 {
-    for (int state = 0; state <= (int)BROOD__CHILD_STATE__UNKNOWN; state++) {
-        if (strcmp(render_child_state((Brood__ChildState)state), name) == 0) { return state; }
-    }
+    for (int state = 0; state <= (int)BROOD__CHILD_STATE__UNKNOWN; state++)
+        if (strcmp(render_child_state((Brood__ChildState)state), name) == 0) return state;
     return -1;
 }

@@ -32,7 +32,7 @@ void *request_open(void *cls, const char *uri, struct MHD_Connection *connection
     request->waiter.data = request;
     connections_find(connection)->request = request;
     request->next = thread->requests;
-    if (request->next != NULL) { request->next->previous = request; }
+    if (request->next != NULL) request->next->previous = request;
     thread->requests = request;
     return request;
 }
@@ -63,9 +63,8 @@ static void set_id(struct request *request)
     memcpy(out, thread->request_prefix, thread->request_prefix_size);
     out += thread->request_prefix_size;
     thread->request_count++;
-    for (int shift = 36; shift >= 0; shift -= 4) {
+    for (int shift = 36; shift >= 0; shift -= 4)
         *out++ = digits[(thread->request_count >> shift) & 15];
-    }
     *out = '\0';
 }
 
@@ -75,12 +74,12 @@ static bool check_origin(struct request *request, struct fault *fault)
 {
     const char *origin = NULL, *host = NULL, *name = NULL;
 
-    if (request->method == HTTP_GET) { return true; }
+    if (request->method == HTTP_GET) return true;
     origin = request_header(request, "Origin");
-    if (origin == NULL) { return true; }
+    if (origin == NULL) return true;
     host = request_header(request, "Host");
     name = strstr(origin, "://");
-    if (name != NULL && host != NULL && g_ascii_strcasecmp(name + 3, host) == 0) { return true; }
+    if (name != NULL && host != NULL && g_ascii_strcasecmp(name + 3, host) == 0) return true;
     return fault_set(fault, FAULT_FORBIDDEN, "", "a page of '%s' may not change anything here",
                      origin);
 }
@@ -102,7 +101,7 @@ static bool check_body_headers(struct request *request, struct fault *fault)
     bool has_body = request_header(request, "Transfer-Encoding") != NULL ||
                     (length != NULL && strspn(length, "0") != strlen(length));
 
-    if (!has_body || request->route == NULL) { return true; }
+    if (!has_body || request->route == NULL) return true;
     if (length != NULL && g_ascii_strtoull(length, NULL, 10) > request->body_max) {
         return fault_set(fault, FAULT_TOO_LARGE, "", "the body is larger than %zu bytes",
                          request->body_max);
@@ -120,7 +119,7 @@ static bool find_route(struct request *request, const char *method, struct fault
 {
     request->method = http_method_from_name(method);
     request->head = strcmp(method, "HEAD") == 0;
-    if (!target_parse(request->parsed, &request->target, fault)) { return false; }
+    if (!target_parse(request->parsed, &request->target, fault)) return false;
     switch (routes_find(request->method, &request->target, &request->route, request->arguments,
                         allow)) {
     case ROUTE_UNKNOWN:
@@ -131,7 +130,7 @@ static bool find_route(struct request *request, const char *method, struct fault
     case ROUTE_FOUND: break;
     }
     request->body_max = request->route->body_max != 0 ? request->route->body_max : LIMIT_BODY_BYTES;
-    if (!check_origin(request, fault) || !check_body_headers(request, fault)) { return false; }
+    if (!check_origin(request, fault) || !check_body_headers(request, fault)) return false;
     if (!target_check_known(&request->target, routes_common_parameters(request->route),
                             request->route->parameters, fault)) {
         return false;
@@ -154,9 +153,8 @@ static void examine(struct request *request, const char *method)
     set_id(request);
     if (!find_route(request, method, &fault, allow)) {
         refuse(request, &fault);
-        if (allow[0] != '\0') {
+        if (allow[0] != '\0')
             MHD_add_response_header(request->response, MHD_HTTP_HEADER_ALLOW, allow);
-        }
     }
 }
 
@@ -176,7 +174,7 @@ static void take_body(struct request *request, const char *bytes, size_t size)
         refuse(request, &fault);
         return;
     }
-    if (request->body == NULL) { request->body = g_string_sized_new(size); }
+    if (request->body == NULL) request->body = g_string_sized_new(size);
     g_string_append_len(request->body, bytes, (gssize)size);
 }
 
@@ -201,7 +199,7 @@ static enum MHD_Result queue(struct request *request)
 {
     enum MHD_Result queued = MHD_NO;
 
-    if (request->head && request->answered_with_stream) { response_leave_stream_out(request); }
+    if (request->head && request->answered_with_stream) response_leave_stream_out(request);
     queued = MHD_queue_response(request->connection, request->status, request->response);
     MHD_destroy_response(request->response);
     request->response = NULL;
@@ -234,8 +232,8 @@ enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, con
         *upload_size = 0;
         return request->body_dropped > BODY_DROPPED_MAX ? MHD_NO : MHD_YES;
     }
-    if (!request->begun && !request->refused) { request_dispatch(request); }
-    if (request->response != NULL) { return queue(request); }
+    if (!request->begun && !request->refused) request_dispatch(request);
+    if (request->response != NULL) return queue(request);
     request->suspended = true;
     MHD_suspend_connection(request->connection);
     return MHD_YES;
@@ -257,7 +255,7 @@ static void *decode_by(decoder decode, struct request *request,
     struct fault fault = {.code = FAULT_NONE};
     void *message = decode(type, request->body == NULL ? "" : request->body->str,
                            request->body == NULL ? 0 : request->body->len, &fault);
-    if (message == NULL) { response_fault(request, &fault); }
+    if (message == NULL) response_fault(request, &fault);
     return message;
 }
 
@@ -295,13 +293,12 @@ bool request_check_empty(struct request *request)
     struct fault fault = {.code = FAULT_NONE};
     cJSON *body = NULL;
 
-    if (request->body == NULL) { return true; }
+    if (request->body == NULL) return true;
     body = json_parse(request->body->str, request->body->len, &fault);
-    if (body != NULL && (!cJSON_IsObject(body) || body->child != NULL)) {
+    if (body != NULL && (!cJSON_IsObject(body) || body->child != NULL))
         fault_set(&fault, FAULT_INVALID, "", "this takes no body");
-    }
     cJSON_Delete(body);
-    if (fault.code != FAULT_NONE) { response_fault(request, &fault); }
+    if (fault.code != FAULT_NONE) response_fault(request, &fault);
     return fault.code == FAULT_NONE;
 }
 
@@ -339,7 +336,7 @@ void request_suspend_stream(struct request *request)
 
 void request_resume_stream(struct request *request)
 {
-    if (!request->suspended) { return; }
+    if (!request->suspended) return;
     request->suspended = false;
     MHD_resume_connection(request->connection);
     http_thread_want_turn(request->thread);
@@ -451,7 +448,7 @@ void request_abort(struct request *request)
 
 void request_client_gone(struct request *request)
 {
-    if (!request->suspended) { return; }
+    if (!request->suspended) return;
     /* A stream ends, or is no longer waited for; who blocks gets what there is, for the client may
      * have closed one direction alone; an operation comes back by itself. */
     request->client_gone = true;
@@ -476,7 +473,7 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     struct http_thread *thread = cls;
     (void)why;
 
-    if (request == NULL) { return; }
+    if (request == NULL) return;
     *state = NULL;
     connections_find(connection)->request = NULL;
     stop_waiting(request);
@@ -484,15 +481,12 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
         metrics_count(&thread->metrics, request->route, request->status,
                       request->waited ? UINT64_MAX : (uv_hrtime() - request->started_ns) / 1000);
     }
-    if (request->data_free != NULL) { request->data_free(request); }
-    if (request->response != NULL) { MHD_destroy_response(request->response); }
-    if (request->body != NULL) { g_string_free(request->body, TRUE); }
+    if (request->data_free != NULL) request->data_free(request);
+    if (request->response != NULL) MHD_destroy_response(request->response);
+    if (request->body != NULL) g_string_free(request->body, TRUE);
     g_free(request->kept_argument);
-    if (request->next != NULL) { request->next->previous = request->previous; }
-    if (request->previous != NULL) {
-        request->previous->next = request->next;
-    } else {
-        thread->requests = request->next;
-    }
+    if (request->next != NULL) request->next->previous = request->previous;
+    if (request->previous != NULL) request->previous->next = request->next;
+    else thread->requests = request->next;
     g_free(request);
 }

@@ -66,9 +66,9 @@ static bool is_known(const struct request *request)
     const char *known = NULL;
     char etag[32];
 
-    if (request->etag == 0 || request->method != HTTP_GET) { return false; }
+    if (request->etag == 0 || request->method != HTTP_GET) return false;
     known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
-    if (known == NULL) { return false; }
+    if (known == NULL) return false;
     g_snprintf(etag, sizeof etag, "\"%" G_GUINT64_FORMAT "\"", request->etag);
     return strcmp(known, "*") == 0 || strstr(known, etag) != NULL;
 }
@@ -76,10 +76,9 @@ static bool is_known(const struct request *request)
 static void finish(struct request *request, unsigned status, const char *type,
                    struct MHD_Response *response)
 {
-    if (type != NULL) { MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type); }
-    if (status == MHD_HTTP_SERVICE_UNAVAILABLE || status == MHD_HTTP_TOO_MANY_REQUESTS) {
+    if (type != NULL) MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
+    if (status == MHD_HTTP_SERVICE_UNAVAILABLE || status == MHD_HTTP_TOO_MANY_REQUESTS)
         MHD_add_response_header(response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
-    }
     response_add_headers(request, response);
     request_answer(request, status, response);
 }

@@ -199,10 +199,9 @@ static const char *const method_names[HTTP_METHODS + 1] = {
 
 enum http_method http_method_from_name(const char *name)
 {
-    if (strcmp(name, "HEAD") == 0) { return HTTP_GET; }
-    for (int method = 0; method < HTTP_METHODS; method++) {
-        if (strcmp(name, method_names[method]) == 0) { return (enum http_method)method; }
-    }
+    if (strcmp(name, "HEAD") == 0) return HTTP_GET;
+    for (int method = 0; method < HTTP_METHODS; method++)
+        if (strcmp(name, method_names[method]) == 0) return (enum http_method)method;
     return HTTP_METHODS;
 }
 
@@ -213,7 +212,7 @@ const char *http_method_name(enum http_method method)
 
 static void allow_method(char allow[64], enum http_method method)
 {
-    if (allow[0] != '\0') { g_strlcat(allow, ", ", 64); }
+    if (allow[0] != '\0') g_strlcat(allow, ", ", 64);
     g_strlcat(allow, method == HTTP_GET ? "GET, HEAD" : method_names[method], 64);
 }
 
@@ -225,11 +224,10 @@ enum route_answer routes_find(enum http_method method, const struct target *targ
 
     allow[0] = '\0';
     for (size_t i = 0; i < route_count; i++) {
-        if (!target_matches(target, routes[i].pattern, found)) { continue; }
+        if (!target_matches(target, routes[i].pattern, found)) continue;
         if (routes[i].method != method) {
-            if (strcmp(routes[i].pattern, FILES) == 0) {
+            if (strcmp(routes[i].pattern, FILES) == 0)
                 continue; /* any name fits, so that it says nothing about what is there */
-            }
             allow_method(allow, routes[i].method);
             continue;
         }

@@ -83,7 +83,7 @@ static void free_sending(struct request *request)
 {
     struct sending *sending = request->data;
 
-    if (sending->counted) { request->thread->sendings--; }
+    if (sending->counted) request->thread->sendings--;
     g_ptr_array_unref(sending->batches);
     g_array_unref(sending->recipients);
     g_free(sending->body);
@@ -100,7 +100,7 @@ static void cancel(struct request *request)
         struct batch *batch = g_ptr_array_index(sending->batches, i);
         struct client_call *call = batch->call;
         batch->call = NULL; /* so that its end means nothing */
-        if (call != NULL) { client_cancel(call); }
+        if (call != NULL) client_cancel(call);
     }
 }
 
@@ -113,12 +113,10 @@ struct sending *sending_open(struct request *request, bool call)
     struct sending *sending = NULL;
     cJSON *tree = NULL;
 
-    if (request->thread->sendings >= SENDINGS_MAX) {
+    if (request->thread->sendings >= SENDINGS_MAX)
         fault_set(&fault, FAULT_THROTTLED, "", "too many messages are under way");
-    } else if (target_number(&request->target, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms,
-                             &fault)) {
+    else if (target_number(&request->target, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms, &fault))
         tree = json_parse(text, size, &fault);
-    }
     if (tree == NULL) {
         response_fault(request, &fault);
         return NULL;
@@ -220,11 +218,8 @@ static void take_replies(struct batch *batch, struct json_text replies)
         struct recipient *recipient = &g_array_index(sending->recipients, struct recipient, number);
         struct json_text reply;
 
-        if (json_text_element(replies, &position, &reply)) {
-            take_reply(sending, recipient, reply);
-        } else {
-            fail(sending, recipient, "error", FAULT_INTERNAL, "the agent left it out");
-        }
+        if (json_text_element(replies, &position, &reply)) take_reply(sending, recipient, reply);
+        else fail(sending, recipient, "error", FAULT_INTERNAL, "the agent left it out");
     }
 }
 
@@ -252,11 +247,9 @@ static void take_answer(struct batch *batch, const struct client_answer *answer)
         return;
     }
     tree = json_parse_within(whole.text, whole.size, LIMIT_JSON_DEPTH + ENVELOPE_DEPTH, &fault);
-    if (tree == NULL || !json_text_member(whole, "replies", &replies)) {
+    if (tree == NULL || !json_text_member(whole, "replies", &replies))
         fail_all(batch, "error", FAULT_INTERNAL, "the agent's answer is not understood");
-    } else {
-        take_replies(batch, replies);
-    }
+    else take_replies(batch, replies);
     cJSON_Delete(tree);
 }
 
@@ -286,15 +279,14 @@ static void batch_done(const struct client_answer *answer, void *data)
     struct batch *batch = data;
     struct sending *sending = batch->sending;
 
-    if (batch->call == NULL) { return; } /* cancelled */
+    if (batch->call == NULL) {
+        return;
+    } /* cancelled */
     batch->call = NULL;
-    if (answer->outcome == CLIENT_ANSWERED) {
-        take_answer(batch, answer);
-    } else {
-        fail_broken(batch, answer);
-    }
+    if (answer->outcome == CLIENT_ANSWERED) take_answer(batch, answer);
+    else fail_broken(batch, answer);
     sending->awaited--;
-    if (sending->awaited > 0) { return; }
+    if (sending->awaited > 0) return;
     sending->request->cancel = NULL;
     sending->finished(sending);
 }
@@ -309,7 +301,7 @@ static void make_batches(struct sending *sending)
         struct recipient *recipient = &g_array_index(sending->recipients, struct recipient, i);
         struct batch *batch = NULL;
 
-        if (recipient->agent == NULL) { continue; }
+        if (recipient->agent == NULL) continue;
         batch = g_hash_table_lookup(by_agent, recipient->agent);
         if (batch == NULL) {
             batch = g_new0(struct batch, 1);
@@ -371,9 +363,8 @@ void sending_start(struct sending *sending, void (*finished)(struct sending *sen
     }
     request->waited = true;
     request->cancel = cancel;
-    for (guint i = 0; i < sending->batches->len; i++) {
+    for (guint i = 0; i < sending->batches->len; i++)
         start_batch(g_ptr_array_index(sending->batches, i));
-    }
 }
 
 /* ------------------------------------------------------------------ what came of it */

@@ -38,7 +38,7 @@ static bool list_one(const struct supervisor_record *supervisor, void *data)
     g_autofree char *text = NULL;
     size_t size = 0;
 
-    if (!list_has_room(listing->list)) { return false; }
+    if (!list_has_room(listing->list)) return false;
     counts = state_supervisor_counts(listing->state, supervisor->name);
     text = render_supervisor(supervisor, &counts, &size);
     list_add(listing->list, supervisor->name, text, size);
@@ -50,7 +50,7 @@ void supervisors_list(struct request *request)
     struct list list;
     struct listing listing = {.list = &list};
 
-    if (!list_open(&list, request)) { return; }
+    if (!list_open(&list, request)) return;
     listing.state = request_read_lock(request);
     state_each_supervisor(listing.state, list.after, list_one, &listing);
     request_read_unlock(request);
@@ -71,11 +71,9 @@ void supervisors_get(struct request *request)
         request->etag = supervisor->modify_index;
     }
     request_read_unlock(request);
-    if (text == NULL) {
+    if (text == NULL)
         response_problem(request, FAULT_NOT_FOUND, "", "there is no supervisor '%s'", name);
-    } else {
-        response_json(request, MHD_HTTP_OK, text, size);
-    }
+    else response_json(request, MHD_HTTP_OK, text, size);
 }
 
 static void answer_plan(struct request *request, const char *action)
@@ -103,11 +101,9 @@ static void answer_result(struct request *request, unsigned status,
 
 static void put_done(struct request *request, struct apply_result *result)
 {
-    if (request->dry_run) {
+    if (request->dry_run)
         answer_plan(request, result->created ? "create" : result->changed ? "update" : "none");
-    } else {
-        answer_result(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
-    }
+    else answer_result(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
 void supervisors_put(struct request *request)
@@ -118,10 +114,10 @@ void supervisors_put(struct request *request)
     struct fault fault = {.code = FAULT_NONE};
     const char *name = request->arguments[0];
 
-    if (!writing_condition(request, &condition, &put.condition)) { return; }
+    if (!writing_condition(request, &condition, &put.condition)) return;
     put.spec = request_decode_sent(request, &brood__supervisor_spec__descriptor);
-    if (put.spec == NULL) { return; }
-    if (put.spec->name == NULL) { put.spec->name = g_strdup(name); }
+    if (put.spec == NULL) return;
+    if (put.spec->name == NULL) put.spec->name = g_strdup(name);
     if (strcmp(put.spec->name, name) != 0) {
         response_problem(request, FAULT_INVALID, "/name",
                          "the name in the body is not '%s', as in the path", name);
@@ -154,7 +150,7 @@ void supervisors_delete(struct request *request)
     Brood__DeleteSupervisor asked = BROOD__DELETE_SUPERVISOR__INIT;
     Brood__Condition condition;
 
-    if (!writing_condition(request, &condition, &asked.condition)) { return; }
+    if (!writing_condition(request, &condition, &asked.condition)) return;
     asked.name = (char *)request->arguments[0];
     command.kind_case = BROOD__COMMAND__KIND_DELETE_SUPERVISOR;
     command.delete_supervisor = &asked;
@@ -173,7 +169,7 @@ static void start_done(struct request *request, struct apply_result *result)
 {
     struct child_wait wait;
 
-    if (!child_wait_parse(request, &wait)) { return; }
+    if (!child_wait_parse(request, &wait)) return;
     if (request->dry_run) {
         children_answer_plan(request, result);
     } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
@@ -194,9 +190,9 @@ void supervisors_start_child(struct request *request)
     struct child_wait wait;
     const char *supervisor = request->arguments[0];
 
-    if (!child_wait_parse(request, &wait)) { return; }
+    if (!child_wait_parse(request, &wait)) return;
     put.spec = children_decode(request, NULL, supervisor);
-    if (put.spec == NULL) { return; }
+    if (put.spec == NULL) return;
     children_set_supervisor(put.spec, supervisor);
     request_keep_argument(request, 1, put.spec->name);
     put.has_create_only = put.create_only = true;

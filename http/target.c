@@ -25,7 +25,7 @@ static bool decode(char *text, bool plus_is_space)
         } else {
             int high = hex_digit(in[1]);
             int low = high < 0 ? -1 : hex_digit(in[2]);
-            if (low < 0 || (high == 0 && low == 0)) { return false; }
+            if (low < 0 || (high == 0 && low == 0)) return false;
             *out = (char)(high * 16 + low);
             ascii = ascii && high < 8;
             out++;
@@ -38,15 +38,13 @@ static bool decode(char *text, bool plus_is_space)
 
 static bool parse_path(char *path, struct target *target, struct fault *fault)
 {
-    if (path[0] != '/') {
+    if (path[0] != '/')
         return fault_set(fault, FAULT_INVALID, "", "the request's path must begin with '/'");
-    }
     for (char *segment = path + 1; segment != NULL && *segment != '\0';) {
         char *slash = strchr(segment, '/');
-        if (slash != NULL) { *slash = '\0'; }
-        if (target->segment_count == TARGET_SEGMENTS) {
+        if (slash != NULL) *slash = '\0';
+        if (target->segment_count == TARGET_SEGMENTS)
             return fault_set(fault, FAULT_NOT_FOUND, "", "there is no such route");
-        }
         if (!decode(segment, false) || strchr(segment, '/') != NULL) {
             return fault_set(fault, FAULT_INVALID, "",
                              "the path has a bad percent-escape, or is not UTF-8");
@@ -66,10 +64,10 @@ static bool parse_query(char *query, struct target *target, struct fault *fault)
     for (char *item = query; item != NULL;) {
         char *end = strchr(item, '&');
         char *value = NULL;
-        if (end != NULL) { *end = '\0'; }
+        if (end != NULL) *end = '\0';
         if (*item != '\0') {
             value = strchr(item, '=');
-            if (value != NULL) { *value++ = '\0'; }
+            if (value != NULL) *value++ = '\0';
             if (!decode(item, true) || (value != NULL && !decode(value, true))) {
                 return fault_set(fault, FAULT_INVALID, "",
                                  "the query has a bad percent-escape, or is not UTF-8");
@@ -98,15 +96,14 @@ bool target_parse(char *text, struct target *target, struct fault *fault)
 
     target->segment_count = 0;
     target->parameter_count = 0;
-    if (query != NULL) { *query++ = '\0'; }
+    if (query != NULL) *query++ = '\0';
     return parse_path(text, target, fault) && (query == NULL || parse_query(query, target, fault));
 }
 
 const char *target_parameter(const struct target *target, const char *name)
 {
-    for (size_t i = 0; i < target->parameter_count; i++) {
-        if (strcmp(target->parameters[i].name, name) == 0) { return target->parameters[i].value; }
-    }
+    for (size_t i = 0; i < target->parameter_count; i++)
+        if (strcmp(target->parameters[i].name, name) == 0) return target->parameters[i].value;
     return NULL;
 }
 
@@ -119,14 +116,10 @@ static bool parameter_fault(struct fault *fault, const char *name, const char *w
 bool target_flag(const struct target *target, const char *name, bool *value, struct fault *fault)
 {
     const char *text = target_parameter(target, name);
-    if (text == NULL) { return true; }
-    if (*text == '\0' || strcmp(text, "true") == 0 || strcmp(text, "1") == 0) {
-        *value = true;
-    } else if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) {
-        *value = false;
-    } else {
-        return parameter_fault(fault, name, "is a flag: give it no value, or true or false");
-    }
+    if (text == NULL) return true;
+    if (*text == '\0' || strcmp(text, "true") == 0 || strcmp(text, "1") == 0) *value = true;
+    else if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) *value = false;
+    else return parameter_fault(fault, name, "is a flag: give it no value, or true or false");
     return true;
 }
 
@@ -137,7 +130,7 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
     char *end = NULL;
     guint64 number = 0;
 
-    if (text == NULL) { return true; }
+    if (text == NULL) return true;
     errno = 0;
     number = g_ascii_isdigit(*text) ? g_ascii_strtoull(text, &end, 10) : 0;
     if (end == NULL || *end != '\0' || errno != 0 || number < min || number > max) {
@@ -156,17 +149,15 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
 
 static bool is_in(const char *const *list, const char *name)
 {
-    for (; list != NULL && *list != NULL; list++) {
-        if (strcmp(*list, name) == 0) { return true; }
-    }
+    for (; list != NULL && *list != NULL; list++)
+        if (strcmp(*list, name) == 0) return true;
     return false;
 }
 
 static void consider_all(struct nearest *nearest, const char *const *list)
 {
-    for (; list != NULL && *list != NULL; list++) {
+    for (; list != NULL && *list != NULL; list++)
         nearest_consider(nearest, *list);
-    }
 }
 
 bool target_check_known(const struct target *target, const char *const *common,
@@ -175,7 +166,7 @@ bool target_check_known(const struct target *target, const char *const *common,
     for (size_t i = 0; i < target->parameter_count; i++) {
         const char *name = target->parameters[i].name;
         struct nearest nearest = {.word = name};
-        if (is_in(common, name) || is_in(own, name)) { continue; }
+        if (is_in(common, name) || is_in(own, name)) continue;
         consider_all(&nearest, own);
         consider_all(&nearest, common);
         g_autofree char *what =
@@ -197,9 +188,9 @@ bool target_matches(const struct target *target, const char *pattern,
 
     while (*part != '\0') {
         size_t size = strcspn(part, "/");
-        if (segment == target->segment_count) { return false; }
+        if (segment == target->segment_count) return false;
         if (*part == '{') {
-            if (*target->segments[segment] == '\0') { return false; }
+            if (*target->segments[segment] == '\0') return false;
             g_assert(argument_count < TARGET_ARGUMENTS);
             arguments[argument_count++] = target->segments[segment];
         } else if (strncmp(part, target->segments[segment], size) != 0 ||
@@ -208,7 +199,7 @@ bool target_matches(const struct target *target, const char *pattern,
         }
         segment++;
         part += size;
-        if (*part == '/') { part++; }
+        if (*part == '/') part++;
     }
     return segment == target->segment_count;
 }
@@ -237,20 +228,14 @@ char *cursor_decode(const char *cursor)
     g_autofree char *padded = NULL;
     g_autofree guchar *decoded = NULL;
 
-    if (size == 0 || size > 128 || size % 4 == 1) { return NULL; }
+    if (size == 0 || size > 128 || size % 4 == 1) return NULL;
     padded = g_strdup_printf("%s%s", cursor, &"==="[size % 4 == 0 ? 3 : size % 4 - 1]);
-    for (char *c = padded; *c != '\0'; c++) {
-        if (*c == '-') {
-            *c = '+';
-        } else if (*c == '_') {
-            *c = '/';
-        } else if (!g_ascii_isalnum(*c) && (*c != '=' || c < padded + size)) {
-            return NULL;
-        }
-    }
+    for (char *c = padded; *c != '\0'; c++)
+        if (*c == '-') *c = '+';
+        else if (*c == '_') *c = '/';
+        else if (!g_ascii_isalnum(*c) && (*c != '=' || c < padded + size)) return NULL;
     decoded = g_base64_decode(padded, &decoded_size);
-    if (decoded == NULL || decoded_size == 0 || memchr(decoded, 0, decoded_size) != NULL) {
+    if (decoded == NULL || decoded_size == 0 || memchr(decoded, 0, decoded_size) != NULL)
         return NULL;
-    }
     return g_strndup((const char *)decoded, decoded_size);
 }

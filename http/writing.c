@@ -20,7 +20,7 @@ static bool take_idempotency_key(struct request *request, struct fault *fault)
         request->method == HTTP_POST ? request_header(request, "Idempotency-Key") : NULL;
     const char *taken = request->forwarded ? request_header(request, FORWARD_TAKEN_HEADER) : NULL;
 
-    if (key == NULL) { return true; }
+    if (key == NULL) return true;
     if (*key == '\0' || strlen(key) > LIMIT_IDEMPOTENCY_KEY_BYTES || !g_str_is_ascii(key)) {
         return fault_set(fault, FAULT_INVALID, "",
                          "Idempotency-Key must be 1 to %d ASCII characters",
@@ -74,7 +74,7 @@ static bool parse_etag(const char *text, uint64_t *index)
         bare[size - 1] = '\0';
         digits++;
     }
-    if (!g_ascii_isdigit(*digits) || strlen(digits) > 19) { return false; }
+    if (!g_ascii_isdigit(*digits) || strlen(digits) > 19) return false;
     *index = g_ascii_strtoull(digits, &end, 10);
     return *end == '\0';
 }
@@ -97,7 +97,7 @@ bool writing_condition(struct request *request, Brood__Condition *storage,
         storage->has_absent = storage->absent = true;
         *condition = storage;
     }
-    if (match == NULL) { return true; }
+    if (match == NULL) return true;
     if (strcmp(match, "*") == 0) {
         storage->has_present = storage->present = true;
     } else if (parse_etag(match, &index)) {
@@ -123,7 +123,7 @@ void writing_answer_fault(struct request *request, const struct apply_result *re
     if (result->child != NULL) {
         struct node *node = children_node(request, result->child);
         text = render_child_text(result->child, node, &size);
-        if (node != NULL) { node_unref(node); }
+        if (node != NULL) node_unref(node);
         member = "child";
         request->etag = result->child->modify_index;
     } else if (result->supervisor != NULL) {

@@ -62,9 +62,8 @@ static enum brood_kind kind_of(const char *type, bool has_id)
     if (strcmp(type, "message") == 0) return has_id ? BROOD_CALL : BROOD_MESSAGE;
     if (strcmp(type, "begin_handoff") == 0) return BROOD_BEGIN_HANDOFF;
     if (strcmp(type, "end_handoff") == 0) return BROOD_END_HANDOFF;
-    if (strcmp(type, "resolve_conflict") == 0) {
+    if (strcmp(type, "resolve_conflict") == 0)
         return has_id ? BROOD_BEGIN_HANDOFF : BROOD_RESOLVE_CONFLICT;
-    }
     return BROOD_OTHER;
 }
 

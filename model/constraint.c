@@ -13,9 +13,8 @@ static bool is_blank(char c)
 
 static const char *skip_blanks(const char *text)
 {
-    while (is_blank(*text)) {
+    while (is_blank(*text))
         text++;
-    }
     return text;
 }
 
@@ -29,9 +28,8 @@ static bool is_label_character(char c)
 static const char *take_label(const char *text, struct constraint *constraint)
 {
     size_t size = 0;
-    while (is_label_character(text[size])) {
+    while (is_label_character(text[size]))
         size++;
-    }
     if (size == 0 || size >= sizeof constraint->label) return NULL;
     memcpy(constraint->label, text, size);
     constraint->label[size] = '\0';
@@ -43,13 +41,11 @@ static bool take_value(const char *text, struct constraint *constraint)
 {
     text = skip_blanks(text);
     size_t size = strlen(text);
-    while (size > 0 && is_blank(text[size - 1])) {
+    while (size > 0 && is_blank(text[size - 1]))
         size--;
-    }
     if (size == 0 || size >= sizeof constraint->value) return false;
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = 0; i < size; i++)
         if (g_ascii_iscntrl(text[i])) return false;
-    }
     /* "a === b" and "a => b" are slips, not the values "= b" and "> b". */
     if (strchr("=<>", text[0]) != NULL) return false;
     memcpy(constraint->value, text, size);
@@ -66,9 +62,8 @@ static bool take_list(const char *text, struct constraint *constraint)
     if (constraint->value[size - 1] != ')') return false;
     constraint->value[size - 1] = '\0';
     g_auto(GStrv) items = g_strsplit(constraint->value, ",", -1);
-    for (char **item = items; *item != NULL; item++) {
+    for (char **item = items; *item != NULL; item++)
         if (*g_strstrip(*item) == '\0') return false;
-    }
     return items[0] != NULL;
 }
 
@@ -105,9 +100,8 @@ bool constraint_parse(const char *text, struct constraint *constraint)
     }
     text = take_label(text, &parsed);
     if (text == NULL) return false;
-    if (*text != '\0' && (parsed.kind == CONSTRAINT_ABSENT || !take_operator(text, &parsed))) {
+    if (*text != '\0' && (parsed.kind == CONSTRAINT_ABSENT || !take_operator(text, &parsed)))
         return false;
-    }
     *constraint = parsed;
     return true;
 }
@@ -121,9 +115,8 @@ static int count_points(const char *text)
     if (*text == '-') text++;
     for (;; text++) {
         if (!g_ascii_isdigit(*text)) return -1;
-        while (g_ascii_isdigit(*text)) {
+        while (g_ascii_isdigit(*text))
             text++;
-        }
         if (*text == '\0') return points;
         if (*text != '.') return -1;
         points++;
@@ -143,12 +136,10 @@ static int sign(long long value)
 /* Two runs of digits as whole numbers of any size. */
 static int compare_whole(const char *a, size_t a_size, const char *b, size_t b_size)
 {
-    for (; a_size > 1 && *a == '0'; a_size--) {
+    for (; a_size > 1 && *a == '0'; a_size--)
         a++;
-    }
-    for (; b_size > 1 && *b == '0'; b_size--) {
+    for (; b_size > 1 && *b == '0'; b_size--)
         b++;
-    }
     if (a_size != b_size) return a_size < b_size ? -1 : 1;
     return sign(memcmp(a, b, a_size));
 }
@@ -209,9 +200,8 @@ static bool compare_values(const char *a, const char *b, int *order)
 static bool is_listed(const char *list, const char *value)
 {
     g_auto(GStrv) items = g_strsplit(list, ",", -1);
-    for (char **item = items; *item != NULL; item++) {
+    for (char **item = items; *item != NULL; item++)
         if (strcmp(g_strstrip(*item), value) == 0) return true;
-    }
     return false;
 }
 
@@ -219,9 +209,8 @@ bool constraint_holds(const struct constraint *constraint, Brood__StringEntry *c
                       size_t count)
 {
     const char *value = NULL;
-    for (size_t i = 0; i < count && value == NULL; i++) {
+    for (size_t i = 0; i < count && value == NULL; i++)
         if (strcmp(labels[i]->key, constraint->label) == 0) value = labels[i]->value;
-    }
     int order = 0;
     bool ordered = value != NULL && compare_values(value, constraint->value, &order);
     switch (constraint->kind) {
@@ -243,9 +232,8 @@ bool constraint_holds(const struct constraint *constraint, Brood__StringEntry *c
 bool label_is_valid(const char *key)
 {
     size_t size = strlen(key);
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = 0; i < size; i++)
         if (!is_label_character(key[i])) return false;
-    }
     return size > 0 && size < sizeof((struct constraint *)NULL)->label;
 }
 
@@ -253,9 +241,8 @@ bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *p
                   struct fault *fault)
 {
     struct json_path start = json_path_start(path);
-    if (count > LIMIT_LABELS) {
+    if (count > LIMIT_LABELS)
         return json_path_refuse(&start, fault, "a node may have %d labels", LIMIT_LABELS);
-    }
     for (size_t i = 0; i < count; i++) {
         const char *key = labels[i]->key;
         if (!label_is_valid(key)) {

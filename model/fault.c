@@ -40,11 +40,8 @@ static void make_utf8(char *text)
     const char *end;
     while (!g_utf8_validate(text, -1, &end)) {
         char *bad = text + (end - text);
-        if (g_utf8_get_char_validated(bad, -1) == (gunichar)-2) {
-            *bad = '\0';
-        } else {
-            *bad = '?';
-        }
+        if (g_utf8_get_char_validated(bad, -1) == (gunichar)-2) *bad = '\0';
+        else *bad = '?';
         text = bad;
     }
 }

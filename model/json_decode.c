@@ -81,9 +81,8 @@ static bool decode_integer(const cJSON *item, const struct json_path *path, doub
 static bool decode_time(const cJSON *item, const struct json_path *path, uint64_t *value,
                         struct fault *fault)
 {
-    if (!cJSON_IsString(item)) {
+    if (!cJSON_IsString(item))
         return refuse_kind(path, fault, "a time such as \"2026-01-31T12:00:00.000Z\"", item);
-    }
     if (!json_parse_time(item->valuestring, value)) {
         return json_path_refuse(path, fault,
                                 "'%s' is not a time such as \"2026-01-31T12:00:00.000Z\"",
@@ -94,9 +93,8 @@ static bool decode_time(const cJSON *item, const struct json_path *path, uint64_
 
 static bool enum_name_is(const char *name, const char *text)
 {
-    for (; *name != '\0'; name++, text++) {
+    for (; *name != '\0'; name++, text++)
         if (g_ascii_tolower(*name) != *text) return false;
-    }
     return *text == '\0';
 }
 
@@ -115,9 +113,8 @@ static bool refuse_enum(const ProtobufCEnumDescriptor *type, const char *text,
 static const ProtobufCEnumValue *find_enum_value(const ProtobufCEnumDescriptor *type,
                                                  const char *text)
 {
-    for (unsigned i = 0; i < type->n_values; i++) {
+    for (unsigned i = 0; i < type->n_values; i++)
         if (enum_name_is(type->values[i].name, text)) return &type->values[i];
-    }
     return NULL;
 }
 
@@ -140,9 +137,8 @@ static bool decode_port(const cJSON *item, const struct json_path *path, void *m
         *(char **)member = g_strdup(item->valuestring);
         return true;
     }
-    if (!cJSON_IsNumber(item)) {
+    if (!cJSON_IsNumber(item))
         return refuse_kind(path, fault, "a port's label or its number", item);
-    }
     if (!decode_integer(item, path, 1, UINT16_MAX, &number, fault)) return false;
     *(char **)member = g_strdup_printf("%d", (int)number);
     return true;
@@ -168,9 +164,8 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
     case PROTOBUF_C_TYPE_INT64:
     case PROTOBUF_C_TYPE_SINT64:
     case PROTOBUF_C_TYPE_SFIXED64:
-        if (!decode_integer(item, path, -JSON_INTEGER_MAX, JSON_INTEGER_MAX, &number, fault)) {
+        if (!decode_integer(item, path, -JSON_INTEGER_MAX, JSON_INTEGER_MAX, &number, fault))
             return false;
-        }
         *(int64_t *)member = (int64_t)number;
         return true;
     case PROTOBUF_C_TYPE_UINT64:
@@ -183,9 +178,8 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
     case PROTOBUF_C_TYPE_DOUBLE:
         if (!cJSON_IsNumber(item)) return refuse_kind(path, fault, "a number", item);
         number = item->valuedouble;
-        if (!isfinite(number) || (field->type == PROTOBUF_C_TYPE_FLOAT && fabs(number) > 3.4e38)) {
+        if (!isfinite(number) || (field->type == PROTOBUF_C_TYPE_FLOAT && fabs(number) > 3.4e38))
             return json_path_refuse(path, fault, "this number is too large");
-        }
         if (field->type == PROTOBUF_C_TYPE_FLOAT) *(float *)member = (float)number;
         else *(double *)member = number;
         return true;
@@ -233,16 +227,14 @@ static bool decode_map(const ProtobufCFieldDescriptor *field, const cJSON *objec
     for (const cJSON *item = object->child; item != NULL; item = item->next) {
         struct json_path step = json_path_key(path, item->string);
         *count += 1;
-        if (!decode_entry(field->descriptor, item, &step, &entries[*count - 1], fault)) {
+        if (!decode_entry(field->descriptor, item, &step, &entries[*count - 1], fault))
             return false;
-        }
     }
     json_sort_entries(entries, *count);
     for (size_t i = 1; i < *count; i++) {
         const char *key = json_entry_key(entries[i]);
-        if (strcmp(json_entry_key(entries[i - 1]), key) == 0) {
+        if (strcmp(json_entry_key(entries[i - 1]), key) == 0)
             return json_path_refuse_key(path, key, fault, "the key '%s' is given twice", key);
-        }
     }
     return true;
 }
@@ -254,9 +246,8 @@ static bool refuse_string(const char *text, const struct json_path *path, struct
     bool for_shell = strpbrk(text, of_shells) != NULL;
     g_auto(GStrv) words = g_strsplit_set(for_shell ? "/bin/sh -c" : text, " ", -1);
     cJSON *list = cJSON_CreateArray();
-    for (char **word = words; *word != NULL; word++) {
+    for (char **word = words; *word != NULL; word++)
         if (**word != '\0') cJSON_AddItemToArray(list, cJSON_CreateString(*word));
-    }
     if (for_shell) cJSON_AddItemToArray(list, cJSON_CreateString(text));
     char *written = cJSON_PrintUnformatted(list);
     json_path_refuse(path, fault, "an array is expected here, not a string: write %s", written);
@@ -297,9 +288,8 @@ static bool decode_field(const ProtobufCFieldDescriptor *field, const cJSON *ite
     if (!decode_value(field, item, path, (char *)message + field->offset, fault)) return false;
     bool by_pointer =
         field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE;
-    if (field->label == PROTOBUF_C_LABEL_OPTIONAL && !by_pointer) {
+    if (field->label == PROTOBUF_C_LABEL_OPTIONAL && !by_pointer)
         JSON_MEMBER(protobuf_c_boolean, message, field->quantifier_offset) = 1;
-    }
     return true;
 }
 
@@ -307,15 +297,11 @@ static bool refuse_unknown(const ProtobufCMessageDescriptor *type, const struct 
                            const char *key, const char *besides, struct fault *fault)
 {
     struct nearest nearest = {.word = key};
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        if (!json_field_hidden(&type->fields[i])) {
-            nearest_consider(&nearest, type->fields[i].name);
-        }
-    }
+    for (unsigned i = 0; i < type->n_fields; i++)
+        if (!json_field_hidden(&type->fields[i])) nearest_consider(&nearest, type->fields[i].name);
     if (besides != NULL) nearest_consider(&nearest, besides);
-    if (nearest.known == NULL) {
+    if (nearest.known == NULL)
         return json_path_refuse_key(path, key, fault, "there is no field '%.64s' here", key);
-    }
     return json_path_refuse_key(
         path, key, fault, "there is no field '%.64s' here; did you mean '%s'?", key, nearest.known);
 }
@@ -325,11 +311,9 @@ static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessageDescript
                                                   const char *key, unsigned guess)
 {
     const ProtobufCFieldDescriptor *field = NULL;
-    if (guess < type->n_fields && strcmp(type->fields[guess].name, key) == 0) {
+    if (guess < type->n_fields && strcmp(type->fields[guess].name, key) == 0)
         field = &type->fields[guess];
-    } else {
-        field = protobuf_c_message_descriptor_get_field_by_name(type, key);
-    }
+    else field = protobuf_c_message_descriptor_get_field_by_name(type, key);
     return field != NULL && !json_field_hidden(field) ? field : NULL;
 }
 
@@ -357,9 +341,8 @@ static bool decode_fields(const cJSON *object, const struct json_path *path, con
         unsigned position = (unsigned)(field - type->fields);
         guess = position + 1;
         if (cJSON_IsNull(item)) continue;
-        if (seen & (UINT64_C(1) << position)) {
+        if (seen & (UINT64_C(1) << position))
             return json_path_refuse(&step, fault, "the key '%s' is given twice", field->name);
-        }
         seen |= UINT64_C(1) << position;
         if (!decode_field(field, item, &step, message, fault)) return false;
     }

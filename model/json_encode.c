@@ -13,9 +13,8 @@ struct text {
 static void text_grow(struct text *text, size_t more)
 {
     size_t capacity = MAX(text->capacity * 2, (size_t)FIRST_CAPACITY);
-    while (capacity < text->size + more) {
+    while (capacity < text->size + more)
         capacity *= 2;
-    }
     text->data = g_realloc(text->data, capacity);
     text->capacity = capacity;
 }
@@ -71,9 +70,8 @@ static void put_double(struct text *text, double value)
                                 (char)('0' + thousandths / 10 % 10),
                                 (char)('0' + thousandths % 10)};
             size_t size = 4;
-            while (size > 2 && decimals[size - 1] == '0') {
+            while (size > 2 && decimals[size - 1] == '0')
                 size--;
-            }
             put_unsigned(text, thousandths / 1000);
             text_put(text, decimals, size);
             return;
@@ -81,9 +79,8 @@ static void put_double(struct text *text, double value)
     }
     char digits[G_ASCII_DTOSTR_BUF_SIZE];
     g_ascii_formatd(digits, sizeof digits, "%.15g", value);
-    if (g_ascii_strtod(digits, NULL) != value) {
+    if (g_ascii_strtod(digits, NULL) != value)
         g_ascii_formatd(digits, sizeof digits, "%.17g", value);
-    }
     text_put(text, digits, strlen(digits));
 }
 
@@ -114,9 +111,8 @@ static void put_string(struct text *text, const char *string)
     text_put_char(text, '"');
     const char *plain = string;
     for (;;) {
-        while (is_plain((unsigned char)*string)) {
+        while (is_plain((unsigned char)*string))
             string++;
-        }
         text_put(text, plain, (size_t)(string - plain));
         unsigned char c = (unsigned char)*string;
         if (c == '\0') break;
@@ -144,9 +140,8 @@ static void put_enum(struct text *text, const ProtobufCEnumDescriptor *type, int
         return;
     }
     text_put_char(text, '"');
-    for (const char *c = known->name; *c != '\0'; c++) {
+    for (const char *c = known->name; *c != '\0'; c++)
         text_put_char(text, g_ascii_tolower(*c));
-    }
     text_put_char(text, '"');
 }
 
@@ -246,11 +241,10 @@ static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
         return;
     }
     bool has = true;
-    if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE) {
+    if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE)
         has = JSON_CONST_MEMBER(void *, message, field->offset) != NULL;
-    } else if (field->label == PROTOBUF_C_LABEL_OPTIONAL) {
+    else if (field->label == PROTOBUF_C_LABEL_OPTIONAL)
         has = JSON_CONST_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
-    }
     if (has) put_value(text, field, (const char *)message + field->offset);
     else if (field->default_value == NULL) TEXT_PUT_LITERAL(text, "null");
     else if (field->type == PROTOBUF_C_TYPE_STRING) put_string(text, field->default_value);

@@ -34,9 +34,8 @@ static inline bool json_field_is_time(const ProtobufCFieldDescriptor *field)
 /* A repeated (key, value) message: an object in JSON. */
 static inline bool json_field_is_map(const ProtobufCFieldDescriptor *field)
 {
-    if (field->label != PROTOBUF_C_LABEL_REPEATED || field->type != PROTOBUF_C_TYPE_MESSAGE) {
+    if (field->label != PROTOBUF_C_LABEL_REPEATED || field->type != PROTOBUF_C_TYPE_MESSAGE)
         return false;
-    }
     const ProtobufCMessageDescriptor *type = field->descriptor;
     size_t size = strlen(type->short_name);
     return size >= 5 && memcmp(type->short_name + size - 5, "Entry", 5) == 0;

@@ -83,9 +83,8 @@ static bool scan_string(struct scan *scan)
 static size_t scan_digits(struct scan *scan)
 {
     size_t start = scan->position;
-    while (g_ascii_isdigit(scan_peek(scan))) {
+    while (g_ascii_isdigit(scan_peek(scan)))
         scan->position++;
-    }
     return scan->position - start;
 }
 
@@ -156,22 +155,18 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
     size_t count = 0;
     for (const cJSON *item = object->child; item != NULL; item = item->next, count++) {
         if (count < FEW_KEYS) {
-            for (const cJSON *other = object->child; other != item; other = other->next) {
-                if (strcmp(other->string, item->string) == 0) {
+            for (const cJSON *other = object->child; other != item; other = other->next)
+                if (strcmp(other->string, item->string) == 0)
                     return refuse_repeated(path, item->string, fault);
-                }
-            }
             continue;
         }
         if (seen == NULL) {
             seen = g_hash_table_new(g_str_hash, g_str_equal);
-            for (const cJSON *other = object->child; other != item; other = other->next) {
+            for (const cJSON *other = object->child; other != item; other = other->next)
                 g_hash_table_add(seen, other->string);
-            }
         }
-        if (!g_hash_table_add(seen, item->string)) {
+        if (!g_hash_table_add(seen, item->string))
             return refuse_repeated(path, item->string, fault);
-        }
     }
     return true;
 }
@@ -179,9 +174,8 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
 /* Checks what only the tree shows; its depth has been bounded by the scan. */
 static bool walk(const cJSON *item, const struct json_path *path, struct fault *fault)
 {
-    if (cJSON_IsNumber(item) && !isfinite(item->valuedouble)) {
+    if (cJSON_IsNumber(item) && !isfinite(item->valuedouble))
         return json_path_refuse(path, fault, "this number is too large");
-    }
     if (item->child == NULL) return true;
     bool is_object = cJSON_IsObject(item);
     if (is_object && !check_keys(item, path, fault)) return false;

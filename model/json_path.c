@@ -11,14 +11,13 @@ struct pointer {
 
 static void put_char(struct pointer *pointer, char c)
 {
-    if (pointer->used + 1 < pointer->size) { pointer->text[pointer->used++] = c; }
+    if (pointer->used + 1 < pointer->size) pointer->text[pointer->used++] = c;
 }
 
 static void put_text(struct pointer *pointer, const char *text)
 {
-    for (; *text != '\0'; text++) {
+    for (; *text != '\0'; text++)
         put_char(pointer, *text);
-    }
 }
 
 static void put_key(struct pointer *pointer, const char *key)

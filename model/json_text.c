@@ -10,17 +10,15 @@ static bool is_blank(char c)
 /* `at` is at a quote; returns what follows the string. */
 static size_t skip_string(struct json_text whole, size_t at)
 {
-    for (at += 1; at < whole.size && whole.text[at] != '"'; at++) {
+    for (at += 1; at < whole.size && whole.text[at] != '"'; at++)
         if (whole.text[at] == '\\') at++;
-    }
     return MIN(at + 1, whole.size);
 }
 
 static size_t skip_blanks(struct json_text whole, size_t at)
 {
-    while (at < whole.size && is_blank(whole.text[at])) {
+    while (at < whole.size && is_blank(whole.text[at]))
         at++;
-    }
     return at;
 }
 

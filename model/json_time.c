@@ -76,9 +76,8 @@ static bool take_fraction(const char **text, unsigned *ms)
     if (**text != '.') return true;
     (*text)++;
     if (!g_ascii_isdigit(**text)) return false;
-    for (unsigned weight = 100; g_ascii_isdigit(**text); weight /= 10, (*text)++) {
+    for (unsigned weight = 100; g_ascii_isdigit(**text); weight /= 10, (*text)++)
         *ms += weight * (unsigned)(**text - '0');
-    }
     return true;
 }
 

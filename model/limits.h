@@ -38,7 +38,7 @@
 #define LIMIT_WAIT_MS 600000         /* a blocking query */
 #define LIMIT_EVENTS 8192            /* kept for those who resume */
 #define LIMIT_SERVERS 9              /* of the control plane: each write waits for most of them */
-#define LIMIT_AGENT_HANGS_MS 60000 /* its main loop; then its warden starts another one */
+#define LIMIT_AGENT_HANGS_MS 60000   /* its main loop; then its warden starts another one */
 #define LIMIT_AGENT_STARTS 16        /* of an agent that it tells: those that never registered */
 #define LIMIT_WINDOW_RESTARTS 1000   /* of max_restarts: that many times are remembered */
 #define LIMIT_WINDOW_SECONDS 86400

@@ -22,9 +22,8 @@ static const char *const keys[] = {"supervisor",   "strategy",    "max_children"
 static bool refuse_unknown(const char *key, const struct json_path *path, struct fault *fault)
 {
     struct nearest nearest = {.word = key};
-    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++)
         nearest_consider(&nearest, keys[i]);
-    }
     if (nearest.known == NULL) {
         return json_path_refuse_key(path, key, fault, "there is no field '%.64s' in a manifest",
                                     key);
@@ -42,14 +41,12 @@ static const cJSON *member(const cJSON *object, const char *key)
 
 static bool check_keys(const cJSON *object, const struct json_path *path, struct fault *fault)
 {
-    if (!cJSON_IsObject(object)) {
+    if (!cJSON_IsObject(object))
         return json_path_refuse(path, fault, "a manifest is an object, not %s", json_kind(object));
-    }
     for (const cJSON *item = object->child; item != NULL; item = item->next) {
         bool known = false;
-        for (size_t i = 0; i < G_N_ELEMENTS(keys) && !known; i++) {
+        for (size_t i = 0; i < G_N_ELEMENTS(keys) && !known; i++)
             known = strcmp(item->string, keys[i]) == 0;
-        }
         if (!known) return refuse_unknown(item->string, path, fault);
     }
     return true;
@@ -148,9 +145,7 @@ static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
                                     "one needs a manifest of its own",
                                     manifest->supervisor);
     }
-    if (spec->supervisor != brood__child_spec__supervisor__default_value) {
-        g_free(spec->supervisor);
-    }
+    if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
     spec->supervisor = g_strdup(manifest->supervisor);
     return true;
 }
@@ -243,9 +238,8 @@ static bool read_children(struct reading *reading, const cJSON *object)
                          "an array is expected here, not %s", json_kind(children));
     }
     size_t position = 0;
-    for (const cJSON *child = children->child; child != NULL; child = child->next) {
+    for (const cJSON *child = children->child; child != NULL; child = child->next)
         if (!read_child(reading, child, position++)) return false;
-    }
     return true;
 }
 
@@ -269,13 +263,11 @@ bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, s
 
 void manifest_clear(struct manifest *manifest)
 {
-    for (size_t i = 0; i < manifest->count; i++) {
+    for (size_t i = 0; i < manifest->count; i++)
         brood__child_spec__free_unpacked(manifest->children[i], NULL);
-    }
     g_free(manifest->children);
     g_free(manifest->supervisor);
-    if (manifest->supervisor_spec != NULL) {
+    if (manifest->supervisor_spec != NULL)
         brood__supervisor_spec__free_unpacked(manifest->supervisor_spec, NULL);
-    }
     *manifest = (struct manifest){.supervisor = NULL};
 }

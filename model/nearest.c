@@ -20,9 +20,8 @@ static unsigned edit_distance(const char *a, size_t a_size, const char *b, size_
         for (size_t j = 1; j <= b_size; j++) {
             unsigned replaced = previous[j - 1] + (a[i - 1] != b[j - 1]);
             unsigned best = MIN(MIN(previous[j], current[j - 1]) + 1, replaced);
-            if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1]) {
+            if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
                 best = MIN(best, before[j - 2] + 1);
-            }
             current[j] = best;
         }
         unsigned *oldest = before;
@@ -90,10 +89,9 @@ static const struct {
 
 static bool means(const char *word, const char *known)
 {
-    for (size_t i = 0; i < G_N_ELEMENTS(other_words); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(other_words); i++)
         if (strcmp(other_words[i].here, known) == 0 && strcmp(other_words[i].elsewhere, word) == 0)
             return true;
-    }
     return false;
 }
 

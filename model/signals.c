@@ -41,9 +41,8 @@ static int small_number(const char *digits)
 
 static int realtime_from_name(const char *name)
 {
-    for (int i = 0; i < (int)ARRAY_LENGTH(realtime_names); i++) {
+    for (int i = 0; i < (int)ARRAY_LENGTH(realtime_names); i++)
         if (SIGRTMIN + i <= SIGRTMAX && strcmp(realtime_names[i], name) == 0) return SIGRTMIN + i;
-    }
     if (strcmp(name, "SIGRTMAX") == 0) return SIGRTMAX;
     if (strncmp(name, "SIGRTMAX-", 9) == 0) {
         int below = small_number(name + 9);
@@ -56,9 +55,8 @@ int signal_from_name(const char *name)
 {
     if (name == NULL || strncmp(name, "SIG", 3) != 0) return 0;
     if (strcmp(name, "SIGTERM") == 0) return SIGTERM; /* nearly always */
-    for (int i = 1; i < (int)ARRAY_LENGTH(names); i++) {
+    for (int i = 1; i < (int)ARRAY_LENGTH(names); i++)
         if (names[i] != NULL && strcmp(names[i], name) == 0) return i;
-    }
     if (strcmp(name, "SIGPOLL") == 0) return SIGPOLL;
     if (strcmp(name, "SIGIOT") == 0) return SIGIOT;
     return realtime_from_name(name);

@@ -59,9 +59,8 @@ bool name_check(const char *name, const char *field, struct fault *fault)
 
 static bool has_control_character(const char *text)
 {
-    for (; *text != '\0'; text++) {
+    for (; *text != '\0'; text++)
         if (g_ascii_iscntrl(*text)) return true;
-    }
     return false;
 }
 
@@ -128,9 +127,8 @@ static bool check_command(const Brood__ChildSpec *spec, const struct json_path *
 
 static bool check_variable(const char *key, const struct json_path *at, struct fault *fault)
 {
-    if (key[0] == '\0') {
+    if (key[0] == '\0')
         return json_path_refuse(at, fault, "the name of an environment variable is empty");
-    }
     if (strchr(key, '=') != NULL || has_control_character(key)) {
         return json_path_refuse(at, fault,
                                 "'%.64s' cannot be the name of an environment variable: '=' and "
@@ -162,12 +160,10 @@ static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path
                             struct fault *fault)
 {
     size_t size = 0;
-    for (size_t i = 0; i < spec->n_command; i++) {
+    for (size_t i = 0; i < spec->n_command; i++)
         size += strlen(spec->command[i]) + 1;
-    }
-    for (size_t i = 0; i < spec->n_env; i++) {
+    for (size_t i = 0; i < spec->n_env; i++)
         size += strlen(spec->env[i]->key) + strlen(spec->env[i]->value) + 2;
-    }
     if (size <= LIMIT_EXEC_BYTES) return true;
     return json_path_refuse_key(at, "command", fault,
                                 "command and env have %zu bytes together: %u are allowed", size,
@@ -236,8 +232,7 @@ static bool check_exit_codes(const Brood__ChildSpec *spec, const struct json_pat
 static bool check_signal(const char *name, const struct json_path *at, struct fault *fault)
 {
     if (signal_from_name(name) != 0) return true;
-    return json_path_refuse(at, fault, "'%.64s' is not a signal: SIGTERM or SIGRTMIN+1 is",
-                            name);
+    return json_path_refuse(at, fault, "'%.64s' is not a signal: SIGTERM or SIGRTMIN+1 is", name);
 }
 
 static bool check_signals(const Brood__ChildSpec *spec, const struct json_path *at,

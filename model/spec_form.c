@@ -47,9 +47,8 @@ static bool canonicalise(ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
     bool any = false;
-    for (unsigned i = 0; i < type->n_fields; i++) {
+    for (unsigned i = 0; i < type->n_fields; i++)
         if (canonicalise_field(&type->fields[i], message)) any = true;
-    }
     return any;
 }
 
@@ -70,10 +69,9 @@ static void sort_names(char **names, size_t *count)
     if (*count < 2) return;
     qsort(names, *count, sizeof names[0], compare_strings);
     size_t kept = 1;
-    for (size_t i = 1; i < *count; i++) {
+    for (size_t i = 1; i < *count; i++)
         if (strcmp(names[i], names[kept - 1]) == 0) free(names[i]);
         else names[kept++] = names[i];
-    }
     *count = kept;
 }
 
@@ -87,9 +85,8 @@ static void sort_exit_codes(Brood__ChildSpec *spec)
     }
     for (size_t i = 0; i < spec->n_success_exit_codes; i++) {
         int32_t code = spec->success_exit_codes[i];
-        if (code != 0 && (kept == 0 || spec->success_exit_codes[kept - 1] != code)) {
+        if (code != 0 && (kept == 0 || spec->success_exit_codes[kept - 1] != code))
             spec->success_exit_codes[kept++] = code;
-        }
     }
     spec->n_success_exit_codes = kept;
     if (kept == 0) {
@@ -184,9 +181,8 @@ static bool repeated_equal(const ProtobufCFieldDescriptor *field, const Protobuf
     size_t size = json_value_size(field);
     const char *x = JSON_CONST_MEMBER(char *, a, field->offset);
     const char *y = JSON_CONST_MEMBER(char *, b, field->offset);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         if (!values_equal(field, x + i * size, y + i * size)) return false;
-    }
     return true;
 }
 
@@ -217,9 +213,8 @@ static bool messages_equal(const ProtobufCMessageDescriptor *type, const Protobu
         if (a == NULL) a = empty;
         else b = empty;
     }
-    for (unsigned i = 0; i < type->n_fields; i++) {
+    for (unsigned i = 0; i < type->n_fields; i++)
         if (!fields_equal(&type->fields[i], a, b)) return false;
-    }
     return true;
 }
 
@@ -230,9 +225,8 @@ static const char *const fixed[] = {"command", "env",    "cwd",       "user",   
 
 static bool is_fixed(const char *name)
 {
-    for (size_t i = 0; i < G_N_ELEMENTS(fixed); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(fixed); i++)
         if (strcmp(fixed[i], name) == 0) return true;
-    }
     return false;
 }
 
@@ -260,9 +254,8 @@ static const char *const notes[] = {"description", "groups", "meta", "retain_ms"
 
 static bool is_note(const char *name)
 {
-    for (size_t i = 0; i < G_N_ELEMENTS(notes); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(notes); i++)
         if (strcmp(notes[i], name) == 0) return true;
-    }
     return false;
 }
 
@@ -280,11 +273,9 @@ char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     const ProtobufCMessageDescriptor *type = &brood__child_spec__descriptor;
     GPtrArray *names = g_ptr_array_new();
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        if (!fields_equal(&type->fields[i], &a->base, &b->base)) {
+    for (unsigned i = 0; i < type->n_fields; i++)
+        if (!fields_equal(&type->fields[i], &a->base, &b->base))
             g_ptr_array_add(names, g_strdup(type->fields[i].name));
-        }
-    }
     g_ptr_array_add(names, NULL);
     return (char **)g_ptr_array_free(names, FALSE);
 }

@@ -23,9 +23,8 @@ static bool check_range(int64_t value, int64_t min, int64_t max, const char *key
 
 static bool is_label(const Brood__ChildSpec *spec, const char *port)
 {
-    for (size_t i = 0; i < spec->n_ports; i++) {
+    for (size_t i = 0; i < spec->n_ports; i++)
         if (strcmp(spec->ports[i]->key, port) == 0) return true;
-    }
     return false;
 }
 
@@ -45,9 +44,8 @@ static bool check_port(const Brood__ChildSpec *spec, const char *port, const str
 static bool check_path(const char *path, const struct json_path *at, struct fault *fault)
 {
     bool good = path[0] == '/' && strlen(path) <= PATH_SIZE;
-    for (const char *letter = path; good && *letter != '\0'; letter++) {
+    for (const char *letter = path; good && *letter != '\0'; letter++)
         good = g_ascii_isgraph(*letter);
-    }
     if (good) return true;
     return json_path_refuse_key(at, "path", fault,
                                 "'%.64s' is not a path: it must begin with '/', have no spaces or "
@@ -59,9 +57,8 @@ static bool check_path(const char *path, const struct json_path *at, struct faul
 static bool check_host(const char *host, const struct json_path *at, struct fault *fault)
 {
     bool good = host == NULL || (host[0] != '\0' && strlen(host) <= HOST_SIZE);
-    for (const char *letter = host; good && letter != NULL && *letter != '\0'; letter++) {
+    for (const char *letter = host; good && letter != NULL && *letter != '\0'; letter++)
         good = g_ascii_isalnum(*letter) || strchr(".-_:[]", *letter) != NULL;
-    }
     if (good) return true;
     return json_path_refuse_key(at, "host", fault,
                                 "'%.64s' is not a host: a name or an address, and perhaps a port, "
@@ -90,9 +87,8 @@ static bool check_command(char *const *command, size_t count, const struct json_
                                     "a command is missing: the program and its arguments");
     }
     size_t size = 0;
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         size += strlen(command[i]) + 1;
-    }
     if (count <= LIMIT_EXEC_STRINGS && size <= LIMIT_EXEC_BYTES) return true;
     return json_path_refuse_key(at, "command", fault,
                                 "the command has %zu arguments and %zu bytes: %d and %u are "

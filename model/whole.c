@@ -45,10 +45,8 @@ static bool check_message(const ProtobufCMessage *message, const struct json_pat
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         bool of_oneof = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
-        if (of_oneof &&
-            JSON_CONST_MEMBER(uint32_t, message, field->quantifier_offset) != field->id) {
+        if (of_oneof && JSON_CONST_MEMBER(uint32_t, message, field->quantifier_offset) != field->id)
             continue; /* the union holds another member */
-        }
         struct json_path step = json_path_key(path, field->name);
         if (!check_field(field, message, &step, fault)) return false;
     }

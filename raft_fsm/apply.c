@@ -9,7 +9,7 @@
 static bool check_put_cluster(const struct state *state, const Brood__PutCluster *command,
                               struct apply_result *result)
 {
-    if (!command->has_format || command->format == state->format) { return true; }
+    if (!command->has_format || command->format == state->format) return true;
     if (command->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
                          "format %u is in use: there is no way back to an older one",
@@ -17,7 +17,7 @@ static bool check_put_cluster(const struct state *state, const Brood__PutCluster
     }
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (server->format >= command->format) { continue; }
+        if (server->format >= command->format) continue;
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
                          "server %" G_GUINT64_FORMAT " runs brood %s, which does not understand "
                          "format %u: upgrade it first",
@@ -30,23 +30,21 @@ static bool check_put_cluster(const struct state *state, const Brood__PutCluster
 static void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
                               struct apply_result *result)
 {
-    if (!check_put_cluster(state, command, result)) { return; }
+    if (!check_put_cluster(state, command, result)) return;
     if (command->has_format && command->format != state->format) {
         state->format = command->format;
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "format", -1, -1, NULL);
     }
-    if (command->cluster_id != NULL && state->cluster_id[0] == '\0') {
+    if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
         string_set(&state->cluster_id, command->cluster_id);
-    }
-    if (command->has_lease_ms) { state->lease_ms = command->lease_ms; }
-    if (command->has_kill_budget_ms) { state->kill_budget_ms = command->kill_budget_ms; }
+    if (command->has_lease_ms) state->lease_ms = command->lease_ms;
+    if (command->has_kill_budget_ms) state->kill_budget_ms = command->kill_budget_ms;
     if (command->has_rebalance && command->rebalance != state->rebalance) {
         state->rebalance = command->rebalance;
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "rebalance", -1, -1, NULL);
     }
-    for (size_t i = 0; i < command->n_servers; i++) {
+    for (size_t i = 0; i < command->n_servers; i++)
         state_put_server(state, command->servers[i], NULL);
-    }
     state->cluster_index = state->revision;
     result->changed = true;
 }
@@ -123,9 +121,8 @@ static uint64_t command_digest(const Brood__Command *command)
     g_autofree uint8_t *packed = g_malloc(MAX(size, 1));
     uint64_t digest = 14695981039346656037u;
     brood__command__pack(&bare, packed);
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = 0; i < size; i++)
         digest = (digest ^ packed[i]) * 1099511628211u;
-    }
     return digest;
 }
 
@@ -135,9 +132,8 @@ static uint64_t command_digest(const Brood__Command *command)
 static bool comes_in_time(const struct state *state, const Brood__Command *command,
                           struct fault *fault)
 {
-    if (!command->has_taken_revision || command->taken_revision >= state->forgotten_revision) {
+    if (!command->has_taken_revision || command->taken_revision >= state->forgotten_revision)
         return true;
-    }
     return fault_set(fault, FAULT_UNAVAILABLE, "",
                      "this request did nothing: it was held up between two servers for so long "
                      "that an earlier one with its Idempotency-Key may have been forgotten");
@@ -148,7 +144,7 @@ static bool answer_again(struct state *state, const Brood__Command *command, uin
                          struct apply_result *result)
 {
     struct idempotency *record = g_hash_table_lookup(state->idempotency, command->idempotency_key);
-    if (record == NULL) { return !comes_in_time(state, command, &result->fault); }
+    if (record == NULL) return !comes_in_time(state, command, &result->fault);
     if (record->digest != digest) {
         fault_set(&result->fault, FAULT_CONFLICT, "",
                   "the Idempotency-Key '%s' was used for another request",
@@ -190,9 +186,8 @@ static void remember(struct state *state, const Brood__Command *command, uint64_
  * that passes no faster than a step for each command; it passes more slowly when there are few. */
 static void pass_time(struct state *state, uint64_t at_ms)
 {
-    if (at_ms > state->stamp_ms) {
+    if (at_ms > state->stamp_ms)
         state->steady_ms += MIN(at_ms - state->stamp_ms, LIMIT_STEADY_STEP_MS);
-    }
     state->stamp_ms = at_ms;
     state->at_ms = MAX(state->at_ms, at_ms);
 }
@@ -205,17 +200,16 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     state->made = 0;
     pass_time(state, command->at_ms);
     result->revision = state->revision;
-    if (!message_is_whole(&command->base, &result->fault)) { return; }
+    if (!message_is_whole(&command->base, &result->fault)) return;
     if (command->idempotency_key != NULL) {
         digest = command_digest(command);
-        if (answer_again(state, command, digest, result)) { return; }
+        if (answer_again(state, command, digest, result)) return;
     }
     apply_kind(state, command, result);
     plans_go_on(state);
     places_review(state);
-    if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE) {
+    if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);
-    }
 }
 
 void state_try(const struct state *state, const Brood__Command *command,
@@ -272,7 +266,7 @@ void state_try(const struct state *state, const Brood__Command *command,
 
 bool check_condition(const Brood__Condition *condition, uint64_t modify_index, struct fault *fault)
 {
-    if (condition == NULL) { return true; }
+    if (condition == NULL) return true;
     if (condition->absent && modify_index != 0) {
         return fault_set(fault, FAULT_PRECONDITION, "",
                          "it exists already, and the request asks that it does not");
@@ -306,13 +300,12 @@ void apply_result_clear(struct apply_result *result)
     node_unref(result->node);
     supervisor_unref(result->supervisor);
     name_unref(result->name);
-    if (result->registered != NULL) {
+    if (result->registered != NULL)
         brood__agent_registered__free_unpacked(result->registered, NULL);
-    }
     if (result->plan != NULL) {
         g_ptr_array_set_free_func(result->plan, free_plan_step);
         g_ptr_array_unref(result->plan);
     }
-    if (result->left_over != NULL) { g_ptr_array_unref(result->left_over); }
+    if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
     memset(result, 0, sizeof *result);
 }

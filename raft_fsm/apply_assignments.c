@@ -14,9 +14,8 @@
 static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
 {
     uint64_t wait_ms = EXHAUSTED_WAIT_MS;
-    for (uint32_t i = 1; i < times && wait_ms < max_ms; i++) {
+    for (uint32_t i = 1; i < times && wait_ms < max_ms; i++)
         wait_ms *= 2;
-    }
     return MIN(wait_ms, max_ms);
 }
 
@@ -62,11 +61,11 @@ static void release_to_restart(struct state *state, struct child *next, uint32_t
         next->state = BROOD__CHILD_STATE__PENDING;
         consequence->restart = true;
         consequence->wait_ms = child_wait_ms(next, &often);
-        if (often) { string_set(&next->avoid_node, next->previous_node); }
+        if (often) string_set(&next->avoid_node, next->previous_node);
         return;
     }
     string_set(&next->avoid_node, next->previous_node);
-    if (!child_was_displaced(state, next)) { next->exhausted = 0; }
+    if (!child_was_displaced(state, next)) next->exhausted = 0;
     next->exhausted += 1;
     next->state = BROOD__CHILD_STATE__BACKOFF;
     next->not_before_ms =
@@ -112,7 +111,9 @@ static void release_by_status(struct state *state, struct child *next,
         }
         if (child_may_start_later(next)) {
             g_clear_pointer(&next->tried_nodes, g_strfreev);
-            if (ends == 0) { next->streak += 1; } /* no process has ended: none was there */
+            if (ends == 0) {
+                next->streak += 1;
+            } /* no process has ended: none was there */
             release_to_restart(state, next, MAX(ends, 1), consequence);
             return;
         }
@@ -152,9 +153,8 @@ static void release_to_place(const struct state *state, const struct child *old,
 {
     bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->streak > 0 &&
                  old->restart_at_ms > state->stamp_ms;
-    if (old->assigned_generation != old->generation && child_was_displaced(state, old)) {
+    if (old->assigned_generation != old->generation && child_was_displaced(state, old))
         string_set(&next->previous_node, NULL);
-    }
     next->state = waits ? BROOD__CHILD_STATE__BACKOFF : BROOD__CHILD_STATE__PENDING;
     next->exhausted = 0;
     g_clear_pointer(&next->tried_nodes, g_strfreev);
@@ -200,7 +200,7 @@ static void note_kill(struct state *state, const struct child *child,
 {
     bool is_news = status != NULL && status->stop_trouble != NULL && status->last_exit != NULL &&
                    (!child->has_exit || child->exit_at_ms != status->last_exit->at);
-    if (!is_news) { return; }
+    if (!is_news) return;
     state->kills += 1;
     state_note_child(state, child, "killed", status->stop_trouble);
 }
@@ -230,7 +230,7 @@ static struct child *without_node(struct state *state, const struct child *child
         handoff_take_end(state, next, status);
     }
     handoff_give_up(state, next, "its node was lost before it answered");
-    if (why == RELEASE_NODE_LOST) { overlap_begin(state, next, child->node); }
+    if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down;
     string_set(&next->previous_node, child->node);
     string_set(&next->node, NULL);
@@ -304,7 +304,7 @@ void node_release_children(struct state *state, const char *node, enum release_r
         /* As it is by now: the end of one may begin a plan, in which the others have a part. */
         const struct child *child = state_child(state, g_ptr_array_index(names, i));
         bool still = child != NULL && g_strcmp0(child->node, node) == 0;
-        if (still && (held_too || !child->held)) { child_release(state, child, why, NULL); }
+        if (still && (held_too || !child->held)) child_release(state, child, why, NULL);
     }
 }
 
@@ -344,7 +344,7 @@ bool check_report(const struct state *state, const Brood__Report *command,
 
 static bool same_ports(const struct child *child, const Brood__ChildStatus *status)
 {
-    if (child->port_count != status->n_ports) { return false; }
+    if (child->port_count != status->n_ports) return false;
     for (size_t i = 0; i < status->n_ports; i++) {
         if (child->ports[i].number != status->ports[i]->value ||
             strcmp(child->ports[i].label, status->ports[i]->key) != 0) {
@@ -379,16 +379,16 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
         child_release(state, child, RELEASE_ENDED, status);
         return true;
     }
-    if (status->incarnation < child->incarnation) { return false; /* older than what is known */ }
+    if (status->incarnation < child->incarnation) return false; /* older than what is known */
     bool hands_over = handoff_is_news(child, status);
     bool says_nothing = says_nothing_new(child, status);
-    if (says_nothing && !hands_over) { return false; }
+    if (says_nothing && !hands_over) return false;
     note_kill(state, child, status);
     struct child *next = child_copy(child);
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
     child_take_status(next, status);
-    if (!next->want_down) { limit = child_count_restarts(state, next, ends); }
+    if (!next->want_down) limit = child_count_restarts(state, next, ends);
     if (limit != RESTARTS_KEPT) {
         string_set(&next->reason, next->given_up);
         child_want_down(state, next, -1);
@@ -399,9 +399,8 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     bool moves = next->want_down && !child->want_down;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
     state_store_child(state, next, says_nothing && !moves ? NULL : type);
-    if (limit == RESTARTS_STOP_ALL) {
+    if (limit == RESTARTS_STOP_ALL)
         supervisor_stop_all(state, next->spec->supervisor, next->given_up);
-    }
     return true;
 }
 
@@ -419,18 +418,16 @@ static void node_leaves(struct state *state, const char *name)
 
 void apply_report(struct state *state, const Brood__Report *command, struct apply_result *result)
 {
-    if (!check_report(state, command, result)) { return; }
+    if (!check_report(state, command, result)) return;
     struct node_slot *slot = state_node_slot(state, command->node);
     if (command->report->has_sequence) {
         /* It was given up by the agent, which has said the same again in the later one. */
-        if (command->report->sequence <= slot->report_sequence) { return; }
+        if (command->report->sequence <= slot->report_sequence) return;
         slot->report_sequence = command->report->sequence;
     }
-    for (size_t i = 0; i < command->report->n_children; i++) {
-        if (apply_status(state, command->node, command->report->children[i])) {
+    for (size_t i = 0; i < command->report->n_children; i++)
+        if (apply_status(state, command->node, command->report->children[i]))
             result->changed = true;
-        }
-    }
     if (command->report->leaving) {
         node_leaves(state, command->node);
         result->changed = true;
@@ -443,7 +440,7 @@ static void assign(struct state *state, const struct child *child, const Brood__
 {
     struct child *next = child_copy(child);
     next->restarts = child_restarts(child);
-    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) { next->restarts += 1; }
+    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
     string_set(&next->node, item->node);
     next->epoch = state->revision;
     next->wanted_index = state->revision;
@@ -466,8 +463,8 @@ static void assign(struct state *state, const struct child *child, const Brood__
 static bool may_assign(const struct state *state, const Brood__Assign__Item *item)
 {
     const struct node *node = state_node(state, item->node);
-    if (node == NULL || node->session != item->session) { return false; }
-    if (state_node_child_count(state, item->node) >= LIMIT_NODE_CHILDREN) { return false; }
+    if (node == NULL || node->session != item->session) return false;
+    if (state_node_child_count(state, item->node) >= LIMIT_NODE_CHILDREN) return false;
     return state_node_refuses(node, NULL, NULL) == NULL;
 }
 
@@ -483,7 +480,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             continue; /* decided on old news; the leader looks at the child again */
         }
         if (item->node != NULL) {
-            if (!may_assign(state, item) || !state_may_place(state, child, NULL, 0)) { continue; }
+            if (!may_assign(state, item) || !state_may_place(state, child, NULL, 0)) continue;
             assign(state, child, item);
             result->changed = true;
         } else if (g_strcmp0(child->reason, item->reason) != 0 ||

@@ -24,11 +24,10 @@ void child_settle(const struct state *state, struct child *next)
     if (next->want_down) {
         /* The reason says why it is stopped; where its node's silence has taken its place, that is
          * over. */
-        if (next->state == BROOD__CHILD_STATE__UNKNOWN) {
+        if (next->state == BROOD__CHILD_STATE__UNKNOWN)
             string_set(&next->reason, "it was to be stopped while its node was silent");
-        }
         next->state = BROOD__CHILD_STATE__STOPPING;
-        if (next->unkillable) { string_set(&next->reason, next->reported_reason); }
+        if (next->unkillable) string_set(&next->reason, next->reported_reason);
         return;
     }
     next->state = next->reported_state;
@@ -80,7 +79,7 @@ void child_remove(struct state *state, const struct child *child)
         state_remove_child(state, child->name);
         return;
     }
-    if (child->removing) { return; }
+    if (child->removing) return;
     struct child *next = child_copy(child);
     next->removing = true;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
@@ -121,7 +120,7 @@ static bool check_room(const struct state *state, const char *supervisor,
 
 bool check_not_removing(const struct child *child, const char *field, struct fault *fault)
 {
-    if (!child->removing) { return true; }
+    if (!child->removing) return true;
     fault_set(fault, FAULT_CONFLICT, field,
               "the child '%s' is being removed, and has not stopped on '%s' yet: its name is free "
               "after that",
@@ -134,20 +133,17 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     const struct child *old = state_child(state, command->spec->name);
-    if (old != NULL) { result->child = child_ref(old); }
+    if (old != NULL) result->child = child_ref(old);
     if (old != NULL && command->create_only && !old->removing) {
         return fault_set(&result->fault, FAULT_EXISTS, "/name", "the name '%s' is taken",
                          old->name);
     }
-    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, &result->fault)) {
+    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, &result->fault))
         return false;
-    }
-    if (old != NULL && !check_not_removing(old, "", &result->fault)) { return false; }
-    if (old == NULL && !check_name_free(state, command->spec->name, "/name", result)) {
-        return false;
-    }
+    if (old != NULL && !check_not_removing(old, "", &result->fault)) return false;
+    if (old == NULL && !check_name_free(state, command->spec->name, "/name", result)) return false;
     bool moves_in = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
-    if (moves_in && !check_room(state, command->spec->supervisor, result)) { return false; }
+    if (moves_in && !check_room(state, command->spec->supervisor, result)) return false;
     result->created = old == NULL;
     result->plan = g_ptr_array_new();
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
@@ -168,7 +164,7 @@ static void child_create(struct state *state, const Brood__ChildSpec *message, s
     next->place = state->made++;
     next->ordered = supervisor_is_ordered(state, spec->supervisor);
     state_store_child(state, next, "created");
-    if (next->ordered) { plan_admit(state, next); }
+    if (next->ordered) plan_admit(state, next);
 }
 
 /* What was said, done or remembered of it as it lived before is over. */
@@ -178,8 +174,10 @@ static void begin_another_life(struct state *state, struct child *next, bool res
     bool displaced = restarts && child_was_displaced(state, next);
     next->has_run = next->has_run && !restarts;
     child_forgive(state, next);
-    if (displaced && next->node == NULL) { string_set(&next->previous_node, NULL); }
-    if (displaced && next->node != NULL) { next->exhausted = exhausted; } /* until it has stopped */
+    if (displaced && next->node == NULL) string_set(&next->previous_node, NULL);
+    if (displaced && next->node != NULL) {
+        next->exhausted = exhausted;
+    } /* until it has stopped */
     penalties_forget(state, next->name);
 }
 
@@ -188,7 +186,7 @@ static void update_idle(struct state *state, struct child *next, const Brood__Pl
                         bool lives_otherwise)
 {
     bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->ended_at_ms == 0;
-    if (step->restarts || (waits && lives_otherwise)) { child_make_pending(state, next); }
+    if (step->restarts || (waits && lives_otherwise)) child_make_pending(state, next);
 }
 
 static void update_assigned(struct state *state, struct child *next, const Brood__PlanStep *step,
@@ -196,14 +194,14 @@ static void update_assigned(struct state *state, struct child *next, const Brood
 {
     next->wanted_index =
         state->revision; /* also one that stops: another shutdown_ms holds at once */
-    if (next->want_down) { return; }
+    if (next->want_down) return;
     if (restarts) {
         string_set(&next->reason, "its spec has changed");
         child_want_down(state, next, -1);
         return;
     }
     next->assigned_generation = next->generation; /* the agent takes the new policies over */
-    if (step->moves) { child_move_away(state, next, step->reason, -1, true); }
+    if (step->moves) child_move_away(state, next, step->reason, -1, true);
 }
 
 static void child_update(struct state *state, const struct child *old,
@@ -226,13 +224,10 @@ static void child_update(struct state *state, const struct child *old,
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
         next->held = true; /* what runs outlives the lease still, and must not live twice now */
     }
-    if (lives_otherwise) { begin_another_life(state, next, restarts); }
-    if (!spec->channel) { handoff_drop_state(state, next, "it has no channel any more"); }
-    if (next->node == NULL) {
-        update_idle(state, next, step, lives_otherwise);
-    } else {
-        update_assigned(state, next, step, restarts);
-    }
+    if (lives_otherwise) begin_another_life(state, next, restarts);
+    if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
+    if (next->node == NULL) update_idle(state, next, step, lives_otherwise);
+    else update_assigned(state, next, step, restarts);
     state_store_child(state, next, "updated");
 }
 
@@ -243,19 +238,15 @@ void child_put_spec(struct state *state, const Brood__ChildSpec *message,
     struct spec *spec = spec_new(message);
     result->created = old == NULL;
     result->changed = old == NULL || !spec_equal(old->spec, spec);
-    if (old == NULL) {
-        child_create(state, message, spec);
-    } else if (result->changed) {
-        child_update(state, old, message, spec, step);
-    } else {
-        spec_unref(spec);
-    }
+    if (old == NULL) child_create(state, message, spec);
+    else if (result->changed) child_update(state, old, message, spec, step);
+    else spec_unref(spec);
 }
 
 void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
-    if (!check_put_child(state, command, result)) { return; }
+    if (!check_put_child(state, command, result)) return;
     child_put_spec(state, command->spec, g_ptr_array_index(result->plan, 0), result);
     child_unref(result->child);
     result->child = child_ref(state_child(state, command->spec->name));
@@ -286,15 +277,14 @@ static bool check_move_to(const struct state *state, const struct child *child,
 {
     const struct node *node = state_node(state, to);
     const char *constraint;
-    if (node == NULL) {
+    if (node == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "/node", "there is no node '%s'", to);
-    }
     const char *refusal = state_node_refuses(node, spec, &constraint);
     if (refusal == NULL && g_hash_table_contains(apart, to)) {
         refusal = "it keeps apart from";
         constraint = g_hash_table_lookup(apart, to);
     }
-    if (refusal == NULL) { return true; }
+    if (refusal == NULL) return true;
     return fault_set(fault, FAULT_CONFLICT, "/node", "'%s' cannot be moved to '%s': %s%s%s%s",
                      child->name, to, refusal, constraint != NULL ? " '" : "",
                      constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
@@ -328,10 +318,10 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
                          struct apply_result *result)
 {
     const struct child *child = state_child(state, command->name);
-    if (child == NULL) { return state_no_child(state, command->name, "", &result->fault); }
+    if (child == NULL) return state_no_child(state, command->name, "", &result->fault);
     result->child = child_ref(child);
-    if (!check_condition(command->condition, child->modify_index, &result->fault)) { return false; }
-    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) { return true; }
+    if (!check_condition(command->condition, child->modify_index, &result->fault)) return false;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) return true;
     if (child->removing) {
         return fault_set(&result->fault, FAULT_CONFLICT, "", "the child '%s' is being removed",
                          child->name);
@@ -359,9 +349,8 @@ static const char *apply_start(struct state *state, const struct child *old, str
 {
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     if (old->node == NULL) {
-        if (old->state == BROOD__CHILD_STATE__PENDING || old->state == BROOD__CHILD_STATE__LOST) {
+        if (old->state == BROOD__CHILD_STATE__PENDING || old->state == BROOD__CHILD_STATE__LOST)
             return NULL;
-        }
         child_make_pending(state, next);
         return "start";
     }
@@ -381,7 +370,7 @@ static const char *apply_start(struct state *state, const struct child *old, str
 
 static const char *apply_stop(struct state *state, const struct child *old, struct child *next)
 {
-    if (old->desired == BROOD__DESIRED__DESIRED_STOPPED) { return NULL; }
+    if (old->desired == BROOD__DESIRED__DESIRED_STOPPED) return NULL;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     if (old->node != NULL) {
         string_set(&next->reason, REASON_STOPPED);
@@ -396,26 +385,24 @@ static const char *apply_stop(struct state *state, const struct child *old, stru
 
 static const char *apply_restart(struct state *state, const struct child *old, struct child *next)
 {
-    if (old->node == NULL) { return apply_start(state, old, next); }
+    if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     child_forgive(state, next);
     string_set(&next->reason, "it was asked to restart");
-    if (!old->want_down) { child_want_down(state, next, -1); }
+    if (!old->want_down) child_want_down(state, next, -1);
     return "restart";
 }
 
 static const char *apply_move(struct state *state, const struct child *old, struct child *next,
                               const char *node)
 {
-    if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down) {
+    if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down)
         return NULL;
-    }
     string_set(&next->move_to, node);
     g_clear_pointer(&next->tried_nodes, g_strfreev); /* who asks knows better */
     string_set(&next->avoid_node, node == NULL ? old->node : NULL);
-    if (old->node != NULL && !old->want_down) {
+    if (old->node != NULL && !old->want_down)
         child_move_away(state, next, MOVE_REASON_MOVE, -1, false);
-    }
     return "move";
 }
 
@@ -423,7 +410,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
                          struct apply_result *result)
 {
     const char *event = NULL;
-    if (!check_child_request(state, command, result)) { return; }
+    if (!check_child_request(state, command, result)) return;
     const struct child *old = result->child;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) {
         child_remove(state, old);

@@ -30,7 +30,7 @@ static void await_node(struct state *state, const struct node *node)
         string_set(&next->reason, "its agent has not registered since the cluster was recovered");
     }
     state_store_node(state, next, was_alive ? "state" : NULL);
-    if (was_alive) { node_settle_children(state, node->name); }
+    if (was_alive) node_settle_children(state, node->name);
 }
 
 /* Those that are lost, or never were of this cluster. */
@@ -38,7 +38,7 @@ static void keep_only_server(struct state *state, const Brood__ServerRecord *ser
 {
     for (size_t i = state_server_count(state); i > 0; i--) {
         uint64_t id = state_server(state, i - 1)->id;
-        if (id != server->id) { state_remove_server(state, id); }
+        if (id != server->id) state_remove_server(state, id);
     }
     for (guint i = 0; i < state->removed_servers->len; i++) {
         if (g_array_index(state->removed_servers, uint64_t, i) == server->id) {
@@ -61,18 +61,17 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     state->forgotten_revision = state->revision; /* keys that were used since are not known */
     g_tree_remove_all(state->strays);
     note_era(state, "era_begun", "the state was recovered from an older copy");
-    if (command->server != NULL) { keep_only_server(state, command->server); }
+    if (command->server != NULL) keep_only_server(state, command->server);
     state_each_node(state, NULL, collect_node, nodes);
-    for (guint i = 0; i < nodes->len; i++) {
+    for (guint i = 0; i < nodes->len; i++)
         await_node(state, g_ptr_array_index(nodes, i));
-    }
     result->changed = true;
 }
 
 void apply_settle_era(struct state *state, const Brood__SettleEra *command,
                       struct apply_result *result)
 {
-    if (!state->era.settling || command->number != state->era.number) { return; }
+    if (!state->era.settling || command->number != state->era.number) return;
     state->era.settling = false;
     note_era(state, "era_settled", "what ran before is known, or over");
     result->changed = true;
@@ -83,11 +82,8 @@ void apply_settle_era(struct state *state, const Brood__SettleEra *command,
 static GHashTable *by_name(Brood__LiveChild *const *children, size_t count)
 {
     GHashTable *table = g_hash_table_new(g_str_hash, g_str_equal);
-    for (size_t i = 0; i < count; i++) {
-        if (children[i]->name != NULL) {
-            g_hash_table_insert(table, children[i]->name, children[i]);
-        }
-    }
+    for (size_t i = 0; i < count; i++)
+        if (children[i]->name != NULL) g_hash_table_insert(table, children[i]->name, children[i]);
     return table;
 }
 
@@ -137,11 +133,9 @@ void era_take_children(struct state *state, const char *node,
         const struct child *child = g_ptr_array_index(assigned, i);
         /* Either it lives, or its end is still to be told: one that waits to be started again may
          * have been started elsewhere since. */
-        if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch)) {
+        if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch))
             say_again(state, child);
-        } else {
-            release_missing(state, child);
-        }
+        else release_missing(state, child);
     }
 }
 
@@ -149,9 +143,11 @@ void era_take_strays(struct state *state, const char *node,
                      const Brood__AgentRegistration *registration,
                      const Brood__AgentRegistered *answer)
 {
-    if (state->era.number == 1) { return; }
+    if (state->era.number == 1) return;
     state_end_strays(state, node, true);
-    if (registration->past == NULL) { return; } /* it would not say that it has killed them */
+    if (registration->past == NULL) {
+        return;
+    } /* it would not say that it has killed them */
     g_autoptr(GHashTable) idle = by_name(registration->past->idle, registration->past->n_idle);
     g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
     for (size_t i = 0; i < answer->n_kill; i++) {
@@ -159,7 +155,7 @@ void era_take_strays(struct state *state, const char *node,
         const Brood__LiveChild *told =
             live->name != NULL ? g_hash_table_lookup(known, live->name) : NULL;
         /* What cannot be killed is reported as such; to wait for it would be to wait for ever. */
-        if (told == NULL || told->unkillable || has(idle, live->name, live->epoch)) { continue; }
+        if (told == NULL || told->unkillable || has(idle, live->name, live->epoch)) continue;
         state_add_stray(state, live->name, node, live->epoch);
     }
 }
@@ -167,7 +163,6 @@ void era_take_strays(struct state *state, const char *node,
 void era_rise_above(struct state *state, const Brood__AgentRegistration *registration)
 {
     uint64_t newest = registration->past != NULL ? registration->past->newest_index : 0;
-    if (state->era.number > 1 && newest < LIMIT_REVISION) {
+    if (state->era.number > 1 && newest < LIMIT_REVISION)
         state->revision = MAX(state->revision, newest + 1);
-    }
 }

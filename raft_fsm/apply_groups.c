@@ -12,7 +12,7 @@ bool check_put_member(const struct state *state, const Brood__PutMember *command
         return fault_set(&result->fault, FAULT_INVALID, "/group",
                          "'%.64s' cannot be a group's name", command->group);
     }
-    if (child == NULL) { return state_no_child(state, command->name, "/name", &result->fault); }
+    if (child == NULL) return state_no_child(state, command->name, "/name", &result->fault);
     result->child = child_ref(child);
     if (child->removing) {
         return fault_set(&result->fault, FAULT_CONFLICT, "", "the child '%s' is being removed",
@@ -42,17 +42,14 @@ bool check_put_member(const struct state *state, const Brood__PutMember *command
 void apply_put_member(struct state *state, const Brood__PutMember *command,
                       struct apply_result *result)
 {
-    if (!check_put_member(state, command, result)) { return; }
+    if (!check_put_member(state, command, result)) return;
     result->changed = command->leave || result->created;
-    if (!result->changed) { return; }
+    if (!result->changed) return;
     struct child *next = child_copy(result->child);
-    if (command->leave) {
-        child_leave(next, command->group);
-    } else {
-        child_join(next, command->group);
-    }
+    if (command->leave) child_leave(next, command->group);
+    else child_join(next, command->group);
     state_store_child(state, next, command->leave ? "group_left" : "group_joined");
-    if (state->apart > 0) { place_touch(state, next->node, PLACE_NEIGHBOURS); }
+    if (state->apart > 0) place_touch(state, next->node, PLACE_NEIGHBOURS);
     child_unref(result->child);
     result->child = child_ref(next);
 }

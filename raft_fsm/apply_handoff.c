@@ -26,14 +26,14 @@ static void end_question(struct child *next)
 
 void handoff_give_up(struct state *state, struct child *next, const char *why)
 {
-    if (next->handoff_index == 0) { return; }
+    if (next->handoff_index == 0) return;
     end_question(next);
     state_note_child(state, next, "handoff_failed", why);
 }
 
 void handoff_drop_state(struct state *state, struct child *next, const char *why)
 {
-    if (next->handoff_state == NULL) { return; }
+    if (next->handoff_state == NULL) return;
     child_set_handoff_state(next, NULL, 0);
     string_set(&next->handoff_trouble, NULL);
     state_note_child(state, next, "handoff_failed", why);
@@ -120,7 +120,7 @@ static void take_answer(struct state *state, struct child *next, const Brood__Ha
 static void take_delivery(struct state *state, struct child *next, uint64_t index)
 {
     bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
-    if (next->handoff_state == NULL || index != next->handoff_state_index || moves_on) { return; }
+    if (next->handoff_state == NULL || index != next->handoff_state_index || moves_on) return;
     child_set_handoff_state(next, NULL, 0);
     string_set(&next->handoff_trouble, NULL);
     state_note_child(state, next, "handoff_delivered", NULL);
@@ -143,20 +143,20 @@ bool handoff_is_news(const struct child *child, const Brood__ChildStatus *status
 
 void handoff_take_status(struct state *state, struct child *next, const Brood__ChildStatus *status)
 {
-    if (status->has_handoff_delivered) { take_delivery(state, next, status->handoff_delivered); }
+    if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
     if (next->handoff_state != NULL && status->handoff_trouble != NULL &&
         g_strcmp0(next->handoff_trouble, status->handoff_trouble) != 0) {
         string_set(&next->handoff_trouble, status->handoff_trouble);
         state_note_child(state, next, "handoff_failed", status->handoff_trouble);
     }
-    if (is_answer(next, status)) { take_answer(state, next, status->handoff); }
+    if (is_answer(next, status)) take_answer(state, next, status->handoff);
 }
 
 /* It ended by itself while it was asked. Where it has answered, that is the stop that was wanted.
  */
 void handoff_take_end(struct state *state, struct child *next, const Brood__ChildStatus *status)
 {
-    if (status->has_handoff_delivered) { take_delivery(state, next, status->handoff_delivered); }
+    if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
     if (is_answer(next, status) &&
         (status->handoff->kind == BROOD__HANDOFF_ANSWER__KIND__RESUME ||
          status->handoff->kind == BROOD__HANDOFF_ANSWER__KIND__RESTART)) {
@@ -174,13 +174,13 @@ struct handoff_state {
 
 struct handoff_state *handoff_state_ref(struct handoff_state *handoff)
 {
-    if (handoff != NULL) { g_atomic_int_inc(&handoff->references); }
+    if (handoff != NULL) g_atomic_int_inc(&handoff->references);
     return handoff;
 }
 
 void handoff_state_unref(struct handoff_state *handoff)
 {
-    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) { g_free(handoff); }
+    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) g_free(handoff);
 }
 
 const char *handoff_state_text(const struct handoff_state *handoff)

@@ -50,7 +50,7 @@ struct prune {
 static bool visit_prune(const struct child *child, void *data)
 {
     struct prune *prune = data;
-    if (g_hash_table_contains(prune->wanted, child->name) || child->removing) { return true; }
+    if (g_hash_table_contains(prune->wanted, child->name) || child->removing) return true;
     if (prune->deletes) {
         g_ptr_array_add(prune->result->plan, plan_step_new(child->name, "delete"));
         prune->count += 1;
@@ -64,10 +64,8 @@ static bool visit_prune(const struct child *child, void *data)
 static char *stem_of(const char *name, uint64_t *number)
 {
     const char *dash = strrchr(name, '-');
-    if (dash == NULL ||
-        !g_ascii_string_to_unsigned(dash + 1, 10, 0, LIMIT_CHILDREN, number, NULL)) {
+    if (dash == NULL || !g_ascii_string_to_unsigned(dash + 1, 10, 0, LIMIT_CHILDREN, number, NULL))
         return NULL;
-    }
     return g_strndup(name, (gsize)(dash + 1 - name));
 }
 
@@ -96,7 +94,7 @@ static bool check_owner(const struct child *old, const Brood__ChildSpec *spec, b
                         struct apply_result *result)
 {
     const char *owner = old->spec->supervisor;
-    if (adopt || strcmp(owner, spec->supervisor) == 0) { return true; }
+    if (adopt || strcmp(owner, spec->supervisor) == 0) return true;
     return fault_set(&result->fault, FAULT_CONFLICT, "/children",
                      "the child '%s' belongs to the supervisor '%s', not to '%s': choose another "
                      "name, or set adopt to take it over",
@@ -109,11 +107,9 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
     for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
         const struct child *old = state_child(state, spec->name);
-        if (old != NULL && !check_not_removing(old, "/children", &result->fault)) { return false; }
-        if (old == NULL && !check_name_free(state, spec->name, "/children", result)) {
-            return false;
-        }
-        if (old != NULL && !check_owner(old, spec, command->adopt, result)) { return false; }
+        if (old != NULL && !check_not_removing(old, "/children", &result->fault)) return false;
+        if (old == NULL && !check_name_free(state, spec->name, "/children", result)) return false;
+        if (old != NULL && !check_owner(old, spec, command->adopt, result)) return false;
         if (old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0) {
             size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, spec->supervisor));
             g_hash_table_insert(joining, spec->supervisor, GSIZE_TO_POINTER(count + 1));
@@ -132,10 +128,10 @@ static const Brood__SupervisorSpec *supervisor_to_put(const struct state *state,
                                                       const Brood__ApplyManifest *command,
                                                       Brood__SupervisorSpec *plain)
 {
-    if (command->supervisor_spec != NULL) { return command->supervisor_spec; }
-    if (command->supervisor == NULL) { return NULL; }
+    if (command->supervisor_spec != NULL) return command->supervisor_spec;
+    if (command->supervisor == NULL) return NULL;
     const struct supervisor_record *there = state_supervisor(state, command->supervisor);
-    if (there != NULL && !there->by_manifest) { return NULL; }
+    if (there != NULL && !there->by_manifest) return NULL;
     brood__supervisor_spec__init(plain);
     plain->name = command->supervisor;
     return plain;
@@ -172,11 +168,10 @@ static int compare_ranks(const void *a, const void *b)
 {
     const struct rank *left = a, *right = b;
     int supervisors = strcmp(left->supervisor, right->supervisor);
-    if (supervisors != 0) { return supervisors; }
-    if (left->child != NULL && right->child != NULL) {
+    if (supervisors != 0) return supervisors;
+    if (left->child != NULL && right->child != NULL)
         return child_compare_order(left->child, right->child);
-    }
-    if ((left->child == NULL) != (right->child == NULL)) { return left->child == NULL ? 1 : -1; }
+    if ((left->child == NULL) != (right->child == NULL)) return left->child == NULL ? 1 : -1;
     return left->position < right->position ? -1 : 1;
 }
 
@@ -217,9 +212,8 @@ static bool changes_order(const struct state *state, const Brood__ApplyManifest 
     g_autofree struct rank *had = NULL, *given = NULL;
     bool changes = false;
     share_places(state, command, &had, &given);
-    for (size_t i = 0; i < command->n_children && !changes; i++) {
+    for (size_t i = 0; i < command->n_children && !changes; i++)
         changes = is_out_of_order(state, &had[i], &given[i]);
-    }
     return changes;
 }
 
@@ -229,15 +223,14 @@ static void set_order(struct state *state, const Brood__ApplyManifest *command)
     g_autoptr(GPtrArray) changed = g_ptr_array_new();
     share_places(state, command, &had, &given);
     for (size_t i = 0; i < command->n_children; i++) {
-        if (!is_out_of_order(state, &had[i], &given[i])) { continue; }
+        if (!is_out_of_order(state, &had[i], &given[i])) continue;
         struct child *next = child_copy(given[i].child);
         next->order_index = child_order_index(had[i].child);
         next->place = had[i].child->place;
         g_ptr_array_add(changed, next);
     }
-    for (guint i = 0; i < changed->len; i++) { /* only now: the places were those of before */
+    for (guint i = 0; i < changed->len; i++) /* only now: the places were those of before */
         state_store_child(state, g_ptr_array_index(changed, i), NULL);
-    }
 }
 
 /* ------------------------------------------------------------------ all of it */
@@ -248,9 +241,9 @@ static bool check_count(const struct state *state, struct apply_result *result)
     size_t count = state_child_count(state);
     for (guint i = 0; i < result->plan->len; i++) {
         const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
-        if (strcmp(step->action, "create") == 0) { count += 1; }
+        if (strcmp(step->action, "create") == 0) count += 1;
     }
-    if (count <= LIMIT_CHILDREN || count == state_child_count(state)) { return true; }
+    if (count <= LIMIT_CHILDREN || count == state_child_count(state)) return true;
     return fault_set(&result->fault, FAULT_LIMIT, "/children",
                      "the cluster would have %zu children, and %d are allowed", count,
                      LIMIT_CHILDREN);
@@ -265,23 +258,19 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
                          ", after the asked %" G_GUINT64_FORMAT,
                          state->specs_index, command->if_index);
     }
-    if (!check_its_supervisor(state, command, result)) { return false; }
+    if (!check_its_supervisor(state, command, result)) return false;
     result->plan = g_ptr_array_new();
     g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
-    if (!check_children(state, command, result, joining) || !check_count(state, result)) {
+    if (!check_children(state, command, result, joining) || !check_count(state, result))
         return false;
-    }
     struct prune prune = {.wanted = wanted, .result = result, .deletes = command->prune};
     result->left_over = g_ptr_array_new_with_free_func(g_free);
-    for (size_t i = 0; i < command->n_children; i++) {
+    for (size_t i = 0; i < command->n_children; i++)
         g_hash_table_add(wanted, command->children[i]->name);
-    }
-    if (command->supervisor != NULL) {
+    if (command->supervisor != NULL)
         state_each_supervised(state, command->supervisor, visit_prune, &prune);
-    } else {
-        find_higher_numbers(state, command, &prune);
-    }
+    else find_higher_numbers(state, command, &prune);
     /* In the order of the children, not of the hash, so that every server finds the same fault
      * first. */
     for (size_t i = 0; i < command->n_children; i++) {
@@ -293,9 +282,8 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
             return false;
         }
     }
-    if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command)) {
+    if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
         result->supervisor_action = "update";
-    }
     return true;
 }
 
@@ -307,7 +295,7 @@ static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *
     struct apply_result inner = {0};
     put.spec = (Brood__SupervisorSpec *)supervisor_to_put(state, command, &plain);
     put.has_by_manifest = put.by_manifest = true;
-    if (put.spec == NULL) { return; }
+    if (put.spec == NULL) return;
     apply_put_supervisor(state, &put, &inner);
     result->changed = inner.changed;
     apply_result_clear(&inner);
@@ -316,7 +304,7 @@ static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *
 void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {
-    if (!check_apply_manifest(state, command, result)) { return; }
+    if (!check_apply_manifest(state, command, result)) return;
     put_its_supervisor(state, command, result);
     for (guint i = 0; i < result->plan->len; i++) {
         const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);

@@ -13,7 +13,7 @@ static uint64_t modify_index(const struct name_record *record)
 static bool is_same(const Brood__NameSpec *a, const Brood__NameSpec *b)
 {
     size_t size = brood__name_spec__get_packed_size(a);
-    if (size != brood__name_spec__get_packed_size(b)) { return false; }
+    if (size != brood__name_spec__get_packed_size(b)) return false;
     g_autofree uint8_t *left = g_malloc(size + 1), *right = g_malloc(size + 1);
     brood__name_spec__pack(a, left);
     brood__name_spec__pack(b, right);
@@ -34,7 +34,7 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
                      struct apply_result *result)
 {
     const struct name_record *record = state_name(state, name);
-    if (record == NULL) { return true; }
+    if (record == NULL) return true;
     return fault_set(&result->fault, FAULT_EXISTS, field,
                      "the name '%s' is registered for something at %s, which brood does not run",
                      name, record->spec->address);
@@ -54,8 +54,8 @@ bool check_put_name(const struct state *state, const Brood__PutName *command,
         return fault_set(&result->fault, FAULT_EXISTS, "/name", "a child has the name '%s'",
                          child->name);
     }
-    if (old != NULL) { result->name = name_ref(old); }
-    if (!check_condition(command->condition, modify_index(old), &result->fault)) { return false; }
+    if (old != NULL) result->name = name_ref(old);
+    if (!check_condition(command->condition, modify_index(old), &result->fault)) return false;
     if (old == NULL && state_name_count(state) >= LIMIT_NAMES) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "%d names are registered, and no more are allowed", LIMIT_NAMES);
@@ -72,7 +72,7 @@ static void add_event(struct state *state, const char *type, const char *name, c
 
 void apply_put_name(struct state *state, const Brood__PutName *command, struct apply_result *result)
 {
-    if (!check_put_name(state, command, result)) { return; }
+    if (!check_put_name(state, command, result)) return;
     if (!result->changed) { /* a refresh, of which nobody is told */
         external_names_refresh(state->external, command->name, state->revision);
         return;
@@ -107,7 +107,7 @@ bool check_delete_name(const struct state *state, const Brood__DeleteName *comma
 void apply_delete_name(struct state *state, const Brood__DeleteName *command,
                        struct apply_result *result)
 {
-    if (!check_delete_name(state, command, result)) { return; }
+    if (!check_delete_name(state, command, result)) return;
     result->changed = true;
     external_names_remove(state->external, command->name);
     add_event(state, "removed", command->name, NULL);

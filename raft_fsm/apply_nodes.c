@@ -23,11 +23,9 @@ void node_settle_children(struct state *state, const char *node)
         const struct child *child = g_ptr_array_index(children, i);
         struct child *next = child_copy(child);
         child_settle(state, next);
-        if (next->state == child->state && strcmp(next->reason, child->reason) == 0) {
+        if (next->state == child->state && strcmp(next->reason, child->reason) == 0)
             child_unref(next);
-        } else {
-            state_store_child(state, next, "state");
-        }
+        else state_store_child(state, next, "state");
     }
 }
 
@@ -44,12 +42,10 @@ enum kinship {
 
 static bool comes_after(const struct node *node, const Brood__AgentRegistration *registration)
 {
-    if (node->instance == NULL || g_strcmp0(node->instance, registration->instance) == 0) {
+    if (node->instance == NULL || g_strcmp0(node->instance, registration->instance) == 0)
         return true;
-    }
-    for (size_t i = 0; i < registration->n_former; i++) {
-        if (strcmp(node->instance, registration->former[i]) == 0) { return true; }
-    }
+    for (size_t i = 0; i < registration->n_former; i++)
+        if (strcmp(node->instance, registration->former[i]) == 0) return true;
     return false; /* also a message that was sent before that one was started */
 }
 
@@ -59,9 +55,9 @@ static enum kinship kinship_of(const struct state *state, const struct node *nod
                                const Brood__RegisterNode *command)
 {
     const Brood__AgentRegistration *registration = command->registration;
-    if (g_strcmp0(node->id, registration->id) != 0) { return KIN_NONE; }
-    if (!comes_after(node, registration)) { return KIN_COPY; }
-    if (g_strcmp0(node->boot_id, registration->boot_id) == 0) { return KIN_HEIR; }
+    if (g_strcmp0(node->id, registration->id) != 0) return KIN_NONE;
+    if (!comes_after(node, registration)) return KIN_COPY;
+    if (g_strcmp0(node->boot_id, registration->boot_id) == 0) return KIN_HEIR;
     bool same_machine =
         node->machine == NULL || g_strcmp0(node->machine, registration->machine) == 0;
     /* Nobody is heard in a session that an era has begun with. */
@@ -96,7 +92,7 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
         return true;
     }
     enum kinship kinship = kinship_of(state, node, command);
-    if (kinship == KIN_HEIR || node->state == BROOD__NODE_STATE__NODE_LEFT) { return true; }
+    if (kinship == KIN_HEIR || node->state == BROOD__NODE_STATE__NODE_LEFT) return true;
     if (node->state != BROOD__NODE_STATE__NODE_LOST) {
         return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), and its lease may still run",
@@ -138,20 +134,16 @@ static Brood__AgentRegistered *registration_answer(const struct state *state,
         live->name = g_strdup(registration->children[i]->name);
         live->has_epoch = true;
         live->epoch = registration->children[i]->epoch;
-        if (is_adopted(state, command->name, live)) {
-            answer->adopt[answer->n_adopt++] = live;
-        } else if (overlap_conflicts(state, command->name, live)) {
+        if (is_adopted(state, command->name, live)) answer->adopt[answer->n_adopt++] = live;
+        else if (overlap_conflicts(state, command->name, live))
             answer->conflict[answer->n_conflict++] = live;
-        } else {
-            answer->kill[answer->n_kill++] = live;
-        }
+        else answer->kill[answer->n_kill++] = live;
     }
     answer->servers = g_new0(char *, state_server_count(state) + 1);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (!server->awaited && !server->leaving) {
+        if (!server->awaited && !server->leaving)
             answer->servers[answer->n_servers++] = g_strdup(server->http);
-        }
     }
     return answer;
 }
@@ -163,7 +155,7 @@ static void note_unkillable(struct state *state, const Brood__RegisterNode *comm
 {
     for (size_t i = 0; i < command->registration->n_children; i++) {
         const Brood__LiveChild *live = command->registration->children[i];
-        if (!live->unkillable || live->name == NULL) { continue; }
+        if (!live->unkillable || live->name == NULL) continue;
         g_autofree char *reason =
             g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
                             live->name, live->epoch);
@@ -176,17 +168,17 @@ static void note_unkillable(struct state *state, const Brood__RegisterNode *comm
 void apply_register_node(struct state *state, const Brood__RegisterNode *command,
                          struct apply_result *result)
 {
-    if (!check_register_node(state, command, result)) { return; }
+    if (!check_register_node(state, command, result)) return;
     const struct node *old = state_node(state, command->name);
     bool awaited = old != NULL && state_node_is_awaited(state, old);
     era_rise_above(state, command->registration);
     result->revision = state->revision;
     bool rebooted = old != NULL && g_strcmp0(old->boot_id, command->registration->boot_id) != 0;
     struct node *next = old != NULL ? node_copy(old) : node_new(command->name);
-    if (old == NULL) { next->create_index = state->revision; }
+    if (old == NULL) next->create_index = state->revision;
     bool joins = old == NULL || rebooted || old->state == BROOD__NODE_STATE__NODE_LOST ||
                  old->state == BROOD__NODE_STATE__NODE_LEFT;
-    if (joins) { string_set(&next->aside_reason, NULL); }
+    if (joins) string_set(&next->aside_reason, NULL);
     node_take_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
     string_set(&next->reason, "");
@@ -200,11 +192,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         penalties_clear(state_node_slot(state, command->name)->penalties);
         rebalance_on_join(state);
     }
-    if (rebooted) {
-        node_release_children(state, command->name, RELEASE_NODE_GONE, true);
-    } else if (awaited) {
-        era_take_children(state, command->name, command->registration);
-    }
+    if (rebooted) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
+    else if (awaited) era_take_children(state, command->name, command->registration);
     overlaps_end(state, command->name, command->registration->children,
                  rebooted ? 0 : command->registration->n_children);
     node_settle_children(state, command->name);
@@ -228,7 +217,7 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
         return fault_set(&result->fault, FAULT_CONFLICT, "", "node '%s' has registered again",
                          node->name);
     }
-    if (!check_condition(command->condition, node->modify_index, &result->fault)) { return false; }
+    if (!check_condition(command->condition, node->modify_index, &result->fault)) return false;
     bool gone =
         node->state == BROOD__NODE_STATE__NODE_LOST || node->state == BROOD__NODE_STATE__NODE_LEFT;
     switch (command->kind) {
@@ -257,14 +246,11 @@ static void node_drain(struct state *state, const Brood__NodeChange *command, st
     g_autoptr(GPtrArray) children = assigned_children(state, command->name);
     for (guint i = 0; i < children->len; i++) {
         const struct child *child = g_ptr_array_index(children, i);
-        if (child->want_down && !command->has_deadline_ms) { continue; }
+        if (child->want_down && !command->has_deadline_ms) continue;
         struct child *moved = child_copy(child);
         int64_t deadline_ms = command->has_deadline_ms ? command->deadline_ms : -1;
-        if (moved->want_down) {
-            child_want_down(state, moved, deadline_ms);
-        } else {
-            child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
-        }
+        if (moved->want_down) child_want_down(state, moved, deadline_ms);
+        else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
         state_store_child(state, moved, "drain");
     }
 }
@@ -275,7 +261,7 @@ static void node_set_state(struct state *state, struct node *next, Brood__NodeSt
     next->state = to;
     string_set(&next->reason, reason);
     state_store_node(state, next, "state");
-    if (to == BROOD__NODE_STATE__NODE_LOST) { rebalance_on_leave(state); }
+    if (to == BROOD__NODE_STATE__NODE_LOST) rebalance_on_leave(state);
     node_settle_children(state, next->name);
 }
 
@@ -300,9 +286,7 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
 
 static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node *next)
 {
-    if (patch != NULL && patch->n_labels > 0) {
-        node_set_labels(next, patch->labels, patch->n_labels);
-    }
+    if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
     if (patch != NULL && patch->has_eligible) {
         next->eligible = patch->eligible;
         string_set(&next->aside_reason, NULL); /* somebody has looked at it */
@@ -339,9 +323,8 @@ static bool is_node_so(const struct node *node, Brood__NodeChange__Kind kind)
 void apply_node_change(struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result)
 {
-    if (!check_node_change(state, command, result) || is_node_so(result->node, command->kind)) {
+    if (!check_node_change(state, command, result) || is_node_so(result->node, command->kind))
         return;
-    }
     result->changed = true;
     if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {
         overlaps_end(state, command->name, NULL, 0);

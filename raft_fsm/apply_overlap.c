@@ -28,7 +28,7 @@ void child_end_overlap(struct child *child, const char *node)
 void child_add_overlap(struct child *child, const char *node, uint64_t epoch)
 {
     child_end_overlap(child, node);
-    if (child->overlap_count == OVERLAPS_MAX) { remove_at(child, 0); }
+    if (child->overlap_count == OVERLAPS_MAX) remove_at(child, 0);
     child->overlaps = g_renew(struct overlap, child->overlaps, child->overlap_count + 1);
     child->overlaps[child->overlap_count].node = g_strdup(node);
     child->overlaps[child->overlap_count++].epoch = epoch;
@@ -36,9 +36,8 @@ void child_add_overlap(struct child *child, const char *node, uint64_t epoch)
 
 uint64_t child_overlap_on(const struct child *child, const char *node)
 {
-    for (size_t i = 0; i < child->overlap_count; i++) {
-        if (strcmp(child->overlaps[i].node, node) == 0) { return child->overlaps[i].epoch; }
-    }
+    for (size_t i = 0; i < child->overlap_count; i++)
+        if (strcmp(child->overlaps[i].node, node) == 0) return child->overlaps[i].epoch;
     return 0;
 }
 
@@ -49,15 +48,13 @@ char *overlap_reason(const struct child *child)
                                "is overlap",
                                child->overlaps[child->overlap_count - 1].node);
     }
-    if (child->spec->partition != BROOD__PARTITION_POLICY__OVERLAP) { return NULL; }
+    if (child->spec->partition != BROOD__PARTITION_POLICY__OVERLAP) return NULL;
     return g_strdup("its partition policy is overlap: it may live twice while a node is cut off");
 }
 
 void overlap_begin(struct state *state, struct child *next, const char *node)
 {
-    if (next->spec->partition != BROOD__PARTITION_POLICY__OVERLAP || next->incarnation == 0) {
-        return;
-    }
+    if (next->spec->partition != BROOD__PARTITION_POLICY__OVERLAP || next->incarnation == 0) return;
     child_add_overlap(next, node, next->epoch);
     state_note_child(state, next, "overlap", "it may live on, on the node that was lost");
 }
@@ -73,7 +70,7 @@ static void store_without(struct state *state, const struct child *child, const 
 {
     struct child *next = child_copy(child);
     child_end_overlap(next, node);
-    if (next->node != NULL) { child_settle(state, next); }
+    if (next->node != NULL) child_settle(state, next);
     state_store_child(state, next, "state");
 }
 
@@ -85,30 +82,26 @@ struct ending {
 static bool collect(const struct child *child, void *data)
 {
     const struct ending *ending = data;
-    if (child_overlap_on(child, ending->node) != 0) {
+    if (child_overlap_on(child, ending->node) != 0)
         g_ptr_array_add(ending->children, child_ref(child));
-    }
     return true;
 }
 
 void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const *live,
                   size_t count)
 {
-    if (state->overlapping == 0) { return; }
+    if (state->overlapping == 0) return;
     g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     g_autoptr(GHashTable) lives = g_hash_table_new(g_str_hash, g_str_equal);
     struct ending ending = {.node = node, .children = children};
-    for (size_t i = 0; i < count; i++) {
-        if (overlap_conflicts(state, node, live[i])) { g_hash_table_add(lives, live[i]->name); }
-    }
+    for (size_t i = 0; i < count; i++)
+        if (overlap_conflicts(state, node, live[i])) g_hash_table_add(lives, live[i]->name);
     state_each_child(state, NULL, collect, &ending);
     for (guint i = 0; i < children->len; i++) {
         const struct child *child = g_ptr_array_index(children, i);
-        if (g_hash_table_contains(lives, child->name)) {
+        if (g_hash_table_contains(lives, child->name))
             state_note_child(state, child, "conflict", "the older one has been found alive");
-        } else {
-            store_without(state, child, node);
-        }
+        else store_without(state, child, node);
     }
 }
 
@@ -139,7 +132,7 @@ bool overlap_take_answer(struct state *state, const char *node, const Brood__Chi
     } else if (has_state) {
         why = "a state that was handed over before it waits still";
     }
-    if (next->node != NULL) { child_settle(state, next); }
+    if (next->node != NULL) child_settle(state, next);
     state_store_child(state, next, "state");
     state_note_child(state, next, "conflict_resolved", why);
     return true;

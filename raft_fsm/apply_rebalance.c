@@ -24,17 +24,15 @@ void rebalance_on_leave(struct state *state)
 {
     bool any = false;
     state_each_node(state, NULL, visit_taking, &any);
-    if (!any) { state->outage_ms = state->at_ms; }
+    if (!any) state->outage_ms = state->at_ms;
 }
 
 /* The first node that comes back is given everything; the others get their share when they come. */
 void rebalance_on_join(struct state *state)
 {
-    if (state->rebalance == BROOD__REBALANCE_POLICY__ON_JOIN) {
-        start(state, "a node has joined");
-    } else if (state->outage_ms != 0 && state->at_ms - state->outage_ms < OUTAGE_MS) {
+    if (state->rebalance == BROOD__REBALANCE_POLICY__ON_JOIN) start(state, "a node has joined");
+    else if (state->outage_ms != 0 && state->at_ms - state->outage_ms < OUTAGE_MS)
         start(state, "a node is back after all nodes were away");
-    }
 }
 
 void apply_rebalance(struct state *state, const Brood__Rebalance *command,
@@ -45,9 +43,8 @@ void apply_rebalance(struct state *state, const Brood__Rebalance *command,
         result->changed = true;
         return;
     }
-    if (state->rebalance_index == 0 || state->rebalance_index != command->asked_index) {
+    if (state->rebalance_index == 0 || state->rebalance_index != command->asked_index)
         return; /* it was asked for again meanwhile */
-    }
     state->rebalance_index = 0;
     state->cluster_index = state->revision;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "rebalance_done", "rebalance", -1, -1,

@@ -9,10 +9,9 @@ static const Brood__ServerRecord *find_by_address(const struct state *state, uin
 {
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (server->id == replaces) { continue; }
-        if (g_strcmp0(server->raft, address) == 0 || g_strcmp0(server->http, address) == 0) {
+        if (server->id == replaces) continue;
+        if (g_strcmp0(server->raft, address) == 0 || g_strcmp0(server->http, address) == 0)
             return server;
-        }
     }
     return NULL;
 }
@@ -44,11 +43,10 @@ static bool check_new_server(const struct state *state, const Brood__AddServer *
                          "there is no server %" G_GUINT64_FORMAT " to be replaced",
                          command->replaces);
     }
-    if (old == NULL && state_server_count(state) >= LIMIT_SERVERS) {
+    if (old == NULL && state_server_count(state) >= LIMIT_SERVERS)
         return fault_set(fault, FAULT_LIMIT, "", "a cluster has at most %d servers", LIMIT_SERVERS);
-    }
     there = find_by_address(state, command->replaces, command->raft);
-    if (there == NULL) { there = find_by_address(state, command->replaces, command->http); }
+    if (there == NULL) there = find_by_address(state, command->replaces, command->http);
     if (there != NULL) {
         return fault_set(fault, FAULT_EXISTS, "",
                          "server %" G_GUINT64_FORMAT " has this address: it must be removed first",
@@ -67,8 +65,8 @@ bool check_add_server(const struct state *state, const Brood__AddServer *command
                          " belonged to a server that was removed, and ids are never used twice",
                          command->id);
     }
-    if (there == NULL) { return check_new_server(state, command, &result->fault); }
-    if (is_same(there, command)) { return true; }
+    if (there == NULL) return check_new_server(state, command, &result->fault);
+    if (is_same(there, command)) return true;
     return fault_set(&result->fault, FAULT_EXISTS, "/id",
                      "the id %" G_GUINT64_FORMAT
                      " is in use (http %s, raft %s); a server that lost its data "
@@ -80,7 +78,7 @@ bool check_add_server(const struct state *state, const Brood__AddServer *command
 static void begin_replacement(struct state *state, uint64_t id)
 {
     const Brood__ServerRecord *old = state_find_server(state, id);
-    if (old == NULL || old->leaving) { return; }
+    if (old == NULL || old->leaving) return;
     Brood__ServerRecord next = *old;
     next.leaving = true;
     state_put_server(state, &next, "leaving");
@@ -91,7 +89,7 @@ void apply_add_server(struct state *state, const Brood__AddServer *command,
 {
     const Brood__ServerRecord *there = state_find_server(state, command->id);
     Brood__ServerRecord next = BROOD__SERVER_RECORD__INIT;
-    if (!check_add_server(state, command, result)) { return; }
+    if (!check_add_server(state, command, result)) return;
     result->created = there == NULL;
     if (there != NULL && (!there->awaited || command->token == NULL)) {
         return;
@@ -128,7 +126,7 @@ bool check_put_server_release(const struct state *state, const Brood__PutServerR
 void apply_put_server_release(struct state *state, const Brood__PutServerRelease *command,
                               struct apply_result *result)
 {
-    if (!check_put_server_release(state, command, result)) { return; }
+    if (!check_put_server_release(state, command, result)) return;
     Brood__ServerRecord next = *state_find_server(state, command->id);
     if (next.format == command->release->format &&
         g_strcmp0(next.version, command->release->version) == 0) {
@@ -143,7 +141,7 @@ void apply_put_server_release(struct state *state, const Brood__PutServerRelease
 bool check_remove_server(const struct state *state, const Brood__RemoveServer *command,
                          struct apply_result *result)
 {
-    if (state_find_server(state, command->id) != NULL) { return true; }
+    if (state_find_server(state, command->id) != NULL) return true;
     return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no server %" G_GUINT64_FORMAT,
                      command->id);
 }
@@ -151,7 +149,7 @@ bool check_remove_server(const struct state *state, const Brood__RemoveServer *c
 void apply_remove_server(struct state *state, const Brood__RemoveServer *command,
                          struct apply_result *result)
 {
-    if (!check_remove_server(state, command, result)) { return; }
+    if (!check_remove_server(state, command, result)) return;
     const Brood__ServerRecord *there = state_find_server(state, command->id);
     if (command->gone) {
         state_remove_server(state, command->id);

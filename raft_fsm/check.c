@@ -13,11 +13,9 @@ struct check {
 static void check_groups(struct check *check, const struct child *child)
 {
     g_autoptr(GPtrArray) groups = child_groups(child);
-    for (guint i = 0; i < groups->len; i++) {
-        if (!groups_has(check->state->groups, groups->pdata[i], child)) {
+    for (guint i = 0; i < groups->len; i++)
+        if (!groups_has(check->state->groups, groups->pdata[i], child))
             check->fault = "a group's members are not the state's";
-        }
-    }
     check->members += groups->len;
 }
 
@@ -29,7 +27,7 @@ static bool check_child(const struct child *child, void *data)
     const struct supervisor_slot *supervisor =
         state_supervisor_slot(state, child->spec->supervisor);
     check->fault = child_fault(child);
-    if (check->fault != NULL) { return false; }
+    if (check->fault != NULL) return false;
     if (slot == NULL || slot->record != child) {
         check->fault = "a child's name does not lead to it";
     } else if (supervisor == NULL) {
@@ -54,19 +52,17 @@ static bool check_child(const struct child *child, void *data)
         check->fault = "a child is newer than the state";
     } else if (child->node != NULL) {
         const struct node_slot *node = state_node_slot(state, child->node);
-        if (node == NULL) {
-            check->fault = "a child runs on a node that is not there";
-        } else if (g_tree_lookup(node->assigned, slot) != slot) {
+        if (node == NULL) check->fault = "a child runs on a node that is not there";
+        else if (g_tree_lookup(node->assigned, slot) != slot)
             check->fault = "a node's assignments are not the state's";
-        } else if (child->wanted_index > node->wanted_index) {
+        else if (child->wanted_index > node->wanted_index)
             check->fault = "a node's newest assignment is not its newest";
-        }
         check->assigned += 1;
     }
     check->supervised += 1;
     check->overlapping += child->overlap_count > 0;
     check->apart += child->spec->apart;
-    if (check->fault == NULL) { check_groups(check, child); }
+    if (check->fault == NULL) check_groups(check, child);
     return check->fault == NULL;
 }
 
@@ -74,9 +70,8 @@ static bool check_node(const struct node *node, void *data)
 {
     struct check *check = data;
     check->assigned -= state_node_child_count(check->state, node->name);
-    if (node->session > check->state->revision) {
+    if (node->session > check->state->revision)
         check->fault = "a node's session is newer than the state";
-    }
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
         state_node_child_count(check->state, node->name) > 0) {
         check->fault = "a node that has left holds children";
@@ -92,8 +87,8 @@ struct tally {
 static bool tally_child(const struct child *child, void *data)
 {
     struct tally *tally = data;
-    if (child->turn != TURN_NONE) { tally->waiting += 1; }
-    if (child->node != NULL) { tally->assigned += 1; }
+    if (child->turn != TURN_NONE) tally->waiting += 1;
+    if (child->node != NULL) tally->assigned += 1;
     return true;
 }
 
@@ -109,21 +104,17 @@ static bool check_supervisor(const struct supervisor_record *record, void *data)
     struct check *check = data;
     const struct supervisor_slot *slot = state_supervisor_slot(check->state, record->name);
     size_t counted = 0;
-    for (size_t i = 0; i < CHILD_STATES; i++) {
+    for (size_t i = 0; i < CHILD_STATES; i++)
         counted += slot->by_state[i];
-    }
-    if (counted != (size_t)g_tree_nnodes(slot->children)) {
+    if (counted != (size_t)g_tree_nnodes(slot->children))
         check->fault = "a supervisor's counts are wrong";
-    }
     struct tally tally = {0};
     state_each_supervised(check->state, record->name, tally_child, &tally);
     g_tree_foreach(slot->by_node, tally_node, &tally);
-    if (tally.waiting != slot->waiting || tally.assigned != 0) {
+    if (tally.waiting != slot->waiting || tally.assigned != 0)
         check->fault = "a supervisor's counts of turns or nodes are wrong";
-    }
-    if (record->step == PLAN_STARTING && tally.waiting == 0) {
+    if (record->step == PLAN_STARTING && tally.waiting == 0)
         check->fault = "a plan has nothing left to do";
-    }
     check->supervised -= counted;
     return check->fault == NULL;
 }
@@ -132,29 +123,22 @@ const char *state_check(const struct state *state)
 {
     struct check check = {.state = state};
     state_each_child(state, NULL, check_child, &check);
-    if (check.fault == NULL) { state_each_node(state, NULL, check_node, &check); }
-    if (check.fault == NULL) { state_each_supervisor(state, NULL, check_supervisor, &check); }
-    if (check.fault == NULL && g_hash_table_size(state->names) != state_child_count(state)) {
+    if (check.fault == NULL) state_each_node(state, NULL, check_node, &check);
+    if (check.fault == NULL) state_each_supervisor(state, NULL, check_supervisor, &check);
+    if (check.fault == NULL && g_hash_table_size(state->names) != state_child_count(state))
         check.fault = "there are names without a child";
-    }
-    if (check.fault == NULL && (check.assigned != 0 || check.supervised != 0)) {
+    if (check.fault == NULL && (check.assigned != 0 || check.supervised != 0))
         check.fault = "the indexes hold more or fewer children than the state";
-    }
-    if (check.fault == NULL && check.overlapping != state->overlapping) {
+    if (check.fault == NULL && check.overlapping != state->overlapping)
         check.fault = "more or fewer children may live twice than are counted";
-    }
-    if (check.fault == NULL && check.apart != state->apart) {
+    if (check.fault == NULL && check.apart != state->apart)
         check.fault = "more or fewer children keep apart from others than are counted";
-    }
-    if (check.fault == NULL && check.members != groups_member_total(state->groups)) {
+    if (check.fault == NULL && check.members != groups_member_total(state->groups))
         check.fault = "the groups hold more or fewer members than the state";
-    }
-    if (check.fault == NULL) { check.fault = external_names_check(state); }
-    if (check.fault == NULL && state->era.index > state->revision) {
+    if (check.fault == NULL) check.fault = external_names_check(state);
+    if (check.fault == NULL && state->era.index > state->revision)
         check.fault = "its era is newer than the state";
-    }
-    if (check.fault == NULL && state_supervisor(state, "default") == NULL) {
+    if (check.fault == NULL && state_supervisor(state, "default") == NULL)
         check.fault = "the supervisor 'default' is missing";
-    }
     return check.fault;
 }

@@ -28,9 +28,8 @@ static struct chunk *chunk_new(void)
 static void chunk_unref(struct chunk *chunk)
 {
     if (!g_atomic_int_dec_and_test(&chunk->references)) return;
-    for (guint i = 0; i < chunk->count; i++) {
+    for (guint i = 0; i < chunk->count; i++)
         child_unref(chunk->items[i]);
-    }
     g_free(chunk);
 }
 
@@ -49,9 +48,8 @@ static struct chunk *chunk_at(const struct child_index *index, guint at)
 void child_index_free(struct child_index *index)
 {
     if (index == NULL) return;
-    for (guint i = 0; i < index->chunks->len; i++) {
+    for (guint i = 0; i < index->chunks->len; i++)
         chunk_unref(chunk_at(index, i));
-    }
     g_ptr_array_unref(index->chunks);
     g_free(index);
 }
@@ -88,11 +86,8 @@ static guint find_chunk(const struct child_index *index, const char *name)
     guint low = 0, high = index->chunks->len;
     while (high - low > 1) {
         guint middle = low + (high - low) / 2;
-        if (strcmp(chunk_at(index, middle)->items[0]->name, name) <= 0) {
-            low = middle;
-        } else {
-            high = middle;
-        }
+        if (strcmp(chunk_at(index, middle)->items[0]->name, name) <= 0) low = middle;
+        else high = middle;
     }
     return low;
 }
@@ -107,14 +102,9 @@ static struct place find(const struct child_index *index, const char *name)
     while (place.item < high) {
         guint middle = place.item + (high - place.item) / 2;
         int order = strcmp(chunk->items[middle]->name, name);
-        if (order == 0) {
-            return (struct place){.chunk = place.chunk, .item = middle, .found = true};
-        }
-        if (order < 0) {
-            place.item = middle + 1;
-        } else {
-            high = middle;
-        }
+        if (order == 0) return (struct place){.chunk = place.chunk, .item = middle, .found = true};
+        if (order < 0) place.item = middle + 1;
+        else high = middle;
     }
     return place;
 }
@@ -129,9 +119,8 @@ void child_index_each(const struct child_index *index, const char *after, child_
     }
     for (; place.chunk < index->chunks->len; place.chunk++, place.item = 0) {
         const struct chunk *chunk = chunk_at(index, place.chunk);
-        for (; place.item < chunk->count; place.item++) {
+        for (; place.item < chunk->count; place.item++)
             if (!visit(chunk->items[place.item], data)) return;
-        }
     }
 }
 
@@ -145,9 +134,8 @@ static struct chunk *own_chunk(struct child_index *index, guint at)
     if (g_atomic_int_get(&shared->references) == 1) return shared;
     struct chunk *own = chunk_new();
     own->count = shared->count;
-    for (guint i = 0; i < shared->count; i++) {
+    for (guint i = 0; i < shared->count; i++)
         own->items[i] = child_ref(shared->items[i]);
-    }
     index->chunks->pdata[at] = own;
     chunk_unref(shared);
     return own;

@@ -7,17 +7,15 @@
 
 static void put_number(uint8_t *at, uint64_t value)
 {
-    for (int i = 0; i < 8; i++) {
+    for (int i = 0; i < 8; i++)
         at[i] = (uint8_t)(value >> (8 * i));
-    }
 }
 
 static uint64_t get_number(const uint8_t *at)
 {
     uint64_t value = 0;
-    for (int i = 0; i < 8; i++) {
+    for (int i = 0; i < 8; i++)
         value |= (uint64_t)at[i] << (8 * i);
-    }
     return value;
 }
 
@@ -48,9 +46,9 @@ void entry_set_proposer(uint8_t *entry, uint64_t proposer, uint64_t sequence)
 
 bool entry_read_header(const uint8_t *entry, size_t size, struct entry_header *header)
 {
-    if (size < ENTRY_HEADER_SIZE || get_number(entry) != ENTRY_MAGIC) { return false; }
+    if (size < ENTRY_HEADER_SIZE || get_number(entry) != ENTRY_MAGIC) return false;
     uint64_t inside = get_number(entry + 24);
-    if (inside > size - ENTRY_HEADER_SIZE) { return false; }
+    if (inside > size - ENTRY_HEADER_SIZE) return false;
     header->proposer = get_number(entry + 8);
     header->sequence = get_number(entry + 16);
     header->size = inside;
@@ -66,14 +64,14 @@ static bool proposer_advance(struct state *state, const struct entry_header *hea
     for (size_t i = 0; i < state->proposer_count; i++) {
         struct proposer *known = &state->proposers[i];
         if (known->session == header->proposer) {
-            if (header->sequence <= known->sequence) { return false; }
+            if (header->sequence <= known->sequence) return false;
             known->sequence = header->sequence;
             known->revision = state->revision;
             return true;
         }
-        if (known->revision < state->proposers[oldest].revision) { oldest = i; }
+        if (known->revision < state->proposers[oldest].revision) oldest = i;
     }
-    if (state->proposer_count < PROPOSERS_MAX) { oldest = state->proposer_count++; }
+    if (state->proposer_count < PROPOSERS_MAX) oldest = state->proposer_count++;
     state->proposers[oldest] = (struct proposer){
         .session = header->proposer, .sequence = header->sequence, .revision = state->revision};
     return true;
@@ -85,7 +83,7 @@ bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
     struct entry_header header;
     struct arena arena;
     memset(result, 0, sizeof *result);
-    if (!entry_read_header(entry, size, &header)) { return false; }
+    if (!entry_read_header(entry, size, &header)) return false;
     arena_begin(&arena);
     Brood__Command *command =
         brood__command__unpack(&arena.allocator, header.size, entry + ENTRY_HEADER_SIZE);

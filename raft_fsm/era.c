@@ -57,7 +57,7 @@ struct awaited {
 static bool find_awaited(const struct node *node, void *data)
 {
     struct awaited *awaited = data;
-    if (state_node_is_awaited(awaited->state, node)) { awaited->found = node; }
+    if (state_node_is_awaited(awaited->state, node)) awaited->found = node;
     return awaited->found == NULL;
 }
 
@@ -67,16 +67,15 @@ static bool find_awaited(const struct node *node, void *data)
 static const struct node *may_be_held_by(const struct state *state, const struct child *child)
 {
     struct awaited awaited = {.state = state};
-    if (child->spec->partition == BROOD__PARTITION_POLICY__HOLD) {
+    if (child->spec->partition == BROOD__PARTITION_POLICY__HOLD)
         state_each_node(state, NULL, find_awaited, &awaited);
-    }
     return awaited.found;
 }
 
 bool state_may_place(const struct state *state, const struct child *child, char *reason,
                      size_t reason_size)
 {
-    if (state->era.number == 1) { return true; }
+    if (state->era.number == 1) return true;
     if (state->era.settling) {
         g_snprintf(reason, reason_size,
                    "the cluster was recovered from an older copy: nothing is started until the "
@@ -90,7 +89,7 @@ bool state_may_place(const struct state *state, const struct child *child, char 
         return false;
     }
     const struct node *holder = may_be_held_by(state, child);
-    if (holder == NULL) { return true; }
+    if (holder == NULL) return true;
     g_snprintf(reason, reason_size,
                "it may still run on '%s', of which nothing was heard since the recovery: its "
                "partition policy is hold",

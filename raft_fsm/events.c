@@ -17,7 +17,7 @@ struct event *event_ref(const struct event *event)
 
 void event_unref(struct event *event)
 {
-    if (event == NULL || !g_atomic_int_dec_and_test(&event->references)) { return; }
+    if (event == NULL || !g_atomic_int_dec_and_test(&event->references)) return;
     g_free(event->name);
     g_free(event->supervisor);
     g_free(event->previous_supervisor);
@@ -31,10 +31,9 @@ static const char *state_name(const struct event *event, int state)
 {
     static const char *const node_states[] = {"ready",    "silent",  "lost",
                                               "draining", "drained", "left"};
-    if (state < 0) { return NULL; }
-    if (event->topic == BROOD__EVENT__TOPIC__NODE) {
+    if (state < 0) return NULL;
+    if (event->topic == BROOD__EVENT__TOPIC__NODE)
         return (size_t)state < G_N_ELEMENTS(node_states) ? node_states[state] : NULL;
-    }
     return json_enum_name(&brood__child_state__descriptor, state);
 }
 
@@ -73,10 +72,9 @@ struct events *events_new(size_t size_max)
 
 void events_free(struct events *events)
 {
-    if (events == NULL) { return; }
-    for (uint64_t position = events->first; position < events->end; position++) {
+    if (events == NULL) return;
+    for (uint64_t position = events->first; position < events->end; position++)
         event_unref(events->ring[position % events->size_max]);
-    }
     g_free(events);
 }
 
@@ -113,11 +111,8 @@ uint64_t events_after(const struct events *events, uint64_t index)
     uint64_t low = events->first, high = events->end;
     while (low < high) {
         uint64_t middle = low + (high - low) / 2;
-        if (events_at(events, middle)->index > index) {
-            high = middle;
-        } else {
-            low = middle + 1;
-        }
+        if (events_at(events, middle)->index > index) high = middle;
+        else low = middle + 1;
     }
     return low;
 }

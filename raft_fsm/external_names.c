@@ -33,7 +33,7 @@ struct name_record *name_ref(const struct name_record *record)
 
 void name_unref(struct name_record *record)
 {
-    if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) { return; }
+    if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) return;
     brood__name_spec__free_unpacked(record->spec, NULL);
     g_free(record->name);
     g_free(record);
@@ -51,9 +51,8 @@ static int compare_refresh(const void *a, const void *b, void *data)
 {
     const struct slot *left = a, *right = b;
     (void)data;
-    if (left->refreshed_index != right->refreshed_index) {
+    if (left->refreshed_index != right->refreshed_index)
         return left->refreshed_index < right->refreshed_index ? -1 : 1;
-    }
     return strcmp(left->record->name, right->record->name);
 }
 
@@ -74,7 +73,7 @@ struct external_names *external_names_new(void)
 
 void external_names_free(struct external_names *names)
 {
-    if (names == NULL) { return; }
+    if (names == NULL) return;
     g_tree_unref(names->by_refresh);
     g_tree_unref(names->by_name);
     g_free(names);
@@ -83,7 +82,7 @@ void external_names_free(struct external_names *names)
 void external_names_remove(struct external_names *names, const char *name)
 {
     struct slot *slot = g_tree_lookup(names->by_name, name);
-    if (slot == NULL) { return; }
+    if (slot == NULL) return;
     g_tree_remove(names->by_refresh, slot);
     g_tree_remove(names->by_name, name);
 }
@@ -135,7 +134,7 @@ void state_each_refreshed(const struct state *state, uint64_t after, name_visito
     GTreeNode *at = g_tree_upper_bound(state->external->by_refresh, &bound);
     for (; at != NULL; at = g_tree_node_next(at)) {
         const struct slot *slot = g_tree_node_value(at);
-        if (!visit(slot->record, slot->refreshed_index, data)) { return; }
+        if (!visit(slot->record, slot->refreshed_index, data)) return;
     }
 }
 
@@ -163,8 +162,7 @@ const char *external_names_check(const struct state *state)
 {
     struct check check = {.state = state};
     state_each_refreshed(state, 0, check_name, &check);
-    if (check.fault == NULL && check.count != state_name_count(state)) {
+    if (check.fault == NULL && check.count != state_name_count(state))
         check.fault = "the order of refreshes holds more or fewer names than the state";
-    }
     return check.fault;
 }

@@ -15,12 +15,12 @@ struct fsm {
 
 static void fsm_lock(const struct fsm *fsm)
 {
-    if (fsm->hooks.lock != NULL) { fsm->hooks.lock(fsm->hooks.data); }
+    if (fsm->hooks.lock != NULL) fsm->hooks.lock(fsm->hooks.data);
 }
 
 static void fsm_unlock(const struct fsm *fsm)
 {
-    if (fsm->hooks.unlock != NULL) { fsm->hooks.unlock(fsm->hooks.data); }
+    if (fsm->hooks.unlock != NULL) fsm->hooks.unlock(fsm->hooks.data);
 }
 
 /* Never fails but for an entry that is none: a refused command is a result. An error here would
@@ -35,13 +35,13 @@ static int on_apply(struct raft_fsm *raft, const struct raft_buffer *buffer, voi
     fsm_lock(fsm);
     bool valid = state_apply_entry(fsm->state, buffer->base, buffer->len, &applied);
     fsm_unlock(fsm);
-    if (!valid) { return RAFT_MALFORMED; }
+    if (!valid) return RAFT_MALFORMED;
     if (state_settings(fsm->state).format > STATE_FORMAT) {
         apply_result_clear(&applied);
         return FSM_TOO_NEW;
     }
     entry_read_header(buffer->base, buffer->len, &header);
-    if (fsm->hooks.applied != NULL) { fsm->hooks.applied(fsm->hooks.data, &header, &applied); }
+    if (fsm->hooks.applied != NULL) fsm->hooks.applied(fsm->hooks.data, &header, &applied);
     apply_result_clear(&applied);
     return 0;
 }
@@ -50,13 +50,12 @@ static int on_apply(struct raft_fsm *raft, const struct raft_buffer *buffer, voi
 static int on_snapshot(struct raft_fsm *raft, struct raft_buffer *buffers[], unsigned *count)
 {
     struct fsm *fsm = raft->data;
-    if (fsm->hooks.snapshot_allowed != NULL && !fsm->hooks.snapshot_allowed(fsm->hooks.data)) {
+    if (fsm->hooks.snapshot_allowed != NULL && !fsm->hooks.snapshot_allowed(fsm->hooks.data))
         return RAFT_BUSY;
-    }
     fsm->taken = snapshot_take(fsm->state);
     *buffers = NULL;
     *count = 0;
-    if (fsm->hooks.snapshot_taken != NULL) { fsm->hooks.snapshot_taken(fsm->hooks.data); }
+    if (fsm->hooks.snapshot_taken != NULL) fsm->hooks.snapshot_taken(fsm->hooks.data);
     return 0;
 }
 
@@ -80,7 +79,7 @@ static int on_snapshot_finalize(struct raft_fsm *raft, struct raft_buffer *buffe
 {
     struct fsm *fsm = raft->data;
     g_clear_pointer(&fsm->taken, snapshot_free); /* it was never serialised */
-    if (fsm->serialised != NULL) { fsm->snapshot_size = fsm->serialised->len; }
+    if (fsm->serialised != NULL) fsm->snapshot_size = fsm->serialised->len;
     g_clear_pointer(&fsm->serialised, g_byte_array_unref);
     *buffers = NULL;
     *count = 0;
@@ -100,21 +99,18 @@ static int on_restore(struct raft_fsm *raft, struct raft_buffer *buffer)
     struct state *old = fsm->state;
     fsm->state = state;
     fsm_unlock(fsm);
-    if (fsm->hooks.replaced != NULL) {
-        fsm->hooks.replaced(fsm->hooks.data, old);
-    } else {
-        state_free(old);
-    }
+    if (fsm->hooks.replaced != NULL) fsm->hooks.replaced(fsm->hooks.data, old);
+    else state_free(old);
     fsm->snapshot_size = buffer->len;
     raft_free(buffer->base); /* ours once the restore has succeeded */
-    if (fsm->hooks.restored != NULL) { fsm->hooks.restored(fsm->hooks.data); }
+    if (fsm->hooks.restored != NULL) fsm->hooks.restored(fsm->hooks.data);
     return 0;
 }
 
 struct fsm *fsm_new(const struct fsm_hooks *hooks)
 {
     struct fsm *fsm = g_new0(struct fsm, 1);
-    if (hooks != NULL) { fsm->hooks = *hooks; }
+    if (hooks != NULL) fsm->hooks = *hooks;
     fsm->state = state_new();
     fsm->raft.version = 3;
     fsm->raft.data = fsm;
@@ -128,7 +124,7 @@ struct fsm *fsm_new(const struct fsm_hooks *hooks)
 
 void fsm_free(struct fsm *fsm)
 {
-    if (fsm == NULL) { return; }
+    if (fsm == NULL) return;
     snapshot_free(fsm->taken);
     g_clear_pointer(&fsm->serialised, g_byte_array_unref);
     state_free(fsm->state);

@@ -28,7 +28,7 @@ struct groups *groups_new(void)
 
 void groups_free(struct groups *groups)
 {
-    if (groups == NULL) { return; }
+    if (groups == NULL) return;
     g_tree_unref(groups->by_name);
     g_free(groups);
 }
@@ -48,21 +48,19 @@ static void add(struct groups *groups, const char *group, const struct child *ch
 static void remove_member(struct groups *groups, const char *group, const struct child *child)
 {
     GTree *members = g_tree_lookup(groups->by_name, group);
-    if (members == NULL || !g_tree_remove(members, child->name)) { return; }
+    if (members == NULL || !g_tree_remove(members, child->name)) return;
     groups->members -= 1;
-    if (g_tree_nnodes(members) == 0) { g_tree_remove(groups->by_name, group); }
+    if (g_tree_nnodes(members) == 0) g_tree_remove(groups->by_name, group);
 }
 
 typedef void (*member_change)(struct groups *groups, const char *group, const struct child *child);
 
 static void each_group_of(struct groups *groups, const struct child *child, member_change change)
 {
-    for (size_t i = 0; i < child->spec->group_count; i++) {
+    for (size_t i = 0; i < child->spec->group_count; i++)
         change(groups, child->spec->groups[i], child);
-    }
-    for (char **at = child->joined; at != NULL && *at != NULL; at++) {
+    for (char **at = child->joined; at != NULL && *at != NULL; at++)
         change(groups, *at, child);
-    }
 }
 
 void groups_add(struct groups *groups, const struct child *child)
@@ -97,10 +95,9 @@ void state_each_member(const struct state *state, const char *group, const char 
                        child_visitor visit, void *data)
 {
     GTree *members = g_tree_lookup(state->groups->by_name, group);
-    if (members == NULL) { return; }
-    for (GTreeNode *at = first_after(members, after); at != NULL; at = g_tree_node_next(at)) {
-        if (!visit(g_tree_node_value(at), data)) { return; }
-    }
+    if (members == NULL) return;
+    for (GTreeNode *at = first_after(members, after); at != NULL; at = g_tree_node_next(at))
+        if (!visit(g_tree_node_value(at), data)) return;
 }
 
 bool apart_names(const char *entry, const struct child *child)
@@ -130,11 +127,10 @@ GHashTable *state_apart_nodes(const struct state *state, const char *name,
     struct apart apart = {.nodes = g_hash_table_new(g_str_hash, g_str_equal), .name = name};
     for (size_t i = 0; spec->placement != NULL && i < spec->placement->n_apart_from; i++) {
         apart.entry = spec->placement->apart_from[i];
-        if (g_str_has_prefix(apart.entry, "group:")) {
+        if (g_str_has_prefix(apart.entry, "group:"))
             state_each_member(state, apart.entry + strlen("group:"), NULL, keep_apart, &apart);
-        } else if (state_child(state, apart.entry) != NULL) {
+        else if (state_child(state, apart.entry) != NULL)
             keep_apart(state_child(state, apart.entry), &apart);
-        }
     }
     return apart.nodes;
 }
@@ -144,7 +140,7 @@ void state_each_group(const struct state *state, const char *after, group_visito
     for (GTreeNode *at = first_after(state->groups->by_name, after); at != NULL;
          at = g_tree_node_next(at)) {
         size_t members = (size_t)g_tree_nnodes(g_tree_node_value(at));
-        if (!visit(g_tree_node_key(at), members, data)) { return; }
+        if (!visit(g_tree_node_key(at), members, data)) return;
     }
 }
 

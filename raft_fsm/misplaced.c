@@ -18,7 +18,7 @@ char *place_refusal_text(const char *node, const char *unmet, const char *apart_
 
 void place_touch(struct state *state, const char *node, enum place_change change)
 {
-    if (node == NULL) { return; }
+    if (node == NULL) return;
     gpointer before = g_tree_lookup(state->touched_places, node);
     g_tree_insert(state->touched_places, g_strdup(node),
                   GINT_TO_POINTER(MAX(GPOINTER_TO_INT(before), (int)change)));
@@ -47,13 +47,13 @@ static const char *find_neighbour(const struct state *state, const struct child 
         const char *group = g_str_has_prefix(look.entry, "group:") ? look.entry + 6 : NULL;
         const struct child *other = group == NULL ? state_child(state, look.entry) : NULL;
         if (group == NULL) {
-            if (other != NULL) { visit_neighbour(other, &look); }
+            if (other != NULL) visit_neighbour(other, &look);
         } else if (state_member_count(state, group) < state_node_child_count(state, child->node)) {
             state_each_member(state, group, NULL, visit_neighbour, &look);
         } else {
             state_each_assigned(state, child->node, 0, visit_neighbour, &look);
         }
-        if (look.found) { return look.entry; }
+        if (look.found) return look.entry;
     }
     return NULL;
 }
@@ -63,7 +63,7 @@ static char *misplaced_reason(const struct state *state, const struct child *chi
 {
     struct arena arena;
     char *reason = NULL;
-    if (!child->spec->constrained || child->handoff_index != 0) { return NULL; }
+    if (!child->spec->constrained || child->handoff_index != 0) return NULL;
     arena_begin(&arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);
@@ -90,22 +90,21 @@ static bool collect(const struct child *child, void *data)
     const struct concerned *concerned = data;
     bool asks =
         concerned->change == PLACE_NEIGHBOURS ? child->spec->apart : child->spec->constrained;
-    if ((asks || child->misplaced != NULL) && !child->want_down) {
+    if ((asks || child->misplaced != NULL) && !child->want_down)
         g_ptr_array_add(concerned->children, child_ref(child));
-    }
     return true;
 }
 
 static void review_node(struct state *state, const char *node, enum place_change change)
 {
-    if (state_node(state, node) == NULL) { return; }
+    if (state_node(state, node) == NULL) return;
     g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     struct concerned concerned = {change, children};
     state_each_assigned(state, node, 0, collect, &concerned);
     for (guint i = 0; i < children->len; i++) {
         const struct child *child = g_ptr_array_index(children, i);
         g_autofree char *reason = misplaced_reason(state, child);
-        if (g_strcmp0(reason, child->misplaced) == 0) { continue; }
+        if (g_strcmp0(reason, child->misplaced) == 0) continue;
         struct child *next = child_copy(child);
         string_set(&next->misplaced, reason);
         child_settle(state, next);
@@ -122,7 +121,7 @@ static gboolean visit_touched(gpointer node, gpointer change, gpointer state)
 /* What a review stores moves nobody, and so touches no place. */
 void places_review(struct state *state)
 {
-    if (g_tree_nnodes(state->touched_places) == 0) { return; }
+    if (g_tree_nnodes(state->touched_places) == 0) return;
     g_tree_foreach(state->touched_places, visit_touched, state);
     g_tree_remove_all(state->touched_places);
 }

@@ -40,7 +40,7 @@ void node_set_labels(struct node *node, Brood__StringEntry *const *labels, size_
         copies[i]->key = g_strdup(labels[i]->key);
         copies[i]->value = g_strdup(labels[i]->value);
     }
-    if (count > 1) { qsort(copies, count, sizeof *copies, compare_labels); }
+    if (count > 1) qsort(copies, count, sizeof *copies, compare_labels);
     node_clear_labels(node);
     node->labels = copies;
     node->label_count = count;
@@ -50,10 +50,9 @@ void node_set_labels(struct node *node, Brood__StringEntry *const *labels, size_
 static void take_agent_labels(struct node *node, Brood__StringEntry *const *labels, size_t count)
 {
     g_autoptr(GString) said = g_string_new(NULL);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         g_string_append_printf(said, "%s=%s\n", labels[i]->key, labels[i]->value);
-    }
-    if (g_strcmp0(said->str, node->agent_labels) == 0) { return; }
+    if (g_strcmp0(said->str, node->agent_labels) == 0) return;
     string_set(&node->agent_labels, said->str);
     node_set_labels(node, labels, count);
 }
@@ -103,7 +102,7 @@ struct node *node_ref(const struct node *node)
 
 void node_unref(struct node *node)
 {
-    if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) { return; }
+    if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) return;
     node_clear_labels(node);
     g_free(node->name);
     g_free(node->id);

@@ -30,7 +30,7 @@ struct penalties *penalties_new(void)
 
 void penalties_free(struct penalties *penalties)
 {
-    if (penalties == NULL) { return; }
+    if (penalties == NULL) return;
     g_array_unref(penalties->items);
     g_free(penalties);
 }
@@ -72,19 +72,13 @@ static uint32_t points_at(const struct penalty *penalty, uint64_t at_ms)
 static void make_room(struct penalties *penalties, uint64_t at_ms)
 {
     guint fewest = 0;
-    for (guint i = 0; i < penalties->items->len;) {
-        if (points_at(item(penalties, i), at_ms) == 0) {
-            g_array_remove_index(penalties->items, i);
-        } else {
-            i++;
-        }
-    }
-    if (penalties->items->len < LIMIT_PENALTIES) { return; }
-    for (guint i = 1; i < penalties->items->len; i++) {
-        if (points_at(item(penalties, i), at_ms) < points_at(item(penalties, fewest), at_ms)) {
+    for (guint i = 0; i < penalties->items->len;)
+        if (points_at(item(penalties, i), at_ms) == 0) g_array_remove_index(penalties->items, i);
+        else i++;
+    if (penalties->items->len < LIMIT_PENALTIES) return;
+    for (guint i = 1; i < penalties->items->len; i++)
+        if (points_at(item(penalties, i), at_ms) < points_at(item(penalties, fewest), at_ms))
             fewest = i;
-        }
-    }
     g_array_remove_index(penalties->items, fewest);
 }
 
@@ -94,11 +88,8 @@ static guint place_of(const struct penalties *penalties, const char *child, bool
     guint first = 0, end = penalties->items->len;
     while (first < end) {
         guint middle = first + (end - first) / 2;
-        if (strcmp(item(penalties, middle)->child, child) < 0) {
-            first = middle + 1;
-        } else {
-            end = middle;
-        }
+        if (strcmp(item(penalties, middle)->child, child) < 0) first = middle + 1;
+        else end = middle;
     }
     *found = first < penalties->items->len && strcmp(item(penalties, first)->child, child) == 0;
     return first;
@@ -129,9 +120,8 @@ void penalties_note(struct state *state, const struct child *child, const struct
     bool could_not = (status->state == BROOD__CHILD_STATE__FAILED ||
                       next->state == BROOD__CHILD_STATE__FAILED) &&
                      status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
-    if (leaves || could_not) {
+    if (leaves || could_not)
         penalties_add(state_node_slot(state, child->node)->penalties, child->name, state->at_ms);
-    }
 }
 
 static gboolean forget_on_node(gpointer name, gpointer slot, gpointer child)
@@ -140,7 +130,7 @@ static gboolean forget_on_node(gpointer name, gpointer slot, gpointer child)
     bool found = false;
     (void)name;
     guint i = place_of(penalties, child, &found);
-    if (found) { g_array_remove_index(penalties->items, i); }
+    if (found) g_array_remove_index(penalties->items, i);
     return FALSE;
 }
 
@@ -158,9 +148,8 @@ uint32_t state_node_penalty(const struct state *state, const char *node, const c
     uint32_t points = 0;
     for (guint i = 0; slot != NULL && i < slot->penalties->items->len; i++) {
         const struct penalty *penalty = item(slot->penalties, i);
-        if (child == NULL || strcmp(penalty->child, child) == 0) {
+        if (child == NULL || strcmp(penalty->child, child) == 0)
             points += points_at(penalty, at_ms);
-        }
     }
     return points;
 }
@@ -172,7 +161,7 @@ void state_each_penalty(const struct state *state, const char *node, uint64_t at
     for (guint i = 0; slot != NULL && i < slot->penalties->items->len; i++) {
         const struct penalty *penalty = item(slot->penalties, i);
         uint32_t points = points_at(penalty, at_ms);
-        if (points > 0) { visit(penalty->child, points, elapsed_ms(penalty, at_ms), data); }
+        if (points > 0) visit(penalty->child, points, elapsed_ms(penalty, at_ms), data);
     }
 }
 
@@ -181,7 +170,7 @@ void state_each_penalty(const struct state *state, const char *node, uint64_t at
 Brood__SnapshotPenalty **penalties_to_messages(const struct penalties *penalties, size_t *count)
 {
     *count = penalties->items->len;
-    if (*count == 0) { return NULL; }
+    if (*count == 0) return NULL;
     Brood__SnapshotPenalty **messages = g_new(Brood__SnapshotPenalty *, *count);
     for (guint i = 0; i < penalties->items->len; i++) {
         const struct penalty *penalty = item(penalties, i);
@@ -197,9 +186,8 @@ Brood__SnapshotPenalty **penalties_to_messages(const struct penalties *penalties
 
 void penalties_free_messages(Brood__SnapshotPenalty **messages, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         g_free(messages[i]);
-    }
     g_free(messages);
 }
 
@@ -208,7 +196,7 @@ bool penalties_from_messages(struct penalties *penalties, Brood__SnapshotPenalty
 {
     penalties_clear(penalties);
     for (size_t i = 0; i < count; i++) {
-        if (messages[i]->child == NULL) { return false; }
+        if (messages[i]->child == NULL) return false;
         struct penalty penalty = {.child = g_strdup(messages[i]->child),
                                   .points = messages[i]->points,
                                   .at_ms = messages[i]->at_ms};

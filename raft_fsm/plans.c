@@ -30,8 +30,8 @@ uint64_t child_order_index(const struct child *child)
 int child_compare_order(const struct child *a, const struct child *b)
 {
     uint64_t left = child_order_index(a), right = child_order_index(b);
-    if (left != right) { return left < right ? -1 : 1; }
-    if (a->place != b->place) { return a->place < b->place ? -1 : 1; }
+    if (left != right) return left < right ? -1 : 1;
+    if (a->place != b->place) return a->place < b->place ? -1 : 1;
     return strcmp(a->name, b->name);
 }
 
@@ -59,8 +59,8 @@ static void begin(struct state *state, const char *supervisor, enum plan_step st
                   const char *reason, uint64_t not_before_ms, const char *event)
 {
     struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
-    if (next->step == PLAN_NONE) { next->plan_begun_ms = state->stamp_ms; }
-    if (next->step != PLAN_STOPPING) { next->step = step; }
+    if (next->step == PLAN_NONE) next->plan_begun_ms = state->stamp_ms;
+    if (next->step != PLAN_STOPPING) next->step = step;
     next->plan_not_before_ms = MAX(next->plan_not_before_ms, not_before_ms);
     string_set(&next->plan_reason, reason);
     state_store_supervision(state, next, event, reason);
@@ -69,7 +69,7 @@ static void begin(struct state *state, const char *supervisor, enum plan_step st
 void plan_restart(struct state *state, const struct child *cause, uint64_t not_before_ms)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->supervisor);
-    if (supervisor->removing) { return; }
+    if (supervisor->removing) return;
     bool rest = supervisor->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
     g_autofree char *name = g_strdup(supervisor->name);
     g_autofree char *reason = g_strdup_printf("'%s' has ended: %s", cause->name, cause->reason);
@@ -78,8 +78,8 @@ void plan_restart(struct state *state, const struct child *cause, uint64_t not_b
     begin(state, name, PLAN_STOPPING, reason, not_before_ms, "restarting");
     for (guint i = 0; i < children->len; i++) {
         const struct child *child = g_ptr_array_index(children, i);
-        if (rest && child_compare_order(child, first) < 0) { continue; }
-        if (child->node != NULL || wants_to_run(child)) { wait_for_turn(state, child, reason); }
+        if (rest && child_compare_order(child, first) < 0) continue;
+        if (child->node != NULL || wants_to_run(child)) wait_for_turn(state, child, reason);
     }
     child_unref(first);
 }
@@ -88,9 +88,8 @@ void plan_admit(struct state *state, const struct child *child)
 {
     static const char reason[] = "children are started in the order of their creation";
     const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
-    if (supervisor->step == PLAN_NONE) {
+    if (supervisor->step == PLAN_NONE)
         begin(state, child->spec->supervisor, PLAN_STARTING, reason, 0, NULL);
-    }
     wait_for_turn(state, child, reason);
 }
 
@@ -127,30 +126,28 @@ static void gather(struct state *state, const struct supervisor_record *supervis
         bool placeable = child->node == NULL && wants_to_run(child);
         /* A change of it, while it waits, has made it pending like any other. */
         bool says_nothing = child->turn == TURN_WAITS && child->reason[0] == '\0';
-        if (placeable && (child->turn == TURN_NONE || says_nothing)) {
+        if (placeable && (child->turn == TURN_NONE || says_nothing))
             wait_for_turn(state, child, reason);
-        } else if (child->turn != TURN_NONE && child->node == NULL && !placeable) {
+        else if (child->turn != TURN_NONE && child->node == NULL && !placeable)
             leave_plan(state, child, NULL);
-        }
     }
 }
 
 static bool scan_child(const struct child *child, void *data)
 {
     struct scan *scan = data;
-    if (child->turn == TURN_NONE) { return true; }
+    if (child->turn == TURN_NONE) return true;
     bool stops = child->turn == TURN_WAITS && child->node != NULL;
-    if (stops && (scan->stop == NULL || child_compare_order(child, scan->stop) > 0)) {
+    if (stops && (scan->stop == NULL || child_compare_order(child, scan->stop) > 0))
         scan->stop = child;
-    }
-    if (scan->start == NULL || child_compare_order(child, scan->start) < 0) { scan->start = child; }
+    if (scan->start == NULL || child_compare_order(child, scan->start) < 0) scan->start = child;
     return true;
 }
 
 /* Asks one to stop, unless that was done. */
 static void step_stop(struct state *state, const struct child *child, const char *why)
 {
-    if (child->want_down) { return; }
+    if (child->want_down) return;
     struct child *next = child_copy(child);
     g_autofree char *reason =
         child->given_up != NULL ? g_strdup(child->given_up)
@@ -191,7 +188,7 @@ static bool step_plan(struct state *state, const char *name)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, name);
     struct scan scan = {.stop = NULL};
-    if (supervisor == NULL || supervisor->step == PLAN_NONE) { return false; }
+    if (supervisor == NULL || supervisor->step == PLAN_NONE) return false;
     gather(state, supervisor);
     supervisor = state_supervisor(state, name);
     state_each_supervised(state, name, scan_child, &scan);
@@ -214,7 +211,7 @@ static bool step_plan(struct state *state, const char *name)
         step_start(state, supervisor, scan.start);
         return false;
     }
-    if (scan.start->state != BROOD__CHILD_STATE__RUNNING) { return false; }
+    if (scan.start->state != BROOD__CHILD_STATE__RUNNING) return false;
     leave_plan(state, scan.start, NULL);
     return true;
 }
@@ -228,7 +225,7 @@ static gboolean take_name(gpointer key, gpointer value, gpointer data)
 
 void plans_go_on(struct state *state)
 {
-    if (g_tree_nnodes(state->touched) == 0) { return; }
+    if (g_tree_nnodes(state->touched) == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     g_tree_foreach(state->touched, take_name, names);
     for (guint i = 0; i < names->len; i++) {

@@ -13,9 +13,8 @@ void string_set(char **string, const char *value)
 void strings_set(char ***strings, char *const *values, size_t count)
 {
     char **copies = count > 0 ? g_new0(char *, count + 1) : NULL;
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         copies[i] = g_strdup(values[i]);
-    }
     g_strfreev(*strings);
     *strings = copies;
 }
@@ -54,11 +53,10 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
         placement != NULL && (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
                               placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
     spec->group_count = message->n_groups;
-    if (message->n_groups == 0) { return; }
+    if (message->n_groups == 0) return;
     spec->groups = g_new0(char *, message->n_groups);
-    for (size_t i = 0; i < message->n_groups; i++) {
+    for (size_t i = 0; i < message->n_groups; i++)
         spec->groups[i] = g_strdup(message->groups[i]);
-    }
 }
 
 struct spec *spec_new(const Brood__ChildSpec *message)
@@ -77,7 +75,7 @@ struct spec *spec_from_packed(const uint8_t *packed, size_t size)
     Brood__ChildSpec *message = brood__child_spec__unpack(&arena.allocator, size, packed);
     if (message != NULL) {
         spec = spec_alloc(size);
-        if (size > 0) { memcpy(spec->packed, packed, size); }
+        if (size > 0) memcpy(spec->packed, packed, size);
         spec_take_facts(spec, message);
     }
     arena_end(&arena);
@@ -98,10 +96,9 @@ struct spec *spec_ref(const struct spec *spec)
 
 void spec_unref(struct spec *spec)
 {
-    if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) { return; }
-    for (size_t i = 0; i < spec->group_count; i++) {
+    if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
+    for (size_t i = 0; i < spec->group_count; i++)
         g_free(spec->groups[i]);
-    }
     g_free(spec->groups);
     g_free(spec->supervisor);
     g_free(spec);
@@ -159,24 +156,21 @@ struct child *child_copy(const struct child *child)
     copy->handoff_trouble = g_strdup(child->handoff_trouble);
     copy->overlaps = NULL;
     copy->overlap_count = 0;
-    for (size_t i = 0; i < child->overlap_count; i++) {
+    for (size_t i = 0; i < child->overlap_count; i++)
         child_add_overlap(copy, child->overlaps[i].node, child->overlaps[i].epoch);
-    }
     copy->ports = NULL;
     if (child->port_count > 0) {
         copy->ports = g_memdup2(child->ports, child->port_count * sizeof *child->ports);
-        for (size_t i = 0; i < child->port_count; i++) {
+        for (size_t i = 0; i < child->port_count; i++)
             copy->ports[i].label = g_strdup(child->ports[i].label);
-        }
     }
     return copy;
 }
 
 static void child_clear_ports(struct child *child)
 {
-    for (size_t i = 0; i < child->port_count; i++) {
+    for (size_t i = 0; i < child->port_count; i++)
         g_free(child->ports[i].label);
-    }
     g_free(child->ports);
     child->ports = NULL;
     child->port_count = 0;
@@ -191,7 +185,7 @@ struct child *child_ref(const struct child *child)
 
 void child_unref(struct child *child)
 {
-    if (child == NULL || !g_atomic_int_dec_and_test(&child->references)) { return; }
+    if (child == NULL || !g_atomic_int_dec_and_test(&child->references)) return;
     child_clear_ports(child);
     spec_unref(child->spec);
     g_free(child->name);
@@ -212,9 +206,8 @@ void child_unref(struct child *child)
     g_strfreev(child->tried_nodes);
     handoff_state_unref(child->handoff_state);
     g_free(child->handoff_trouble);
-    for (size_t i = 0; i < child->overlap_count; i++) {
+    for (size_t i = 0; i < child->overlap_count; i++)
         g_free(child->overlaps[i].node);
-    }
     g_free(child->overlaps);
     g_free(child->rendered_child);
     g_free(child->rendered_name);
@@ -228,9 +221,8 @@ static bool has_joined(const struct child *child, const char *group)
 
 bool spec_in_group(const struct spec *spec, const char *group)
 {
-    for (size_t i = 0; i < spec->group_count; i++) {
-        if (strcmp(spec->groups[i], group) == 0) { return true; }
-    }
+    for (size_t i = 0; i < spec->group_count; i++)
+        if (strcmp(spec->groups[i], group) == 0) return true;
     return false;
 }
 
@@ -247,27 +239,22 @@ static int compare_strings(const void *a, const void *b)
 GPtrArray *child_groups(const struct child *child)
 {
     GPtrArray *groups = g_ptr_array_new();
-    for (size_t i = 0; i < child->spec->group_count; i++) {
+    for (size_t i = 0; i < child->spec->group_count; i++)
         g_ptr_array_add(groups, child->spec->groups[i]);
-    }
-    for (char **at = child->joined; at != NULL && *at != NULL; at++) {
+    for (char **at = child->joined; at != NULL && *at != NULL; at++)
         g_ptr_array_add(groups, *at);
-    }
     g_ptr_array_sort(groups, compare_strings);
-    for (guint i = 1; i < groups->len;) {
-        if (strcmp(groups->pdata[i - 1], groups->pdata[i]) == 0) {
+    for (guint i = 1; i < groups->len;)
+        if (strcmp(groups->pdata[i - 1], groups->pdata[i]) == 0)
             g_ptr_array_remove_index(groups, i);
-        } else {
-            i++;
-        }
-    }
+        else i++;
     return groups;
 }
 
 void child_join(struct child *child, const char *group)
 {
     guint count = child->joined != NULL ? g_strv_length(child->joined) : 0;
-    if (has_joined(child, group)) { return; }
+    if (has_joined(child, group)) return;
     child->joined = g_renew(char *, child->joined, count + 2);
     child->joined[count] = g_strdup(group);
     child->joined[count + 1] = NULL;
@@ -277,16 +264,12 @@ void child_join(struct child *child, const char *group)
 void child_leave(struct child *child, const char *group)
 {
     char **kept = child->joined;
-    if (!has_joined(child, group)) { return; }
-    for (char **at = child->joined; *at != NULL; at++) {
-        if (strcmp(*at, group) == 0) {
-            g_free(*at);
-        } else {
-            *kept++ = *at;
-        }
-    }
+    if (!has_joined(child, group)) return;
+    for (char **at = child->joined; *at != NULL; at++)
+        if (strcmp(*at, group) == 0) g_free(*at);
+        else *kept++ = *at;
     *kept = NULL;
-    if (child->joined[0] == NULL) { g_clear_pointer(&child->joined, g_strfreev); }
+    if (child->joined[0] == NULL) g_clear_pointer(&child->joined, g_strfreev);
 }
 
 uint64_t child_fence(const struct child *child)
@@ -321,46 +304,39 @@ void child_take_status(struct child *child, const Brood__ChildStatus *status)
         child->exit_oom = status->last_exit->oom;
         child->exit_at_ms = status->last_exit->at;
     }
-    if (status->has_started_at) { child->started_at_ms = status->started_at; }
-    if (status->started_at != 0 && child->assigned_generation == child->generation) {
+    if (status->has_started_at) child->started_at_ms = status->started_at;
+    if (status->started_at != 0 && child->assigned_generation == child->generation)
         child->has_run = true;
-    }
     child->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
     child->ready = status->ready;
     string_set(&child->status_text, status->status_text);
     child->unkillable = status->unkillable;
     child->failure = status->failure;
     strings_set(&child->limits_in_force, status->limits_in_force, status->n_limits_in_force);
-    if (status->state == BROOD__CHILD_STATE__RUNNING) {
+    if (status->state == BROOD__CHILD_STATE__RUNNING)
         g_clear_pointer(&child->tried_nodes, g_strfreev);
-    }
 }
 
 const char *child_fault(const struct child *child)
 {
-    if (child->generation == 0) { return "a child without a generation"; }
-    if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED) {
+    if (child->generation == 0) return "a child without a generation";
+    if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
         return "a child that is being removed is wanted to run";
-    }
-    if (child->given_up != NULL && child->node == NULL) {
+    if (child->given_up != NULL && child->node == NULL)
         return "a child that was given up has no node, and has not failed";
-    }
-    if (child->turn > TURN_STARTS || (child->turn != TURN_NONE && !child->ordered)) {
+    if (child->turn > TURN_STARTS || (child->turn != TURN_NONE && !child->ordered))
         return "a child has a turn, though its supervisor knows no order";
-    }
-    if (child->tried_nodes != NULL && g_strv_length(child->tried_nodes) > LIMIT_TRIED_NODES) {
+    if (child->tried_nodes != NULL && g_strv_length(child->tried_nodes) > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
-    }
-    if ((child->handoff_state != NULL) != (child->handoff_state_index != 0)) {
+    if ((child->handoff_state != NULL) != (child->handoff_state_index != 0))
         return "a handed-over state has no index";
-    }
     if (child->handoff_index != 0 &&
         (child->node == NULL || child->want_down || child->handoff_index > child->wanted_index)) {
         return "a child is asked for its state that is not there, or is stopping";
     }
     if (child->node == NULL) {
-        if (child->want_down) { return "a child is stopping nowhere"; }
-        if (child->pid != 0) { return "a child has a pid but no node"; }
+        if (child->want_down) return "a child is stopping nowhere";
+        if (child->pid != 0) return "a child has a pid but no node";
         if (child->state == BROOD__CHILD_STATE__RUNNING ||
             child->state == BROOD__CHILD_STATE__STARTING ||
             child->state == BROOD__CHILD_STATE__STOPPING ||
@@ -369,12 +345,10 @@ const char *child_fault(const struct child *child)
         }
         return NULL;
     }
-    if (child->epoch == 0 || child->wanted_index < child->epoch) {
+    if (child->epoch == 0 || child->wanted_index < child->epoch)
         return "an assignment is older than its epoch";
-    }
-    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED && !child->want_down) {
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED && !child->want_down)
         return "a child that should be stopped is wanted on its node";
-    }
     if (child->state == BROOD__CHILD_STATE__PENDING ||
         child->state == BROOD__CHILD_STATE__STOPPED || child->state == BROOD__CHILD_STATE__LOST) {
         return "a child has a node, and a state that says otherwise";
@@ -416,7 +390,7 @@ struct supervisor_record *supervisor_ref(const struct supervisor_record *supervi
 
 void supervisor_unref(struct supervisor_record *supervisor)
 {
-    if (supervisor == NULL || !g_atomic_int_dec_and_test(&supervisor->references)) { return; }
+    if (supervisor == NULL || !g_atomic_int_dec_and_test(&supervisor->references)) return;
     g_free(supervisor->name);
     g_free(supervisor->reason);
     g_free(supervisor->plan_reason);

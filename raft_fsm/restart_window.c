@@ -5,13 +5,13 @@
 struct restart_window *restart_window_ref(const struct restart_window *window)
 {
     struct restart_window *mutable = (struct restart_window *)window;
-    if (mutable != NULL) { g_atomic_int_inc(&mutable->references); }
+    if (mutable != NULL) g_atomic_int_inc(&mutable->references);
     return mutable;
 }
 
 void restart_window_unref(struct restart_window *window)
 {
-    if (window != NULL && g_atomic_int_dec_and_test(&window->references)) { g_free(window); }
+    if (window != NULL && g_atomic_int_dec_and_test(&window->references)) g_free(window);
 }
 
 static struct restart_window *window_alloc(size_t count)
@@ -24,7 +24,7 @@ static struct restart_window *window_alloc(size_t count)
 
 struct restart_window *restart_window_new(const uint64_t *at_ms, size_t count)
 {
-    if (count == 0) { return NULL; }
+    if (count == 0) return NULL;
     struct restart_window *window = window_alloc(count);
     memcpy(window->at_ms, at_ms, count * sizeof *at_ms);
     return window;
@@ -41,12 +41,10 @@ struct restart_window *restart_window_add(const struct restart_window *window, u
     size_t before = window != NULL ? window->count : 0, kept = 0;
     size_t fresh = MIN(added, keep);
     g_autofree uint64_t *at_ms = g_new(uint64_t, before + fresh + 1);
-    for (size_t i = 0; i < before; i++) {
-        if (still_counts(window->at_ms[i], now_ms, width_ms)) { at_ms[kept++] = window->at_ms[i]; }
-    }
-    for (size_t i = 0; i < fresh; i++) {
+    for (size_t i = 0; i < before; i++)
+        if (still_counts(window->at_ms[i], now_ms, width_ms)) at_ms[kept++] = window->at_ms[i];
+    for (size_t i = 0; i < fresh; i++)
         at_ms[kept++] = now_ms;
-    }
     size_t dropped = kept > keep ? kept - keep : 0;
     return restart_window_new(at_ms + dropped, kept - dropped);
 }

@@ -23,9 +23,8 @@ static void free_message(void *data)
 
 static void keep_servers(struct snapshot *snapshot, const struct state *state)
 {
-    for (size_t i = 0; i < state_server_count(state); i++) {
+    for (size_t i = 0; i < state_server_count(state); i++)
         g_ptr_array_add(snapshot->servers, server_record_copy(state_server(state, i)));
-    }
 }
 
 static void keep_idempotency(struct snapshot *snapshot, const struct state *state)
@@ -63,7 +62,7 @@ static gboolean keep_stray(gpointer key, gpointer value, gpointer data)
 static void keep_era(struct snapshot *snapshot, const struct state *state)
 {
     Brood__SnapshotEra *era = &snapshot->era;
-    if (state->era.number == 1) { return; }
+    if (state->era.number == 1) return;
     brood__snapshot_era__init(era);
     era->has_number = era->has_index = era->has_copied_revision = era->has_settling = true;
     era->number = state->era.number;
@@ -148,7 +147,7 @@ struct snapshot *snapshot_take(const struct state *state)
 
 void snapshot_free(struct snapshot *snapshot)
 {
-    if (snapshot == NULL) { return; }
+    if (snapshot == NULL) return;
     for (guint i = 0; i < snapshot->nodes->len; i++) {
         node_unref(g_array_index(snapshot->nodes, struct kept_node, i).record);
         penalties_free(g_array_index(snapshot->nodes, struct kept_node, i).penalties);
@@ -174,9 +173,8 @@ void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record)
     size_t size = brood__snapshot_record__get_packed_size(record);
     guint at = bytes->len;
     g_byte_array_set_size(bytes, (guint)(at + 4 + size));
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 4; i++)
         bytes->data[at + (guint)i] = (uint8_t)(size >> (8 * i));
-    }
     brood__snapshot_record__pack(record, bytes->data + at + 4);
 }
 
@@ -280,7 +278,7 @@ static void fill_status(const struct child *child, Brood__ChildStatus *status,
     status->n_limits_in_force =
         child->limits_in_force != NULL ? g_strv_length(child->limits_in_force) : 0;
     status->n_tried_nodes = child->tried_nodes != NULL ? g_strv_length(child->tried_nodes) : 0;
-    if (!child->has_exit) { return; }
+    if (!child->has_exit) return;
     last_exit->has_code = child->exit_code >= 0;
     last_exit->code = child->exit_code;
     last_exit->signal = child->exit_signal;

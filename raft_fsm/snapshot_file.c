@@ -36,15 +36,13 @@ bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t e
     gsize digest_size = sizeof digest;
     guint before = bytes->len;
 
-    if (file->over) { return false; }
-    if (!file->begun) {
-        g_byte_array_append(bytes, (const guint8 *)FIRST_LINE, strlen(FIRST_LINE));
-    }
+    if (file->over) return false;
+    if (!file->begun) g_byte_array_append(bytes, (const guint8 *)FIRST_LINE, strlen(FIRST_LINE));
     file->begun = true;
     file->over = !snapshot_write(file->snapshot, &file->place, bytes, before + enough);
-    if (file->over) { g_byte_array_append(bytes, no_record, sizeof no_record); }
+    if (file->over) g_byte_array_append(bytes, no_record, sizeof no_record);
     g_checksum_update(file->checksum, bytes->data + before, bytes->len - before);
-    if (!file->over) { return true; }
+    if (!file->over) return true;
     g_checksum_get_digest(file->checksum, digest, &digest_size);
     g_byte_array_append(bytes, digest, sizeof digest);
     return false;
@@ -52,7 +50,7 @@ bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t e
 
 void snapshot_file_free(struct snapshot_file *file)
 {
-    if (file == NULL) { return; }
+    if (file == NULL) return;
     snapshot_free(file->snapshot);
     g_checksum_free(file->checksum);
     g_free(file);
@@ -75,7 +73,7 @@ static bool refuse(GError **error, const char *format, ...)
 /* Sets `*size` to the first line's. */
 static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GError **error)
 {
-    if (size_max == 0) { return refuse(error, "it is empty"); }
+    if (size_max == 0) return refuse(error, "it is empty");
     const uint8_t *end = memchr(bytes, '\n', MIN(size_max, LINE_MAX_BYTES));
     g_autofree char *line = g_strndup((const char *)bytes, end == NULL ? 0 : (gsize)(end - bytes));
     guint64 format = 0;
@@ -99,9 +97,8 @@ static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GEr
 static size_t read_length(const uint8_t *bytes)
 {
     size_t length = 0;
-    for (int i = 0; i < LENGTH_BYTES; i++) {
+    for (int i = 0; i < LENGTH_BYTES; i++)
         length |= (size_t)bytes[i] << (8 * i);
-    }
     return length;
 }
 
@@ -110,8 +107,8 @@ static bool find_end(const uint8_t *bytes, size_t size, size_t *at)
 {
     while (size - *at >= END_BYTES) {
         size_t length = read_length(bytes + *at);
-        if (length == 0) { return true; }
-        if (length > size - *at - LENGTH_BYTES) { return false; }
+        if (length == 0) return true;
+        if (length > size - *at - LENGTH_BYTES) return false;
         *at += LENGTH_BYTES + length;
     }
     return false;
@@ -120,9 +117,8 @@ static bool find_end(const uint8_t *bytes, size_t size, size_t *at)
 static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
 {
     g_autoptr(GString) kept = g_string_new(NULL);
-    for (size_t i = 0; i < DIGEST_BYTES; i++) {
+    for (size_t i = 0; i < DIGEST_BYTES; i++)
         g_string_append_printf(kept, "%02x", bytes[size + i]);
-    }
     *digest = g_compute_checksum_for_data(G_CHECKSUM_SHA256, bytes, size);
     return strcmp(*digest, kept->str) == 0;
 }
@@ -131,12 +127,11 @@ static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
 static Brood__SnapshotDescription *read_description(const uint8_t *records, size_t size)
 {
     Brood__SnapshotDescription *description = NULL;
-    if (size <= LENGTH_BYTES) { return NULL; }
+    if (size <= LENGTH_BYTES) return NULL;
     Brood__SnapshotRecord *first =
         brood__snapshot_record__unpack(NULL, read_length(records), records + LENGTH_BYTES);
-    if (first != NULL && first->kind_case == BROOD__SNAPSHOT_RECORD__KIND_HEADER) {
+    if (first != NULL && first->kind_case == BROOD__SNAPSHOT_RECORD__KIND_HEADER)
         description = g_steal_pointer(&first->header->saved);
-    }
     brood__snapshot_record__free_unpacked(first, NULL);
     return description;
 }
@@ -146,21 +141,19 @@ bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_
 {
     size_t first = 0;
     g_autofree char *digest = NULL;
-    if (!read_format(bytes, size, &first, error)) { return false; }
+    if (!read_format(bytes, size, &first, error)) return false;
     size_t end = first;
     if (!find_end(bytes, size, &end)) {
         return refuse(error,
                       "it ends too early: it was cut after %zu bytes, or is damaged at byte %zu",
                       size, end);
     }
-    if (size - end != END_BYTES) {
+    if (size - end != END_BYTES)
         return refuse(error, "%zu bytes follow its end", size - end - END_BYTES);
-    }
-    if (!check_digest(bytes, end + LENGTH_BYTES, &digest)) {
+    if (!check_digest(bytes, end + LENGTH_BYTES, &digest))
         return refuse(error, "it is damaged: its content does not fit its checksum");
-    }
     Brood__SnapshotDescription *description = read_description(bytes + first, end - first);
-    if (description == NULL) { return refuse(error, "it does not say what it holds"); }
+    if (description == NULL) return refuse(error, "it does not say what it holds");
     description->has_format = description->has_size_bytes = true;
     description->format = FORMAT;
     description->size_bytes = size;

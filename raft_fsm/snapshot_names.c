@@ -44,14 +44,13 @@ void snapshot_append_name(GByteArray *bytes, const GArray *names, guint i)
 
 const char *snapshot_restore_name(struct state *state, const Brood__SnapshotName *message)
 {
-    if (message->name == NULL || message->spec == NULL || message->spec->address == NULL) {
+    if (message->name == NULL || message->spec == NULL || message->spec->address == NULL)
         return "a registered name is not whole";
-    }
     size_t size = brood__name_spec__get_packed_size(message->spec);
     g_autofree uint8_t *packed = g_malloc(size + 1);
     brood__name_spec__pack(message->spec, packed);
     Brood__NameSpec *spec = brood__name_spec__unpack(NULL, size, packed);
-    if (spec == NULL) { return "a registered name is not whole"; }
+    if (spec == NULL) return "a registered name is not whole";
     struct name_record *record = name_record_new(message->name, spec);
     record->create_index = message->create_index;
     record->modify_index = message->modify_index;

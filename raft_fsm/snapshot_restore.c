@@ -16,7 +16,7 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
                               .settling = message->settling};
     for (size_t i = 0; i < message->n_strays; i++) {
         const Brood__Stray *stray = message->strays[i];
-        if (stray->name == NULL || stray->node == NULL) { continue; }
+        if (stray->name == NULL || stray->node == NULL) continue;
         state_add_stray(state, stray->name, stray->node, stray->epoch);
     }
 }
@@ -27,8 +27,8 @@ static const char too_new[] =
 
 static const char *restore_header(struct state *state, const Brood__SnapshotHeader *header)
 {
-    if (header->format < 1) { return "it has no format"; }
-    if (header->format > STATE_FORMAT) { return too_new; }
+    if (header->format < 1) return "it has no format";
+    if (header->format > STATE_FORMAT) return too_new;
     state->format = header->format;
     state->revision = header->revision;
     state->at_ms = header->at_ms;
@@ -41,13 +41,11 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->rebalance = header->rebalance;
     state->rebalance_index = header->rebalance_index;
     state->outage_ms = header->outage_ms;
-    if (header->era != NULL) { restore_era(state, header->era); }
-    for (size_t i = 0; i < header->n_servers; i++) {
+    if (header->era != NULL) restore_era(state, header->era);
+    for (size_t i = 0; i < header->n_servers; i++)
         state_load_server(state, header->servers[i]);
-    }
-    for (size_t i = 0; i < header->n_removed_servers; i++) {
+    for (size_t i = 0; i < header->n_removed_servers; i++)
         state_load_removed_server(state, header->removed_servers[i]);
-    }
     state->children_index = header->children_index;
     state->cluster_index = header->cluster_index;
     state->specs_index = header->specs_index;
@@ -57,7 +55,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
 
 static const char *restore_supervisor(struct state *state, const Brood__SnapshotSupervisor *message)
 {
-    if (message->spec->name == NULL) { return "a supervisor has no name"; }
+    if (message->spec->name == NULL) return "a supervisor has no name";
     struct supervisor_record *record = supervisor_record_new(message->spec->name);
     record->strategy = message->spec->strategy;
     record->has_max_children = message->spec->has_max_children;
@@ -69,9 +67,8 @@ static const char *restore_supervisor(struct state *state, const Brood__Snapshot
     record->by_manifest = message->by_manifest;
     record->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
     string_set(&record->reason, message->reason != NULL ? message->reason : "");
-    if (message->has_plan_starting) {
+    if (message->has_plan_starting)
         record->step = message->plan_starting ? PLAN_STARTING : PLAN_STOPPING;
-    }
     string_set(&record->plan_reason, message->plan_reason != NULL ? message->plan_reason : "");
     record->plan_begun_ms = message->plan_begun_ms;
     record->plan_not_before_ms = message->plan_not_before_ms;
@@ -84,7 +81,7 @@ static const char *restore_supervisor(struct state *state, const Brood__Snapshot
 
 static const char *restore_node(struct state *state, const Brood__SnapshotNode *message)
 {
-    if (message->name == NULL || message->registration == NULL) { return "a node has no name"; }
+    if (message->name == NULL || message->registration == NULL) return "a node has no name";
     struct node *node = node_new(message->name);
     node_take_registration(node, message->registration);
     node->state = message->state;
@@ -106,7 +103,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
 
 static void restore_supervision(struct child *child, const Brood__SnapshotSupervision *message)
 {
-    if (message == NULL) { return; }
+    if (message == NULL) return;
     child->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
     string_set(&child->given_up, message->given_up);
     child->ends = message->ends;
@@ -130,9 +127,8 @@ static void restore_fields(struct child *child, const Brood__SnapshotChild *mess
     child->assigned_generation = message->assigned_generation;
     child->want_down = message->want_down;
     child->held = message->held;
-    for (size_t i = 0; i < message->n_joined; i++) {
+    for (size_t i = 0; i < message->n_joined; i++)
         child_join(child, message->joined[i]);
-    }
     restore_supervision(child, message->supervision);
     child->wanted_index = message->wanted_index;
     child->stop_within_ms = message->stop_within_ms;
@@ -157,7 +153,7 @@ static void restore_fields(struct child *child, const Brood__SnapshotChild *mess
     child->handoff_conflict = child->handoff_state != NULL && message->handoff_conflict;
     string_set(&child->handoff_trouble, message->handoff_trouble);
     for (size_t i = 0; i < message->n_overlaps; i++) {
-        if (message->overlaps[i]->node == NULL) { continue; }
+        if (message->overlaps[i]->node == NULL) continue;
         child_add_overlap(child, message->overlaps[i]->node, message->overlaps[i]->epoch);
     }
     if (message->status != NULL) {
@@ -165,13 +161,15 @@ static void restore_fields(struct child *child, const Brood__SnapshotChild *mess
         strings_set(&child->tried_nodes, message->status->tried_nodes,
                     message->status->n_tried_nodes);
     }
-    if (message->has_has_run) { child->has_run = message->has_run; } /* else as its status has it */
+    if (message->has_has_run) {
+        child->has_run = message->has_run;
+    } /* else as its status has it */
 }
 
 static const char *restore_child(struct state *state, const Brood__SnapshotChild *message)
 {
     struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
-    if (spec == NULL) { return "a child's spec cannot be read"; }
+    if (spec == NULL) return "a child's spec cannot be read";
     struct arena arena;
     arena_begin(&arena);
     const Brood__ChildSpec *unpacked = spec_unpack_in(spec, &arena.allocator);
@@ -183,15 +181,12 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
     }
     restore_fields(child, message);
     const char *fault = child_fault(child);
-    if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL) {
+    if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
         fault = "a child belongs to a supervisor that is not there";
-    }
-    if (fault == NULL && child->node != NULL && state_node_slot(state, child->node) == NULL) {
+    if (fault == NULL && child->node != NULL && state_node_slot(state, child->node) == NULL)
         fault = "a child runs on a node that is not there";
-    }
-    if (fault == NULL && (unsigned)child->state >= CHILD_STATES) {
+    if (fault == NULL && (unsigned)child->state >= CHILD_STATES)
         fault = "a child's state is not known";
-    }
     if (fault != NULL) {
         child_unref(child);
         return fault;
@@ -203,17 +198,15 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
 static int node_state_number(const char *name)
 {
     static const char *const names[] = {"ready", "silent", "lost", "draining", "drained", "left"};
-    for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
-        if (g_strcmp0(name, names[i]) == 0) { return (int)i; }
-    }
+    for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
+        if (g_strcmp0(name, names[i]) == 0) return (int)i;
     return -1;
 }
 
 static int child_state_number(const char *name)
 {
-    for (int i = 0; i < CHILD_STATES; i++) {
-        if (g_strcmp0(name, json_enum_name(&brood__child_state__descriptor, i)) == 0) { return i; }
-    }
+    for (int i = 0; i < CHILD_STATES; i++)
+        if (g_strcmp0(name, json_enum_name(&brood__child_state__descriptor, i)) == 0) return i;
     return -1;
 }
 
@@ -244,7 +237,7 @@ static const char *restore_event(struct state *state, const Brood__Event *messag
 
 static const char *restore_proposer(struct state *state, const Brood__SnapshotProposer *message)
 {
-    if (state->proposer_count == PROPOSERS_MAX) { return "it holds too many proposers"; }
+    if (state->proposer_count == PROPOSERS_MAX) return "it holds too many proposers";
     state->proposers[state->proposer_count++] = (struct proposer){
         .session = message->session, .sequence = message->sequence, .revision = message->revision};
     return NULL;
@@ -253,8 +246,8 @@ static const char *restore_proposer(struct state *state, const Brood__SnapshotPr
 static const char *restore_idempotency(struct state *state,
                                        const Brood__SnapshotIdempotency *message)
 {
-    if (message->key == NULL) { return "an idempotency key is missing"; }
-    if (g_hash_table_contains(state->idempotency, message->key)) { return "a key comes twice"; }
+    if (message->key == NULL) return "an idempotency key is missing";
+    if (g_hash_table_contains(state->idempotency, message->key)) return "a key comes twice";
     struct idempotency *record = g_new0(struct idempotency, 1);
     record->key = g_strdup(message->key);
     record->name = g_strdup(message->name);
@@ -294,9 +287,8 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
             fault = "it ends within a length";
             break;
         }
-        for (int i = 0; i < 4; i++) {
+        for (int i = 0; i < 4; i++)
             length |= (uint32_t)bytes[at + (size_t)i] << (8 * i);
-        }
         if (length > size - at - 4) {
             fault = "it ends within a record";
             break;
@@ -305,12 +297,12 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
             brood__snapshot_record__unpack(NULL, length, bytes + at + 4);
         fault = record == NULL ? "a record cannot be read" : restore_record(state, record);
         brood__snapshot_record__free_unpacked(record, NULL);
-        if (fault == NULL) { at += 4 + length; }
+        if (fault == NULL) at += 4 + length;
     }
     g_tree_remove_all(state->touched); /* its plans had gone as far as they could */
     g_tree_remove_all(state->touched_places);
-    if (fault == NULL) { fault = state_check(state); }
-    if (fault == NULL) { return state; }
+    if (fault == NULL) fault = state_check(state);
+    if (fault == NULL) return state;
     if (fault == too_new) {
         g_set_error_literal(error, snapshot_error_quark(), SNAPSHOT_TOO_NEW, too_new);
     } else {

@@ -40,12 +40,13 @@ static bool has_done_its_work(const struct child *child, Brood__RestartPolicy re
 static bool runs_anew(const struct child *child, const Brood__ChildSpec *before,
                       const Brood__ChildSpec *after)
 {
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) { return false; }
-    if (child->node != NULL) { return !child->want_down && spec_needs_restart(before, after); }
-    if (child->ended_at_ms == 0) { return false; } /* it is about to start anyway */
-    if (has_done_its_work(child, before->restart)) {
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
+    if (child->node != NULL) return !child->want_down && spec_needs_restart(before, after);
+    if (child->ended_at_ms == 0) {
+        return false;
+    } /* it is about to start anyway */
+    if (has_done_its_work(child, before->restart))
         return spec_needs_restart(before, after) || !has_done_its_work(child, after->restart);
-    }
     return spec_changes_life(before, after);
 }
 
@@ -60,9 +61,8 @@ struct apart {
 static bool visit_member(const struct child *child, void *data)
 {
     const struct apart *apart = data;
-    if (child->node != NULL && !g_hash_table_contains(apart->puts->names, child->name)) {
+    if (child->node != NULL && !g_hash_table_contains(apart->puts->names, child->name))
         g_hash_table_insert(apart->nodes, child->node, (void *)apart->entry);
-    }
     return true;
 }
 
@@ -70,10 +70,9 @@ static bool visit_member(const struct child *child, void *data)
 static bool will_be_named(const char *entry, const struct put *put)
 {
     const char *group = g_str_has_prefix(entry, "group:") ? entry + strlen("group:") : NULL;
-    if (group == NULL) { return strcmp(entry, put->spec->name) == 0; }
-    for (size_t i = 0; i < put->spec->n_groups; i++) {
-        if (strcmp(put->spec->groups[i], group) == 0) { return true; }
-    }
+    if (group == NULL) return strcmp(entry, put->spec->name) == 0;
+    for (size_t i = 0; i < put->spec->n_groups; i++)
+        if (strcmp(put->spec->groups[i], group) == 0) return true;
     const char *const *joined = put->old != NULL ? (const char *const *)put->old->joined : NULL;
     return joined != NULL && g_strv_contains(joined, group);
 }
@@ -94,9 +93,8 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
         }
         for (size_t j = 0; j < puts->count; j++) {
             const struct put *other = &puts->items[j];
-            if (other != put && other->node != NULL && will_be_named(apart.entry, other)) {
+            if (other != put && other->node != NULL && will_be_named(apart.entry, other))
                 g_hash_table_insert(apart.nodes, (void *)other->node, (void *)apart.entry);
-            }
         }
         puts->looks += puts->count;
     }
@@ -128,13 +126,12 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
 {
     const Brood__Placement *placement = put->spec->placement;
     const struct child *old = put->old;
-    if (placement == NULL || old->node == NULL || old->want_down || puts->looks >= LOOKS_MAX) {
+    if (placement == NULL || old->node == NULL || old->want_down || puts->looks >= LOOKS_MAX)
         return;
-    }
     const char *unmet = node_unmet_constraint(state_node(puts->state, old->node), put->spec);
     g_autoptr(GHashTable) apart = apart_nodes(puts, put);
     const char *entry = unmet == NULL ? g_hash_table_lookup(apart, old->node) : NULL;
-    if (unmet == NULL && entry == NULL) { return; }
+    if (unmet == NULL && entry == NULL) return;
     g_autofree char *why = place_refusal_text(old->node, unmet, entry);
     struct search search = {.puts = puts, .put = put, .apart = apart};
     if (put->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !step->restarts) {
@@ -183,9 +180,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     if (step->n_changes > 0) {
         step->restarts = runs_anew(old, before, put->spec);
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
-        if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) {
-            plan_place(puts, put, step);
-        }
+        if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);
     }
     brood__child_spec__free_unpacked(before, NULL);
     return step;
@@ -201,9 +196,8 @@ void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t
         puts.items[i] = (struct put){old, specs[i], old != NULL ? old->node : NULL};
         g_hash_table_add(puts.names, specs[i]->name);
     }
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         g_ptr_array_add(plan, plan_put(&puts, &puts.items[i]));
-    }
     g_hash_table_unref(puts.names);
     g_free(puts.items);
 }

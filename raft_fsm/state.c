@@ -15,9 +15,8 @@ static int compare_wanted(const void *a, const void *b, void *data)
     const struct child *left = ((const struct child_slot *)a)->record;
     const struct child *right = ((const struct child_slot *)b)->record;
     (void)data;
-    if (left->wanted_index != right->wanted_index) {
+    if (left->wanted_index != right->wanted_index)
         return left->wanted_index < right->wanted_index ? -1 : 1;
-    }
     return strcmp(left->name, right->name);
 }
 
@@ -82,7 +81,7 @@ struct state *state_new(void)
 
 void state_free(struct state *state)
 {
-    if (state == NULL) { return; }
+    if (state == NULL) return;
     /* The slots hold borrowed children, so they go first. */
     g_tree_unref(state->nodes);
     g_tree_unref(state->supervisors);
@@ -157,9 +156,8 @@ static GTreeNode *first_after(GTree *tree, const void *after)
 
 static void each_child(GTree *tree, const void *after, child_visitor visit, void *data)
 {
-    for (GTreeNode *at = first_after(tree, after); at != NULL; at = g_tree_node_next(at)) {
-        if (!visit(((const struct child_slot *)g_tree_node_value(at))->record, data)) { return; }
-    }
+    for (GTreeNode *at = first_after(tree, after); at != NULL; at = g_tree_node_next(at))
+        if (!visit(((const struct child_slot *)g_tree_node_value(at))->record, data)) return;
 }
 
 void state_each_child(const struct state *state, const char *after, child_visitor visit, void *data)
@@ -171,14 +169,14 @@ void state_each_supervised(const struct state *state, const char *supervisor, ch
                            void *data)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
-    if (slot != NULL) { each_child(slot->children, NULL, visit, data); }
+    if (slot != NULL) each_child(slot->children, NULL, visit, data);
 }
 
 void state_each_assigned(const struct state *state, const char *node, uint64_t after,
                          child_visitor visit, void *data)
 {
     const struct node_slot *slot = state_node_slot(state, node);
-    if (slot == NULL) { return; }
+    if (slot == NULL) return;
     /* No name is greater than this one, so the bound lies behind all children of index `after`. */
     struct child last = {.wanted_index = after, .name = (char *)"\xff"};
     const struct child_slot bound = {.record = &last};
@@ -187,9 +185,8 @@ void state_each_assigned(const struct state *state, const char *node, uint64_t a
 
 void state_each_node(const struct state *state, const char *after, node_visitor visit, void *data)
 {
-    for (GTreeNode *at = first_after(state->nodes, after); at != NULL; at = g_tree_node_next(at)) {
-        if (!visit(((const struct node_slot *)g_tree_node_value(at))->record, data)) { return; }
-    }
+    for (GTreeNode *at = first_after(state->nodes, after); at != NULL; at = g_tree_node_next(at))
+        if (!visit(((const struct node_slot *)g_tree_node_value(at))->record, data)) return;
 }
 
 void state_each_supervisor(const struct state *state, const char *after, supervisor_visitor visit,
@@ -197,9 +194,7 @@ void state_each_supervisor(const struct state *state, const char *after, supervi
 {
     for (GTreeNode *at = first_after(state->supervisors, after); at != NULL;
          at = g_tree_node_next(at)) {
-        if (!visit(((const struct supervisor_slot *)g_tree_node_value(at))->record, data)) {
-            return;
-        }
+        if (!visit(((const struct supervisor_slot *)g_tree_node_value(at))->record, data)) return;
     }
 }
 
@@ -226,9 +221,8 @@ void state_child_counts(const struct state *state, size_t *counts, size_t size)
     for (GTreeNode *at = g_tree_node_first(state->supervisors); at != NULL;
          at = g_tree_node_next(at)) {
         const struct supervisor_slot *slot = g_tree_node_value(at);
-        for (size_t i = 0; i < MIN(size, CHILD_STATES); i++) {
+        for (size_t i = 0; i < MIN(size, CHILD_STATES); i++)
             counts[i] += slot->by_state[i];
-        }
     }
 }
 
@@ -241,7 +235,7 @@ struct supervisor_counts state_supervisor_counts(const struct state *state, cons
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
     struct supervisor_counts counts = {0};
-    if (slot == NULL) { return counts; }
+    if (slot == NULL) return counts;
     counts.specs = (uint32_t)g_tree_nnodes(slot->children);
     counts.active =
         slot->by_state[BROOD__CHILD_STATE__STARTING] + slot->by_state[BROOD__CHILD_STATE__RUNNING] +
@@ -287,7 +281,7 @@ const char *state_node_state_name(const struct state *state, const struct node *
     case BROOD__NODE_STATE__NODE_LEFT: return "left";
     default: break;
     }
-    if (!node->draining) { return "ready"; }
+    if (!node->draining) return "ready";
     return state_node_child_count(state, node->name) > 0 ? "draining" : "drained";
 }
 
@@ -306,18 +300,18 @@ const char *node_unmet_constraint(const struct node *node, const Brood__ChildSpe
 const char *state_node_refuses(const struct node *node, const Brood__ChildSpec *spec,
                                const char **constraint)
 {
-    if (constraint != NULL) { *constraint = NULL; }
+    if (constraint != NULL) *constraint = NULL;
     switch (node->state) {
     case BROOD__NODE_STATE__NODE_READY: break;
     case BROOD__NODE_STATE__NODE_SILENT: return "silent";
     case BROOD__NODE_STATE__NODE_LEFT: return "left";
     default: return "lost";
     }
-    if (node->draining) { return "draining"; }
-    if (!node->eligible) { return "not eligible"; }
-    if (node->aside_reason != NULL) { return "set aside"; }
+    if (node->draining) return "draining";
+    if (!node->eligible) return "not eligible";
+    if (node->aside_reason != NULL) return "set aside";
     const char *unmet = spec != NULL ? node_unmet_constraint(node, spec) : NULL;
-    if (constraint != NULL) { *constraint = unmet; }
+    if (constraint != NULL) *constraint = unmet;
     return unmet != NULL ? "constraint not met" : NULL;
 }
 
@@ -369,7 +363,7 @@ static int event_node_state(const struct node *node)
 
 static bool has_labels_of(const struct node *a, const struct node *b)
 {
-    if (a->label_count != b->label_count) { return false; }
+    if (a->label_count != b->label_count) return false;
     for (size_t i = 0; i < a->label_count; i++) {
         if (strcmp(a->labels[i]->key, b->labels[i]->key) != 0 ||
             strcmp(a->labels[i]->value, b->labels[i]->value) != 0) {
@@ -382,7 +376,7 @@ static bool has_labels_of(const struct node *a, const struct node *b)
 void state_store_node(struct state *state, struct node *next, const char *type)
 {
     const struct node *old = state_node(state, next->name);
-    if (old != NULL && !has_labels_of(old, next)) { place_touch(state, next->name, PLACE_TERMS); }
+    if (old != NULL && !has_labels_of(old, next)) place_touch(state, next->name, PLACE_TERMS);
     next->modify_index = state->revision;
     if (type != NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),
@@ -428,10 +422,9 @@ void state_store_supervisor(struct state *state, struct supervisor_record *next,
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
                              const char *reason)
 {
-    if (type != NULL) {
+    if (type != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, reason);
-    }
-    if (next->step != PLAN_NONE) { g_tree_insert(state->touched, g_strdup(next->name), NULL); }
+    if (next->step != PLAN_NONE) g_tree_insert(state->touched, g_strdup(next->name), NULL);
     state_load_supervisor(state, next);
 }
 

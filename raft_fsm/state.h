@@ -90,7 +90,7 @@ struct child {
     struct {
         char *label;
         uint32_t number;
-    } * ports;
+    } *ports;
     bool has_exit;
     int32_t exit_code; /* -1: ended by a signal */
     char *exit_signal;
@@ -134,7 +134,7 @@ struct child {
     struct overlap {
         char *node;
         uint64_t epoch;
-    } * overlaps;
+    } *overlaps;
 
     /* For the next placement. */
     char *previous_node;    /* where it ran last: sticky */
@@ -249,8 +249,8 @@ typedef bool (*name_visitor)(const struct name_record *record, uint64_t refreshe
 void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit,
                           void *data);
 
-/* There is no child of this name, and the fault says so: with those that `count` has made of the name,
- * or that it is a node's. Returns false, as fault_set. */
+/* There is no child of this name, and the fault says so: with those that `count` has made of the
+ * name, or that it is a node's. Returns false, as fault_set. */
 bool state_no_child(const struct state *state, const char *name, const char *field,
                     struct fault *fault);
 

@@ -6,14 +6,11 @@
 
 static void count_on_node(struct supervisor_slot *supervisor, const char *node, bool one_more)
 {
-    if (node == NULL) { return; }
+    if (node == NULL) return;
     size_t count = GPOINTER_TO_SIZE(g_tree_lookup(supervisor->by_node, node));
     count = one_more ? count + 1 : count - 1;
-    if (count == 0) {
-        g_tree_remove(supervisor->by_node, node);
-    } else {
-        g_tree_insert(supervisor->by_node, g_strdup(node), GSIZE_TO_POINTER(count));
-    }
+    if (count == 0) g_tree_remove(supervisor->by_node, node);
+    else g_tree_insert(supervisor->by_node, g_strdup(node), GSIZE_TO_POINTER(count));
 }
 
 /* What a supervisor counts of its children; and the next step of its plan may have come. */
@@ -22,14 +19,12 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
 {
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     supervisor->by_state[child->state] += step;
-    if (child->turn != TURN_NONE) { supervisor->waiting += step; }
-    if (child->spec->apart) { state->apart = one_more ? state->apart + 1 : state->apart - 1; }
-    if (child->overlap_count > 0) {
+    if (child->turn != TURN_NONE) supervisor->waiting += step;
+    if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
+    if (child->overlap_count > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
-    }
-    if (supervisor->record->step != PLAN_NONE) {
+    if (supervisor->record->step != PLAN_NONE)
         g_tree_insert(state->touched, g_strdup(supervisor->record->name), NULL);
-    }
 }
 
 static void unindex_child(struct state *state, struct child_slot *slot)
@@ -40,13 +35,13 @@ static void unindex_child(struct state *state, struct child_slot *slot)
     count_on_node(supervisor, child->node, false);
     g_tree_remove(supervisor->children, slot->name);
     groups_remove(state->groups, child);
-    if (child->node != NULL) { g_tree_remove(state_node_slot(state, child->node)->assigned, slot); }
+    if (child->node != NULL) g_tree_remove(state_node_slot(state, child->node)->assigned, slot);
 }
 
 static void index_assignment(struct state *state, struct child_slot *slot)
 {
     const struct child *child = slot->record;
-    if (child->node == NULL) { return; }
+    if (child->node == NULL) return;
     struct node_slot *node = state_node_slot(state, child->node);
     g_tree_insert(node->assigned, slot, slot);
     node->wanted_index = MAX(node->wanted_index, child->wanted_index);
@@ -93,21 +88,17 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
     groups_remove(state->groups, old);
     groups_add(state->groups, next);
     bool stays = g_strcmp0(old->node, next->node) == 0 && old->wanted_index == next->wanted_index;
-    if (!stays && old->node != NULL) {
+    if (!stays && old->node != NULL)
         g_tree_remove(state_node_slot(state, old->node)->assigned, slot);
-    }
     slot->record = next;
-    if (!stays) { index_assignment(state, slot); }
+    if (!stays) index_assignment(state, slot);
 }
 
 void state_load_child(struct state *state, struct child *child)
 {
     struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
-    if (slot == NULL) {
-        add_slot(state, child);
-    } else {
-        change_slot(state, slot, child);
-    }
+    if (slot == NULL) add_slot(state, child);
+    else change_slot(state, slot, child);
     child_index_put(state->children, child); /* and lets go of the old record */
 }
 
@@ -122,9 +113,8 @@ static char *event_reason(const struct child *old, const struct child *next)
         old != NULL && next->has_exit && (!old->has_exit || old->exit_at_ms != next->exit_at_ms);
     if (!lives || !ended) return NULL;
     if (next->exit_oom) return g_strdup("started again: it was out of memory");
-    if (next->exit_signal != NULL) {
+    if (next->exit_signal != NULL)
         return g_strdup_printf("started again: killed by %s", next->exit_signal);
-    }
     return g_strdup_printf("started again: exit code %d", next->exit_code);
 }
 
@@ -140,9 +130,8 @@ static struct event *child_event(const struct state *state, const char *type,
     event->type = type;
     event->name = g_strdup(shown->name);
     event->supervisor = g_strdup(shown->spec->supervisor);
-    if (old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0) {
+    if (old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0)
         event->previous_supervisor = g_strdup(old->spec->supervisor);
-    }
     event->node = next != NULL ? g_strdup(next->node) : NULL;
     event->previous_node = old != NULL ? g_strdup(old->node) : NULL;
     event->reason = event_reason(old, next);
@@ -169,15 +158,13 @@ static void touch_places(struct state *state, const struct child *old, const str
 {
     const char *was = old != NULL ? old->node : NULL;
     if (g_strcmp0(was, next->node) != 0) {
-        if (state->apart == 0) { return; }
+        if (state->apart == 0) return;
         place_touch(state, was, PLACE_NEIGHBOURS);
         place_touch(state, next->node, PLACE_NEIGHBOURS);
     } else if (old != NULL && old->spec != next->spec) {
-        if (old->spec->constrained || next->spec->constrained) {
+        if (old->spec->constrained || next->spec->constrained)
             place_touch(state, next->node, PLACE_TERMS);
-        } else if (state->apart > 0) {
-            place_touch(state, next->node, PLACE_NEIGHBOURS);
-        }
+        else if (state->apart > 0) place_touch(state, next->node, PLACE_NEIGHBOURS);
     }
 }
 
@@ -191,10 +178,9 @@ void state_store_child(struct state *state, struct child *next, const char *type
     }
     next->modify_index = state->revision;
     state->children_index = state->revision;
-    if (old == NULL || old->generation != next->generation || old->removing != next->removing) {
+    if (old == NULL || old->generation != next->generation || old->removing != next->removing)
         state->specs_index = state->revision;
-    }
-    if (type != NULL) { events_add(state->events, child_event(state, type, old, next)); }
+    if (type != NULL) events_add(state->events, child_event(state, type, old, next));
     touch_places(state, old, next);
     state_load_child(state, next);
 }
@@ -211,7 +197,6 @@ void state_remove_child(struct state *state, const char *name)
     child_index_remove(state->children, old->name);
     penalties_forget(state, name);
     child_unref(old);
-    if (slot->record->removing && g_tree_nnodes(slot->children) == 0) {
+    if (slot->record->removing && g_tree_nnodes(slot->children) == 0)
         state_remove_supervisor(state, slot->record->name);
-    }
 }

@@ -14,9 +14,8 @@ const Brood__ServerRecord *state_server(const struct state *state, size_t i)
 static size_t server_place(const struct state *state, uint64_t id)
 {
     size_t i = 0;
-    while (i < state->servers->len && state_server(state, i)->id < id) {
+    while (i < state->servers->len && state_server(state, i)->id < id)
         i++;
-    }
     return i;
 }
 
@@ -48,30 +47,26 @@ const Brood__ServerRecord *state_find_server(const struct state *state, uint64_t
 
 bool state_server_was_removed(const struct state *state, uint64_t id)
 {
-    for (guint i = 0; i < state->removed_servers->len; i++) {
-        if (g_array_index(state->removed_servers, uint64_t, i) == id) { return true; }
-    }
+    for (guint i = 0; i < state->removed_servers->len; i++)
+        if (g_array_index(state->removed_servers, uint64_t, i) == id) return true;
     return false;
 }
 
 uint32_t state_known_format(const struct state *state)
 {
     uint32_t known = state_server_count(state) == 0 ? 0 : UINT32_MAX;
-    for (size_t i = 0; i < state_server_count(state); i++) {
+    for (size_t i = 0; i < state_server_count(state); i++)
         known = MIN(known, state_server(state, i)->format);
-    }
     return MAX(known, state->format);
 }
 
 uint64_t state_next_server_id(const struct state *state)
 {
     uint64_t highest = 0;
-    for (size_t i = 0; i < state_server_count(state); i++) {
+    for (size_t i = 0; i < state_server_count(state); i++)
         highest = MAX(highest, state_server(state, i)->id);
-    }
-    for (guint i = 0; i < state->removed_servers->len; i++) {
+    for (guint i = 0; i < state->removed_servers->len; i++)
         highest = MAX(highest, g_array_index(state->removed_servers, uint64_t, i));
-    }
     return highest + 1;
 }
 
@@ -79,9 +74,8 @@ void state_load_server(struct state *state, const Brood__ServerRecord *server)
 {
     size_t i = server_place(state, server->id);
     Brood__ServerRecord *copy = server_record_copy(server);
-    if (state_find_server(state, server->id) != NULL) {
+    if (state_find_server(state, server->id) != NULL)
         g_ptr_array_remove_index(state->servers, (guint)i);
-    }
     g_ptr_array_insert(state->servers, (gint)i, copy);
 }
 
@@ -90,9 +84,8 @@ void state_put_server(struct state *state, const Brood__ServerRecord *server, co
     g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, server->id);
     state_load_server(state, server);
     state->cluster_index = state->revision;
-    if (type != NULL) {
+    if (type != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, NULL);
-    }
 }
 
 void state_load_removed_server(struct state *state, uint64_t id)

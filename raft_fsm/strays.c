@@ -8,8 +8,8 @@ static int compare_strays(const void *a, const void *b, void *data)
     const struct stray *left = a, *right = b;
     (void)data;
     int order = strcmp(left->name, right->name);
-    if (order == 0) { order = strcmp(left->node, right->node); }
-    if (order == 0) { order = (left->epoch > right->epoch) - (left->epoch < right->epoch); }
+    if (order == 0) order = strcmp(left->node, right->node);
+    if (order == 0) order = (left->epoch > right->epoch) - (left->epoch < right->epoch);
     return order;
 }
 
@@ -45,7 +45,7 @@ const char *state_stray_node(const struct state *state, const char *name)
 static void note_end(struct state *state, const struct stray *stray)
 {
     const struct child *child = state_child(state, stray->name);
-    if (child == NULL) { return; }
+    if (child == NULL) return;
     g_autofree char *reason = g_strdup_printf(
         "its process from before the recovery, epoch %" G_GUINT64_FORMAT ", is dead on '%s'",
         stray->epoch, stray->node);
@@ -56,7 +56,7 @@ bool state_end_stray(struct state *state, const char *node, const char *name, ui
 {
     const struct stray wanted = {.name = (char *)name, .node = (char *)node, .epoch = epoch};
     const struct stray *stray = name != NULL ? g_tree_lookup(state->strays, &wanted) : NULL;
-    if (stray == NULL) { return false; }
+    if (stray == NULL) return false;
     note_end(state, stray);
     g_tree_remove(state->strays, &wanted);
     return true;
@@ -89,11 +89,10 @@ static gboolean collect_over(gpointer key, gpointer value, gpointer data)
 
 void state_end_strays(struct state *state, const char *node, bool held_too)
 {
-    if (g_tree_nnodes(state->strays) == 0) { return; }
+    if (g_tree_nnodes(state->strays) == 0) return;
     g_autoptr(GPtrArray) over = g_ptr_array_new();
     struct ending ending = {.state = state, .node = node, .held_too = held_too, .over = over};
     g_tree_foreach(state->strays, collect_over, &ending);
-    for (guint i = 0; i < over->len; i++) {
+    for (guint i = 0; i < over->len; i++)
         g_tree_remove(state->strays, g_ptr_array_index(over, i));
-    }
 }

@@ -21,7 +21,7 @@ static bool is_of_its_node(Brood__ChildStatus__Failure failure)
 static void add_tried(struct child *next, const char *node)
 {
     guint count = next->tried_nodes != NULL ? g_strv_length(next->tried_nodes) : 0;
-    if (child_has_tried(next, node)) { return; }
+    if (child_has_tried(next, node)) return;
     next->tried_nodes = g_renew(char *, next->tried_nodes, count + 2);
     next->tried_nodes[count] = g_strdup(node);
     next->tried_nodes[count + 1] = NULL;
@@ -43,11 +43,10 @@ static bool visit_node(const struct node *node, void *data)
 
 bool child_tries_elsewhere(const struct state *state, struct child *next)
 {
-    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY || !is_of_its_node(next->failure)) {
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY || !is_of_its_node(next->failure))
         return false;
-    }
     add_tried(next, next->previous_node);
-    if (g_strv_length(next->tried_nodes) >= LIMIT_TRIED_NODES) { return false; }
+    if (g_strv_length(next->tried_nodes) >= LIMIT_TRIED_NODES) return false;
     Brood__ChildSpec *spec = spec_unpack(next->spec);
     struct search search = {.child = next, .spec = spec};
     state_each_node(state, NULL, visit_node, &search);
@@ -63,12 +62,10 @@ bool child_may_start_later(const struct child *next)
 
 char *child_tried_reason(const struct child *child, const char *reason)
 {
-    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
         return g_strconcat(reason, ", and it is temporary", NULL);
-    }
-    if (child->tried_nodes == NULL || g_strv_length(child->tried_nodes) < 2) {
+    if (child->tried_nodes == NULL || g_strv_length(child->tried_nodes) < 2)
         return g_strdup(reason);
-    }
     g_autofree char *nodes = g_strjoinv(", ", child->tried_nodes);
     return g_strdup_printf("%s (tried on %s)", reason, nodes);
 }

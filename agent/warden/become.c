@@ -56,9 +56,8 @@ static bool become_user(const struct warden_start *start)
         return false;
     }
     gid_t groups[WARDEN_GROUPS_MAX];
-    for (uint32_t i = 0; i < start->group_count; i++) {
+    for (uint32_t i = 0; i < start->group_count; i++)
         groups[i] = start->groups[i];
-    }
     return setgroups(start->group_count, groups) == 0 &&
            setresgid(start->gid, start->gid, start->gid) == 0 &&
            setresuid(start->uid, start->uid, start->uid) == 0;
@@ -68,9 +67,8 @@ static bool become_user(const struct warden_start *start)
 static void reset_signals(void)
 {
     sigset_t none;
-    for (int number = 1; number < NSIG; number++) {
+    for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL);
-    }
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
 }

@@ -99,9 +99,8 @@ static bool kill_and_wait(const char *path, int watch, int interrupt)
     while (cgroup_is_populated(watch)) {
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
-        if (poll(polled, 2, CLEAR_COMPLAINT_MS) == 0) {
+        if (poll(polled, 2, CLEAR_COMPLAINT_MS) == 0)
             log_line("waiting still for the processes in %s to die", path);
-        }
         if (polled[1].revents != 0) return false;
     }
     return true;
@@ -236,9 +235,8 @@ static bool move_below(int own)
     char line[32];
     bool alone = true;
     if (!lines_open(&lines, own, "cgroup.procs")) return false;
-    while (alone && lines_next(&lines, line, sizeof line)) {
+    while (alone && lines_next(&lines, line, sizeof line))
         alone = atoi(line) == getpid();
-    }
     lines_close(&lines);
     if (!alone) {
         errno = EBUSY;
@@ -317,9 +315,8 @@ void cgroup_kill(const struct warden_identity *identity, bool fenced)
 {
     char entry[ENTRY_SIZE];
     entry_of(entry, identity, fenced, "/cgroup.kill");
-    if (!tree_write(base.directory, entry, "1") && errno != ENOENT) {
+    if (!tree_write(base.directory, entry, "1") && errno != ENOENT)
         log_line("%s: kill its cgroup: %s", identity->name, log_why(errno));
-    }
 }
 
 bool cgroup_remove(const struct warden_identity *identity, bool fenced)

@@ -169,11 +169,8 @@ void child_heed_tick(uint64_t now_ms)
 {
     for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
         if (child->kill_sent && child->state != CHILD_ENDED && !child->unkillable) {
-            if (now_ms >= child->killed_ms + UNKILLABLE_MS) {
-                child_complain(child);
-            } else {
-                loop_wake_at(child->killed_ms + UNKILLABLE_MS);
-            }
+            if (now_ms >= child->killed_ms + UNKILLABLE_MS) child_complain(child);
+            else loop_wake_at(child->killed_ms + UNKILLABLE_MS);
         }
         if (child->state == CHILD_ENDED && child->output[0] >= 0) {
             close_drained(child);
@@ -204,11 +201,8 @@ void child_kill(struct child *child)
     /* Itself first: one that was just cloned may not be in its cgroup yet (launch_move), nor have
      * made its session. */
     if (child->state < CHILD_EXITED) kill(child->pid, SIGKILL);
-    if (cgroup_is_weak()) {
-        kill(-child->pid, SIGKILL);
-    } else {
-        cgroup_kill(&child->identity, child->fence);
-    }
+    if (cgroup_is_weak()) kill(-child->pid, SIGKILL);
+    else cgroup_kill(&child->identity, child->fence);
 }
 
 void child_forget(const struct warden_identity *identity)

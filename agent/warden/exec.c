@@ -14,9 +14,8 @@ static void exec_file(const char *path, char *const *given, char *const *variabl
     execve(path, given, variables);
     if (errno != ENOEXEC) return;
     char *arguments[LIMIT_EXEC_STRINGS + 2] = {(char[]){"/bin/sh"}, (char *)path};
-    for (size_t i = 1; given[i] != NULL; i++) {
+    for (size_t i = 1; given[i] != NULL; i++)
         arguments[i + 1] = given[i];
-    }
     execve(arguments[0], arguments, variables);
 }
 
@@ -39,9 +38,8 @@ void exec_command(char *const *arguments, char *const *variables)
         return;
     }
     const char *search = PATH_DEFAULT;
-    for (size_t i = 0; variables[i] != NULL; i++) {
+    for (size_t i = 0; variables[i] != NULL; i++)
         if (strncmp(variables[i], "PATH=", 5) == 0) search = variables[i] + 5;
-    }
     bool denied = false;
     for (const char *part = search;;) {
         size_t size = strcspn(part, ":");

@@ -58,11 +58,8 @@ enum files_opened files_open(const char *directory, const char *pid_file)
     /* The longest name that is kept there has to fit, too. */
     bool fits = join(data_dir, directory, "") && join(path, directory, "warden.cgroup.new") &&
                 join(path, directory, "lock");
-    if (pid_file == NULL) {
-        fits = fits && join(pid_path, directory, "warden.pid");
-    } else {
-        fits = fits && snprintf(pid_path, sizeof pid_path, "%s", pid_file) < PATH_MAX;
-    }
+    if (pid_file == NULL) fits = fits && join(pid_path, directory, "warden.pid");
+    else fits = fits && snprintf(pid_path, sizeof pid_path, "%s", pid_file) < PATH_MAX;
     if (!fits) {
         log_line("the path of the data directory is too long");
         return FILES_FAILED;
@@ -73,11 +70,8 @@ enum files_opened files_open(const char *directory, const char *pid_file)
     }
     if (!take_lock(path)) {
         bool other = errno == EWOULDBLOCK;
-        if (other) {
-            log_line("%s belongs to another brood agent that is running", directory);
-        } else {
-            log_line("lock %s: %s", path, log_why(errno));
-        }
+        if (other) log_line("%s belongs to another brood agent that is running", directory);
+        else log_line("lock %s: %s", path, log_why(errno));
         return other ? FILES_LOCKED : FILES_FAILED;
     }
     snprintf(text, sizeof text, "%d\n", getpid());
@@ -96,9 +90,8 @@ void files_directory_id(char id[static 13])
     fstat(lock, &status);
     uint64_t hash = 14695981039346656037u;
     const uint64_t parts[2] = {status.st_dev, status.st_ino};
-    for (size_t i = 0; i < sizeof parts; i++) {
+    for (size_t i = 0; i < sizeof parts; i++)
         hash = (hash ^ ((const uint8_t *)parts)[i]) * 1099511628211u;
-    }
     snprintf(id, 13, "%012llx", (unsigned long long)(hash >> 16));
 }
 

@@ -43,9 +43,8 @@ static void take_name(void)
 {
     prctl(PR_SET_NAME, NAME);
     char **last = guardian.arguments;
-    while (last[1] != NULL) {
+    while (last[1] != NULL)
         last++;
-    }
     size_t size = (size_t)(*last + strlen(*last) - guardian.arguments[0]);
     memset(guardian.arguments[0], 0, size);
     memcpy(guardian.arguments[0], NAME, size < strlen(NAME) ? size : strlen(NAME));
@@ -57,16 +56,12 @@ enum kept { KEPT_WARDEN, KEPT_KILL, KEPT_KILL_FENCED, KEPT_FENCED, KEPT_POKE, KE
  * which the next warden must get. */
 static void keep_only(int descriptors[static KEPT])
 {
-    for (int i = 0; i < KEPT; i++) {
+    for (int i = 0; i < KEPT; i++)
         descriptors[i] = fcntl(descriptors[i], F_DUPFD_CLOEXEC, STDERR_FILENO + 1 + KEPT);
-    }
     for (int i = 0; i < KEPT; i++) {
         int place = STDERR_FILENO + 1 + i;
-        if (descriptors[i] >= 0) {
-            descriptors[i] = dup3(descriptors[i], place, O_CLOEXEC);
-        } else {
-            close(place);
-        }
+        if (descriptors[i] >= 0) descriptors[i] = dup3(descriptors[i], place, O_CLOEXEC);
+        else close(place);
     }
     syscall(SYS_close_range, 0, STDOUT_FILENO, 0);
     syscall(SYS_close_range, STDERR_FILENO + 1 + KEPT, ~0U, 0);
@@ -167,11 +162,10 @@ static _Noreturn void guard(pid_t warden)
     memory_lock();
     if (!gone) stand_by(descriptors);
     /* ENODEV after a clean leave, or when the next warden was here already: nothing is left. */
-    if (write(descriptors[KEPT_KILL], "1", 1) == 1) {
+    if (write(descriptors[KEPT_KILL], "1", 1) == 1)
         log_line("warden %d has died: its children and all that they started are killed", warden);
-    } else if (errno != ENODEV) {
+    else if (errno != ENODEV)
         log_line("kill the children of warden %d: %s", warden, log_why(errno));
-    }
     _exit(0);
 }
 
@@ -246,9 +240,6 @@ bool guardian_heed_end(pid_t pid)
 void guardian_heed_tick(uint64_t now_ms)
 {
     if (guardian.restart_ms == NEVER_MS) return;
-    if (now_ms >= guardian.restart_ms) {
-        start();
-    } else {
-        loop_wake_at(guardian.restart_ms);
-    }
+    if (now_ms >= guardian.restart_ms) start();
+    else loop_wake_at(guardian.restart_ms);
 }

@@ -34,9 +34,8 @@ static char bases[WARDEN_RESOURCES][BASE_SIZE]; /* of v1; "": there is none */
 static bool lists(const char *list, const char *word)
 {
     size_t size = strlen(word);
-    for (const char *at = list; *at != '\0'; at += strcspn(at, ","), at += *at == ',') {
+    for (const char *at = list; *at != '\0'; at += strcspn(at, ","), at += *at == ',')
         if (strcspn(at, ",") == size && strncmp(at, word, size) == 0) return true;
-    }
     return false;
 }
 
@@ -81,9 +80,8 @@ static void open_cgroup1(enum warden_resource resource, const char *id)
     char mount[PATH_MAX], root[PATH_MAX], own[PATH_MAX], proof[PLACE_SIZE];
     char *base = bases[resource];
     base[0] = '\0';
-    if (!find_mount(controllers[resource], mount, root) || !find_own(controllers[resource], own)) {
+    if (!find_mount(controllers[resource], mount, root) || !find_own(controllers[resource], own))
         return;
-    }
     const char *below = own;
     size_t root_size = strlen(root);
     if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
@@ -109,9 +107,8 @@ static void clear_former(const char *controller)
 {
     char former[BASE_SIZE];
     files_load_path(controller, former, sizeof former);
-    if (former[0] != '\0' && !tree_remove(AT_FDCWD, former)) {
+    if (former[0] != '\0' && !tree_remove(AT_FDCWD, former))
         log_line("clear %s: %s", former, log_why(errno));
-    }
 }
 
 void limits_open(const char *id)
@@ -120,18 +117,16 @@ void limits_open(const char *id)
         clear_former(controllers[i]);
         has_cgroup2[i] = cgroup_enable(controllers[i]);
         if (!has_cgroup2[i]) open_cgroup1((enum warden_resource)i, id);
-        if (!files_store_path(controllers[i], bases[i])) {
+        if (!files_store_path(controllers[i], bases[i]))
             log_line("store where the limits of %s are: %s", controllers[i], log_why(errno));
-        }
     }
 }
 
 void limits_close(void)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
-        if (bases[i][0] != '\0' && !tree_remove(AT_FDCWD, bases[i])) {
+        if (bases[i][0] != '\0' && !tree_remove(AT_FDCWD, bases[i]))
             log_line("remove %s: %s", bases[i], log_why(errno));
-        }
         bases[i][0] = '\0';
         files_store_path(controllers[i], "");
     }
@@ -223,9 +218,8 @@ bool limits_prepare(struct child *child, const struct warden_start *start, int c
         child->limits[i] = (uint8_t)force;
         bool done = true;
         if (force == WARDEN_CGROUP2) done = set_cgroup2(resource, start->limits[i], cgroup);
-        if (force == WARDEN_CGROUP1) {
+        if (force == WARDEN_CGROUP1)
             done = set_cgroup1(resource, start->limits[i], &start->identity);
-        }
         if (done) continue;
         int saved = errno;
         limits_remove(child);
@@ -278,9 +272,8 @@ static unsigned long number_of(const char *text, const char *word)
     size_t size = strlen(word);
     for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
         line += *line == '\n';
-        if (strncmp(line, word, size) == 0 && line[size] == ' ') {
+        if (strncmp(line, word, size) == 0 && line[size] == ' ')
             return strtoul(line + size, NULL, 10);
-        }
     }
     return 0;
 }

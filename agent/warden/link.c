@@ -92,7 +92,7 @@ static bool send_child(struct child *child)
     };
     memcpy(message.limits, child->limits, sizeof child->limits);
     if (!send_message(&message, sizeof message, child)) return false;
-    child->unsent &= (uint8_t) ~(NEWS_CHILD | NEWS_STARTED);
+    child->unsent &= (uint8_t)~(NEWS_CHILD | NEWS_STARTED);
     return true;
 }
 
@@ -200,9 +200,8 @@ static bool introduce(void)
         agent.phase = PHASE_CHILDREN;
     }
     if (agent.phase == PHASE_CHILDREN) {
-        for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
+        for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
             if (child->unsent & NEWS_CHILD && !send_child(child)) return false;
-        }
         agent.phase = PHASE_READY;
     }
     if (agent.phase == PHASE_READY) {
@@ -215,9 +214,8 @@ static bool introduce(void)
 
 static bool send_refusal(void)
 {
-    if (agent.refusal_unsent && !send_message(&agent.refusal, sizeof agent.refusal, NULL)) {
+    if (agent.refusal_unsent && !send_message(&agent.refusal, sizeof agent.refusal, NULL))
         return false;
-    }
     agent.refusal_unsent = false;
     return true;
 }
@@ -233,9 +231,8 @@ static bool send_fenced(void)
 void link_flush(void)
 {
     if (agent.socket < 0 || !introduce() || !send_refusal() || !send_fenced()) return;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
+    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
         if (child->unsent != 0 && !send_news(child)) return;
-    }
     if (agent.blocked) set_blocked(false, EPOLLIN);
 }
 
@@ -262,11 +259,8 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
             continue;
         }
         if (child->state >= CHILD_EXITED) child->unsent |= NEWS_EXITED;
-        if (child->state == CHILD_ENDED) {
-            child->unsent |= NEWS_EMPTY;
-        } else if (child->unkillable) {
-            child->unsent |= NEWS_UNKILLABLE;
-        }
+        if (child->state == CHILD_ENDED) child->unsent |= NEWS_EMPTY;
+        else if (child->unkillable) child->unsent |= NEWS_UNKILLABLE;
     }
     loop_add(descriptor, EPOLLIN, SOURCE_AGENT, 0);
     link_flush();
@@ -332,9 +326,8 @@ enum link_received link_receive(void **message, size_t *size)
 {
     ssize_t got = recv(agent.socket, buffer, sizeof buffer, MSG_DONTWAIT | MSG_TRUNC);
     /* Said once, by an agent that died without having read all; what it sent comes after that. */
-    if (got < 0 && errno == ECONNRESET) {
+    if (got < 0 && errno == ECONNRESET)
         got = recv(agent.socket, buffer, sizeof buffer, MSG_DONTWAIT | MSG_TRUNC);
-    }
     if (got < 0) return errno == EAGAIN || errno == EINTR ? LINK_NOTHING : LINK_GONE;
     if (got == 0) return LINK_GONE;
     *message = buffer;

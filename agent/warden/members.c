@@ -39,9 +39,8 @@ static void add_cgroup(int directory, unsigned depth)
     struct lines lines;
     char line[32];
     if (lines_open(&lines, directory, "cgroup.procs")) {
-        while (lines_next(&lines, line, sizeof line)) {
+        while (lines_next(&lines, line, sizeof line))
             add(atoi(line));
-        }
         lines_close(&lines);
     }
     if (depth > 0) tree_each_directory(directory, visit_below, &depth);
@@ -94,11 +93,9 @@ static bool was_started_before(pid_t pid, uint64_t time_ms)
 void members_signal(const struct child *child, int number, uint64_t before_ms)
 {
     find(child, DEPTH_MAX);
-    for (size_t i = 0; i < count; i++) {
-        if (members[i] != child->pid && was_started_before(members[i], before_ms)) {
+    for (size_t i = 0; i < count; i++)
+        if (members[i] != child->pid && was_started_before(members[i], before_ms))
             kill(members[i], number);
-        }
-    }
 }
 
 static void read_name(pid_t pid, char name[static 32])

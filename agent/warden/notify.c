@@ -10,11 +10,9 @@
 
 static const char *find_name(char *const *variables)
 {
-    for (; *variables != NULL; variables++) {
-        if (strncmp(*variables, VARIABLE, sizeof VARIABLE - 1) == 0) {
+    for (; *variables != NULL; variables++)
+        if (strncmp(*variables, VARIABLE, sizeof VARIABLE - 1) == 0)
             return *variables + sizeof VARIABLE - 1;
-        }
-    }
     return "";
 }
 

@@ -57,9 +57,8 @@ static void keep_pipes(void)
     unsigned next = 0;
     kept[nowhere] = true;
     for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        for (int i = 0; i < 2 && may_write(child); i++) {
+        for (int i = 0; i < 2 && may_write(child); i++)
             if (child->output[i] < DESCRIPTORS_MAX) kept[child->output[i]] = true;
-        }
     }
     for (unsigned i = 0; i < DESCRIPTORS_MAX; i++) {
         if (!kept[i]) continue;
@@ -87,11 +86,9 @@ static _Noreturn void empty_pipes(pid_t warden, uint64_t silence)
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != warden) _exit(0);
     keep_pipes();
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        for (int i = 0; i < 2 && may_write(child); i++) {
+    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
+        for (int i = 0; i < 2 && may_write(child); i++)
             empty_pipe(child->output[i], silence, &shared->lost[child->identity.slot]);
-        }
-    }
     _exit(0);
 }
 
@@ -106,9 +103,8 @@ bool output_waits(const struct child *child)
 
 static bool any_waits(void)
 {
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
+    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
         if (may_write(child) && output_waits(child)) return true;
-    }
     return false;
 }
 

@@ -120,7 +120,7 @@ struct warden_start {
     uint32_t has_nofile; /* 0: at most 1024, the usual limit */
     uint64_t nofile;
     uint64_t limits[WARDEN_RESOURCES]; /* bytes, thousandths of a processor, processes; 0: none */
-    uint32_t notify; /* 1: make the abstract socket that its variable NOTIFY_SOCKET names ("@…") */
+    uint32_t notify;  /* 1: make the abstract socket that its variable NOTIFY_SOCKET names ("@…") */
     uint32_t channel; /* 1: it gets a stream socket as descriptor WARDEN_CHANNEL_FD */
 };
 

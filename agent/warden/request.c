@@ -42,13 +42,11 @@ static const char *check_start(struct warden_start *start, size_t size,
     if (start->variable_count > LIMIT_EXEC_STRINGS) return "it has too many variables";
     if (start->group_count > WARDEN_GROUPS_MAX) return "it has too many groups";
     if (start->umask > UMASK_MAX) return "its umask is not one";
-    if (start->stop_signal < 1 || start->stop_signal > SIGNAL_MAX) {
+    if (start->stop_signal < 1 || start->stop_signal > SIGNAL_MAX)
         return "its stop signal is not one";
-    }
     if (start->shutdown_ms < -1) return "its shutdown time is negative";
-    for (size_t i = 0; i < WARDEN_RESOURCES; i++) {
+    for (size_t i = 0; i < WARDEN_RESOURCES; i++)
         if (start->limits[i] > INT64_MAX / 1024) return "its limits are too high";
-    }
     char *at = (char *)start + sizeof *start;
     char *end = (char *)start + size;
     char *directory[2];

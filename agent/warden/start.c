@@ -104,9 +104,8 @@ static bool open_pipes(struct pipes *pipes, struct child *child, const struct wa
 {
     *pipes = (struct pipes){{-1, -1}, {-1, -1}, {-1, -1}, {-1, -1}, -1};
     *step = WARDEN_STEP_CLONE;
-    if (start->channel && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pipes->channel) != 0) {
+    if (start->channel && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pipes->channel) != 0)
         return false;
-    }
     if (pipe2(pipes->output, O_CLOEXEC) != 0 || pipe2(pipes->error, O_CLOEXEC) != 0 ||
         pipe2(pipes->outcome, O_CLOEXEC | O_NONBLOCK) != 0) {
         return false;
@@ -208,9 +207,8 @@ void start_child(const struct warden_start *start, const struct request_strings 
 
 void start_close_given(struct child *child)
 {
-    for (size_t i = 0; i < sizeof child->given / sizeof child->given[0]; i++) {
+    for (size_t i = 0; i < sizeof child->given / sizeof child->given[0]; i++)
         child_close_one(&child->given[i]);
-    }
 }
 
 void start_heed_outcome(struct child *child, bool dead)

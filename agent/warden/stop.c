@@ -37,9 +37,8 @@ static void send_signal(const struct child *child, int number)
     if (child->state >= CHILD_EXITED) return;
     long sent = child->pidfd >= 0 ? syscall(SYS_pidfd_send_signal, child->pidfd, number, NULL, 0)
                                   : kill(child->pid, number);
-    if (sent != 0 && errno != ESRCH) {
+    if (sent != 0 && errno != ESRCH)
         log_line("%s: send signal %d: %s", child->identity.name, number, log_why(errno));
-    }
 }
 
 /* Without cgroups the processes of a child are found by a look at all of the machine. Many children
@@ -112,16 +111,14 @@ void stop_rest(struct child *child)
         return;
     }
     name_left(child);
-    if (child->left > 0) {
+    if (child->left > 0)
         log_line("%s: has left %u: %s", child->identity.name, child->left, child->left_names);
-    }
     if (child->asked != 0) {
         if (!child->rest_asked) ask_rest(child);
         return;
     }
-    if (child->code != 0 && (limit_ms < 0 || limit_ms > REST_AFTER_CRASH_MS)) {
+    if (child->code != 0 && (limit_ms < 0 || limit_ms > REST_AFTER_CRASH_MS))
         limit_ms = REST_AFTER_CRASH_MS;
-    }
     stop_within(child, limit_ms < 0 ? REST_MAX_MS : limit_ms);
 }
 
@@ -163,11 +160,8 @@ void stop_signal(const struct warden_signal *message)
 {
     struct child *child = find_live(&message->identity, "a signal");
     if (child == NULL) return;
-    if (child->state < CHILD_EXITED) {
-        send_signal(child, message->signal);
-    } else {
-        members_signal(child, message->signal, NEVER_MS); /* what it has left is all there is */
-    }
+    if (child->state < CHILD_EXITED) send_signal(child, message->signal);
+    else members_signal(child, message->signal, NEVER_MS); /* what it has left is all there is */
 }
 
 void stop_all(void)
@@ -268,16 +262,14 @@ static void complain_of_unkillable(uint64_t now_ms)
         return;
     }
     unkillable_told = true;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
+    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
         if (is_live(child) && child->fence) child_complain(child);
-    }
 }
 
 bool stop_has_unkillable(void)
 {
-    for (const struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
+    for (const struct child *child = table_next(NULL); child != NULL; child = table_next(child))
         if (is_live(child) && child->fenced && child->unkillable) return true;
-    }
     return false;
 }
 

@@ -13,9 +13,8 @@ static unsigned used, freed;                       /* `used` first places were e
 static uint16_t *name_chain(const char *name)
 {
     uint32_t hash = 2166136261u;
-    for (; *name != '\0'; name++) {
+    for (; *name != '\0'; name++)
         hash = (hash ^ (uint8_t)*name) * 16777619u;
-    }
     return &by_name[(hash ^ hash >> 16) % BUCKETS];
 }
 
@@ -68,9 +67,8 @@ void table_remove(struct child *child)
     table_unset_pid(child);
     uint16_t slot = (uint16_t)child->identity.slot;
     uint16_t *link = name_chain(child->identity.name);
-    while (*link != slot) {
+    while (*link != slot)
         link = &children[*link - 1].next_by_name;
-    }
     *link = child->next_by_name;
     child->state = CHILD_FREE;
     child->identity.slot = 0;
@@ -97,9 +95,8 @@ void table_unset_pid(struct child *child)
 
 struct child *table_find_name(const char *name)
 {
-    for (uint16_t slot = *name_chain(name); slot != 0; slot = children[slot - 1].next_by_name) {
+    for (uint16_t slot = *name_chain(name); slot != 0; slot = children[slot - 1].next_by_name)
         if (strcmp(children[slot - 1].identity.name, name) == 0) return &children[slot - 1];
-    }
     return NULL;
 }
 
@@ -115,9 +112,8 @@ struct child *table_find(const struct warden_identity *identity)
 
 struct child *table_find_pid(pid_t pid)
 {
-    for (uint16_t slot = *pid_chain(pid); slot != 0; slot = children[slot - 1].next_by_pid) {
+    for (uint16_t slot = *pid_chain(pid); slot != 0; slot = children[slot - 1].next_by_pid)
         if (children[slot - 1].pid == pid) return &children[slot - 1];
-    }
     return NULL;
 }
 
@@ -129,9 +125,8 @@ struct child *table_find_slot(uint32_t slot)
 
 struct child *table_next(const struct child *child)
 {
-    for (size_t i = child == NULL ? 0 : (size_t)(child - children) + 1; i < used; i++) {
+    for (size_t i = child == NULL ? 0 : (size_t)(child - children) + 1; i < used; i++)
         if (children[i].identity.slot != 0) return &children[i];
-    }
     return NULL;
 }
 

@@ -204,9 +204,8 @@ static bool open_signals(void)
     struct sigaction hangup, usual = {.sa_handler = SIG_DFL};
     sigset_t all, wanted;
     sigaction(SIGHUP, NULL, &hangup);
-    for (int number = 1; number < NSIG; number++) {
+    for (int number = 1; number < NSIG; number++)
         if (sigaction(number, &usual, NULL) != 0) reset_hidden_signal(number);
-    }
     sigemptyset(&wanted);
     sigaddset(&wanted, SIGCHLD);
     sigaddset(&wanted, SIGTERM);
@@ -264,9 +263,8 @@ static void run(void)
     while (!has_left()) {
         int count = loop_wait(events);
         guardian_note_turn();
-        for (int i = 0; i < count; i++) {
+        for (int i = 0; i < count; i++)
             heed(&events[i]);
-        }
     }
 }
 
@@ -317,9 +315,8 @@ static void open_descriptors(void)
     do {
         descriptor = open("/dev/null", O_RDWR | O_CLOEXEC);
     } while (descriptor >= 0 && descriptor <= STDERR_FILENO);
-    for (int i = 0; i <= STDERR_FILENO; i++) {
+    for (int i = 0; i <= STDERR_FILENO; i++)
         fcntl(i, F_SETFD, 0);
-    }
     syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {

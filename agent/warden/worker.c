@@ -119,11 +119,8 @@ void worker_heed_end(int code, int signal)
 void worker_heed_tick(uint64_t now_ms)
 {
     if (worker.restart_ms == NEVER_MS) return;
-    if (now_ms >= worker.restart_ms) {
-        worker_start();
-    } else {
-        loop_wake_at(worker.restart_ms);
-    }
+    if (now_ms >= worker.restart_ms) worker_start();
+    else loop_wake_at(worker.restart_ms);
 }
 
 bool worker_is_alive(void)

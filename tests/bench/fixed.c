@@ -36,7 +36,7 @@ static void run_daemon(struct MHD_Daemon *daemon)
     for (int i = 0; i < RUNS_MAX; i++) {
         MHD_UNSIGNED_LONG_LONG timeout_ms;
         MHD_run(daemon);
-        if (MHD_get_timeout(daemon, &timeout_ms) != MHD_YES || timeout_ms != 0) { break; }
+        if (MHD_get_timeout(daemon, &timeout_ms) != MHD_YES || timeout_ms != 0) break;
     }
 }
 
@@ -86,7 +86,7 @@ int main(int argc, char **argv)
                                   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     size_t size = strtoul(argv[2], NULL, 10);
     char *body = malloc(size + 1);
-    if (body == NULL) { return 1; }
+    if (body == NULL) return 1;
     memset(body, 'x', size);
     response = MHD_create_response_from_buffer(size, body, MHD_RESPMEM_PERSISTENT);
     MHD_add_response_header(response, "Content-Type", "application/json");

@@ -99,12 +99,10 @@ static void encode_base64(const char *text, size_t size, char *out)
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     for (size_t i = 0; i < size; i += 3) {
         unsigned bits = 0;
-        for (size_t j = 0; j < 3; j++) {
+        for (size_t j = 0; j < 3; j++)
             bits = bits << 8 | (i + j < size ? (unsigned char)text[i + j] : 0u);
-        }
-        for (size_t j = 0; j < 4; j++) {
+        for (size_t j = 0; j < 4; j++)
             *out++ = i + j <= size ? digits[bits >> (18 - 6 * j) & 63] : '=';
-        }
     }
     *out = '\0';
 }
@@ -151,9 +149,8 @@ static void note_ack(const struct client *client)
     latencies_us[acknowledged++] = took_us > UINT32_MAX ? UINT32_MAX : (uint32_t)took_us;
     uint64_t gap = now - last_ack_ns;
     if (gap > longest_gap_ns) longest_gap_ns = gap;
-    if (options.gap_ns > 0 && gap > options.gap_ns) {
+    if (options.gap_ns > 0 && gap > options.gap_ns)
         printf("gap %.6f %.6f\n", (double)last_ack_ns / 1e9, (double)now / 1e9);
-    }
     last_ack_ns = now;
 }
 
@@ -195,11 +192,8 @@ static void take_answer(struct client *client, int status)
         note_ack(client);
         make_idle(client);
     } else if (status == 503 || status == 504) {
-        if (status == 503) {
-            no_leader++;
-        } else {
-            unknown_outcome++;
-        }
+        if (status == 503) no_leader++;
+        else unknown_outcome++;
         if (client->server == preferred) preferred = server_count;
         client->next = (client->server + 1) % server_count;
         pause_client(client);
@@ -260,11 +254,9 @@ static void begin_put(struct client *client)
 static const char *header(const char *head, const char *name)
 {
     size_t size = strlen(name);
-    for (const char *line = strstr(head, "\r\n"); line != NULL; line = strstr(line + 2, "\r\n")) {
-        if (strncasecmp(line + 2, name, size) == 0 && line[2 + size] == ':') {
+    for (const char *line = strstr(head, "\r\n"); line != NULL; line = strstr(line + 2, "\r\n"))
+        if (strncasecmp(line + 2, name, size) == 0 && line[2 + size] == ':')
             return line + 3 + size + strspn(line + 3 + size, " ");
-        }
-    }
     return NULL;
 }
 
@@ -273,11 +265,9 @@ static void note_leader(const char *head)
     const char *leader = header(head, "X-Brood-Leader");
     if (leader == NULL) return;
     size_t size = strcspn(leader, "\r ");
-    for (unsigned i = 0; i < server_count; i++) {
-        if (strlen(servers[i].text) == size && strncmp(servers[i].text, leader, size) == 0) {
+    for (unsigned i = 0; i < server_count; i++)
+        if (strlen(servers[i].text) == size && strncmp(servers[i].text, leader, size) == 0)
             preferred = i;
-        }
-    }
 }
 
 /* False: more has to come. */
@@ -303,11 +293,8 @@ static void receive(struct client *client)
         ssize_t size = room == 0 ? 0 : recv(client->fd, client->in + client->in_size, room, 0);
         if (size < 0 && errno == EAGAIN) return;
         if (size <= 0) {
-            if (client->phase == AWAITING) {
-                lose_connection(client);
-            } else {
-                disconnect(client); /* an idle connection was closed */
-            }
+            if (client->phase == AWAITING) lose_connection(client);
+            else disconnect(client); /* an idle connection was closed */
             return;
         }
         client->in_size += (size_t)size;
@@ -359,15 +346,10 @@ static uint64_t look_at_deadlines(uint64_t now)
     for (unsigned i = 0; i < options.clients; i++) {
         struct client *client = &clients[i];
         if (client->phase == IDLE) continue;
-        if (client->deadline_ns <= now) {
-            if (client->phase == PAUSING) {
-                begin_put(client);
-            } else {
-                lose_connection(client);
-            }
-        } else if (client->deadline_ns < next) {
-            next = client->deadline_ns;
-        }
+        if (client->deadline_ns <= now)
+            if (client->phase == PAUSING) begin_put(client);
+            else lose_connection(client);
+        else if (client->deadline_ns < next) next = client->deadline_ns;
     }
     return next;
 }
@@ -390,9 +372,8 @@ static void run(void)
         now = now_ns();
         struct timespec wait = {.tv_nsec = wake > now ? (long)(wake - now) : 0};
         int count = epoll_pwait2(epoll_fd, events, EVENTS, &wait, NULL);
-        for (int i = 0; i < count; i++) {
+        for (int i = 0; i < count; i++)
             on_event(events[i].data.ptr, events[i].events);
-        }
         look_ns = look_ns < now + PAUSE_NS ? look_ns : now + PAUSE_NS;
     }
 }
@@ -468,9 +449,8 @@ static void parse(int argc, char **argv)
         default: exit(2);
         }
     }
-    for (int i = optind; i < argc; i++) {
+    for (int i = optind; i < argc; i++)
         add_server(argv[i]);
-    }
     if (server_count == 0 || options.clients == 0 || options.clients > CLIENTS_MAX ||
         options.names == 0) {
         fprintf(stderr, "usage: writers [OPTION...] HOST:PORT...\n");

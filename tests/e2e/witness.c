@@ -40,13 +40,13 @@ static void say(const char *word)
     const char *node = getenv("BROOD_NODE");
     int size = snprintf(line, sizeof line, "%s %s %ld %" PRIu64 " %s\n", word, fence ? fence : "0",
                         (long)getpid(), now_ns(), node ? node : "-");
-    if (write(testimony, line, (size_t)size) != size) { _exit(99); }
+    if (write(testimony, line, (size_t)size) != size) _exit(99);
 }
 
 static void sleep_ms(long ms)
 {
     struct timespec wait = {ms / 1000, ms % 1000 * 1000000};
-    if (sigtimedwait(&stop_signals, NULL, &wait) == SIGTERM) { asked_to_stop = true; }
+    if (sigtimedwait(&stop_signals, NULL, &wait) == SIGTERM) asked_to_stop = true;
 }
 
 static int open_in(const char *directory, const char *name, const char *suffix)
@@ -65,10 +65,9 @@ static long option(int argc, char **argv, const char *name, long otherwise)
 {
     size_t size = strlen(name);
     for (int i = 2; i < argc; i++) {
-        if (strncmp(argv[i], name, size) == 0 && argv[i][size] == '=') {
+        if (strncmp(argv[i], name, size) == 0 && argv[i][size] == '=')
             return strtol(argv[i] + size + 1, NULL, 10);
-        }
-        if (strcmp(argv[i], name) == 0) { return 1; }
+        if (strcmp(argv[i], name) == 0) return 1;
     }
     return otherwise;
 }
@@ -80,9 +79,8 @@ static void leave_grandchild(void)
         setsid();
         if (fork() == 0) {
             signal(SIGTERM, SIG_IGN);
-            for (;;) {
+            for (;;)
                 pause();
-            }
         }
         _exit(0);
     }
@@ -96,18 +94,15 @@ int main(int argc, char **argv)
         return 2;
     }
     sigemptyset(&stop_signals);
-    if (option(argc, argv, "stubborn", 0)) {
-        signal(SIGTERM, SIG_IGN);
-    } else {
-        sigaddset(&stop_signals, SIGTERM);
-    }
+    if (option(argc, argv, "stubborn", 0)) signal(SIGTERM, SIG_IGN);
+    else sigaddset(&stop_signals, SIGTERM);
     sigprocmask(SIG_BLOCK, &stop_signals, NULL);
     testimony = open_in(argv[1], name, "");
     int lock = open_in(argv[1], name, ".lock");
-    if (flock(lock, LOCK_EX | LOCK_NB) != 0) { say("overlap"); }
+    if (flock(lock, LOCK_EX | LOCK_NB) != 0) say("overlap");
     say("start");
 
-    if (option(argc, argv, "fork", 0)) { leave_grandchild(); }
+    if (option(argc, argv, "fork", 0)) leave_grandchild();
 
     long beat = option(argc, argv, "beat", 200);
     long exit_after = option(argc, argv, "exit-after", -1);
@@ -116,9 +111,9 @@ int main(int argc, char **argv)
         long wait = beat > 0 ? beat : 60000;
         uint64_t left_ms = (end_ns - now_ns()) / 1000000u + 1;
         sleep_ms(left_ms < (uint64_t)wait ? (long)left_ms : wait);
-        if (beat > 0) { say("beat"); }
+        if (beat > 0) say("beat");
     }
-    if (asked_to_stop) { sleep_ms(option(argc, argv, "stop-ms", 0)); }
+    if (asked_to_stop) sleep_ms(option(argc, argv, "stop-ms", 0));
     say("end");
     return asked_to_stop ? 0 : (int)option(argc, argv, "code", 0);
 }

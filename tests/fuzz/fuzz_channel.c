@@ -94,13 +94,10 @@ static uint64_t hear_id(int child)
 static void say(int child, const uint8_t *data, size_t size, const uint64_t ids[2])
 {
     GString *text = g_string_new(NULL);
-    for (size_t i = 0; i < size; i++) {
-        if (data[i] == 1 || data[i] == 2) {
+    for (size_t i = 0; i < size; i++)
+        if (data[i] == 1 || data[i] == 2)
             g_string_append_printf(text, "%" G_GUINT64_FORMAT, ids[data[i] - 1]);
-        } else {
-            g_string_append_c(text, (char)data[i]);
-        }
-    }
+        else g_string_append_c(text, (char)data[i]);
     size_t piece = text->len % 97 + 1; /* of any size, for the lines to come in parts */
     for (size_t at = 0; at < text->len; at += piece) {
         size_t length = MIN(piece, text->len - at);

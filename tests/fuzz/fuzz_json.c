@@ -92,9 +92,8 @@ static void read_manifest(const cJSON *tree)
         check_fault(&fault);
         return;
     }
-    for (size_t i = 0; i < manifest.count; i++) {
+    for (size_t i = 0; i < manifest.count; i++)
         g_assert(spec_check(manifest.children[i], "", NULL));
-    }
     manifest_clear(&manifest);
 }
 
@@ -106,9 +105,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_fault(&fault);
         return 0;
     }
-    for (size_t i = 0; i < G_N_ELEMENTS(types); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(types); i++)
         read_message(types[i], tree);
-    }
     read_manifest(tree);
     cJSON_Delete(tree);
     return 0;

@@ -131,19 +131,15 @@ static void replace_token(GByteArray *input, GRand *random, GPtrArray *corpus)
     const uint8_t *bytes = g_bytes_get_data(other, &size);
     if (input->len == 0 || size == 0) return;
     size_t start = below(random, input->len), end = start;
-    while (start > 0 && !ends_token(input->data[start - 1])) {
+    while (start > 0 && !ends_token(input->data[start - 1]))
         start--;
-    }
-    while (end < input->len && !ends_token(input->data[end])) {
+    while (end < input->len && !ends_token(input->data[end]))
         end++;
-    }
     size_t from = below(random, size), to = from;
-    while (from > 0 && !ends_token(bytes[from - 1])) {
+    while (from > 0 && !ends_token(bytes[from - 1]))
         from--;
-    }
-    while (to < size && !ends_token(bytes[to])) {
+    while (to < size && !ends_token(bytes[to]))
         to++;
-    }
     const uint8_t *token = bytes + from;
     size_t token_size = to - from;
     if (below(random, 2) == 0) {
@@ -215,15 +211,13 @@ static bool add_folder(GPtrArray *corpus, const char *folder)
         return false;
     }
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (const char *name = g_dir_read_name(dir); name != NULL; name = g_dir_read_name(dir)) {
+    for (const char *name = g_dir_read_name(dir); name != NULL; name = g_dir_read_name(dir))
         g_ptr_array_add(names, g_build_filename(folder, name, NULL));
-    }
     g_dir_close(dir);
     g_ptr_array_sort(names, compare_names);
     bool ok = names->len > 0;
-    for (guint i = 0; i < names->len && ok; i++) {
+    for (guint i = 0; i < names->len && ok; i++)
         ok = add_file(corpus, names->pdata[i]);
-    }
     return ok;
 }
 
@@ -253,9 +247,8 @@ int main(int count, char **arguments)
 {
     g_autoptr(GPtrArray) corpus = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
     bool ok = true;
-    for (int i = 1; i < count && ok; i++) {
+    for (int i = 1; i < count && ok; i++)
         ok = add_file(corpus, arguments[i]);
-    }
     if (count == 1) ok = add_seeds(corpus);
     if (!ok) return EXIT_FAILURE;
     signal(SIGABRT, keep_input);

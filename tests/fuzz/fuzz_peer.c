@@ -40,9 +40,8 @@ static void try_frames(const uint8_t *data, size_t size)
     peer_frame_begin(cut);
     bool passes = peer_frame_check(whole, data, size), passes_cut = true;
     size_t step = size > 0 ? 1 + data[0] % 23 : 1;
-    for (size_t at = 0; at < size && passes_cut; at += step) {
+    for (size_t at = 0; at < size && passes_cut; at += step)
         passes_cut = peer_frame_check(cut, data + at, MIN(step, size - at));
-    }
     g_assert(passes == passes_cut);
     g_assert(!passes || (whole->part == cut->part && whole->payload == cut->payload &&
                          whole->gathered == cut->gathered));
@@ -79,16 +78,13 @@ static void add_stream(GPtrArray *corpus)
     static const uint8_t members[32] = "\1\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0127.0.0.1:47\0\1";
     static const uint64_t after[] = {16, 0, 0, 0, 3, 40, 7, 2, 9, 7, 1, 2, 24, 7, 0, 9};
     GByteArray *bytes = g_byte_array_new();
-    for (size_t i = 0; i < G_N_ELEMENTS(entries); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(entries); i++)
         put(bytes, entries[i]);
-    }
-    for (size_t i = 0; i < G_N_ELEMENTS(before); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(before); i++)
         put(bytes, before[i]);
-    }
     g_byte_array_append(bytes, members, sizeof members);
-    for (size_t i = 0; i < G_N_ELEMENTS(after); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(after); i++)
         put(bytes, after[i]);
-    }
     struct peer_frame *frame = g_new0(struct peer_frame, 1);
     peer_frame_begin(frame);
     g_assert(peer_frame_check(frame, bytes->data, bytes->len));

@@ -125,9 +125,8 @@ bool cgroup_is_weak(void)
 bool limits_prepare(struct child *child, const struct warden_start *start, int cgroup)
 {
     g_assert(cgroup >= 0);
-    for (int i = 0; i < WARDEN_RESOURCES; i++) {
+    for (int i = 0; i < WARDEN_RESOURCES; i++)
         child->limits[i] = start->limits[i] != 0 ? WARDEN_CGROUP1 : WARDEN_UNLIMITED;
-    }
     errno = ENOSPC;
     return start->limits[WARDEN_PIDS] != 13;
 }
@@ -217,9 +216,8 @@ static void end_one(unsigned at)
 static void empty_all(void)
 {
     populated = false;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
+    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
         child_heed_events(child);
-    }
 }
 
 static void check(void)
@@ -260,9 +258,8 @@ static void happen(unsigned event, uint8_t *message, size_t size)
 
 static void clear(void)
 {
-    while (find_process(0) != NULL) {
+    while (find_process(0) != NULL)
         end_one(0);
-    }
     empty_all();
     for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
         struct warden_identity identity = child->identity;

@@ -27,7 +27,7 @@ static bool step(struct rig *rig, struct rig_node *node, const struct supervisor
 static void say(struct rig *rig, const struct rig_node *node, const char *name)
 {
     const Brood__ChildStatus *status = supervisor_status(node->agent, name);
-    if (status == NULL || node->cut) { return; }
+    if (status == NULL || node->cut) return;
     Brood__Command *command = g_new(Brood__Command, 1);
     brood__command__init(command);
     command->kind_case = BROOD__COMMAND__KIND_REPORT;
@@ -86,7 +86,7 @@ static void carry_out(struct rig *rig, struct rig_node *node,
         break;
     case EFFECT_STOP:
         g_string_append_printf(rig->log, "%s-%s", rig->log->len > 0 ? " " : "", effect->name);
-        if (!rig->stubborn) { end_process(rig, node, effect, &terminated); }
+        if (!rig->stubborn) end_process(rig, node, effect, &terminated);
         break;
     case EFFECT_REPORT: say(rig, node, effect->name); break;
     case EFFECT_EXTEND:
@@ -114,9 +114,8 @@ static bool step(struct rig *rig, struct rig_node *node, const struct supervisor
         effect->name = g_strdup(effect->name);
         g_ptr_array_add(names, (char *)effect->name);
     }
-    for (guint i = 0; i < effects.items->len; i++) {
+    for (guint i = 0; i < effects.items->len; i++)
         carry_out(rig, node, &g_array_index(effects.items, struct supervisor_effect, i));
-    }
     supervisor_effects_close(&effects);
     return taken;
 }
@@ -124,7 +123,7 @@ static bool step(struct rig *rig, struct rig_node *node, const struct supervisor
 static bool take_assignments(struct rig *rig, struct rig_node *node)
 {
     struct agent_assignments taken;
-    if (node->cut) { return false; }
+    if (node->cut) return false;
     agent_assignments_take(&taken, rig->state, node->name, node->index);
     Brood__Assignments *answer = agent_assignments_answer(&taken);
     bool any = answer->n_assignments > 0;
@@ -142,15 +141,14 @@ static bool take_assignments(struct rig *rig, struct rig_node *node)
 
 static struct rig_node *node_of(struct rig *rig, const char *name)
 {
-    for (size_t i = 0; i < rig->node_count; i++) {
-        if (strcmp(rig->nodes[i].name, name) == 0) { return &rig->nodes[i]; }
-    }
+    for (size_t i = 0; i < rig->node_count; i++)
+        if (strcmp(rig->nodes[i].name, name) == 0) return &rig->nodes[i];
     ck_abort_msg("no node '%s'", name);
 }
 
 static bool hear_reports(struct rig *rig)
 {
-    if (rig->waiting_reports->len == 0) { return false; }
+    if (rig->waiting_reports->len == 0) return false;
     Brood__Command *command = g_ptr_array_steal_index(rig->waiting_reports, 0);
     const Brood__ChildStatus *status = command->report->report->children[0];
     struct rig_node *node = node_of(rig, command->report->node);
@@ -169,14 +167,12 @@ static bool decide(struct rig *rig)
 {
     const struct events *events = state_events(rig->state);
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
-    for (; rig->observed < events_end_position(events); rig->observed++) {
+    for (; rig->observed < events_end_position(events); rig->observed++)
         reconciler_observe(rig->reconciler, events_at(events, rig->observed));
-    }
     reconciler_step(rig->reconciler, rig->state, rig->now_ms, NULL, NULL, commands);
     reconciler_take_reasons(rig->reconciler, commands);
-    for (guint i = 0; i < commands->len; i++) {
+    for (guint i = 0; i < commands->len; i++)
         apply_now(rig, commands->pdata[i]);
-    }
     return commands->len > 0;
 }
 
@@ -184,10 +180,9 @@ void rig_settle(struct rig *rig)
 {
     for (int round = 0; round < ROUNDS_MAX; round++) {
         bool any = hear_reports(rig) || decide(rig);
-        for (size_t i = 0; i < rig->node_count; i++) {
+        for (size_t i = 0; i < rig->node_count; i++)
             any = take_assignments(rig, &rig->nodes[i]) || any;
-        }
-        if (!any) { return; }
+        if (!any) return;
     }
     ck_abort_msg("it does not settle: %s", rig->log->str);
 }
@@ -198,13 +193,11 @@ void rig_wait(struct rig *rig, uint64_t ms)
     rig_settle(rig);
     while (rig->now_ms < until_ms) {
         uint64_t next_ms = MIN(until_ms, reconciler_deadline_ms(rig->reconciler));
-        for (size_t i = 0; i < rig->node_count; i++) {
+        for (size_t i = 0; i < rig->node_count; i++)
             next_ms = MIN(next_ms, supervisor_deadline_ms(rig->nodes[i].agent));
-        }
         rig->now_ms = MAX(next_ms, rig->now_ms + 1);
-        for (size_t i = 0; i < rig->node_count; i++) {
+        for (size_t i = 0; i < rig->node_count; i++)
             step(rig, &rig->nodes[i], &(struct supervisor_event){.kind = EVENT_TIMER});
-        }
         rig_settle(rig);
     }
 }
@@ -241,9 +234,8 @@ struct rig *rig_new(size_t nodes)
 
 void rig_free(struct rig *rig)
 {
-    for (size_t i = 0; i < rig->node_count; i++) {
+    for (size_t i = 0; i < rig->node_count; i++)
         supervisor_free(rig->nodes[i].agent);
-    }
     g_ptr_array_unref(rig->waiting_reports);
     g_string_free(rig->log, TRUE);
     reconciler_free(rig->reconciler);
@@ -297,7 +289,7 @@ struct search {
 static void find(const struct supervisor_child_view *view, void *data)
 {
     struct search *search = data;
-    if (strcmp(view->name, search->name) != 0) { return; }
+    if (strcmp(view->name, search->name) != 0) return;
     search->found = (struct supervisor_effect){
         .name = search->name, .epoch = view->epoch, .incarnation = view->incarnation};
 }

@@ -91,9 +91,8 @@ void files_begin_close(struct files_server *server)
 
 void files_end_close(struct files_server *server)
 {
-    while (!server->closed) {
+    while (!server->closed)
         uv_run(&files_loop, UV_RUN_ONCE);
-    }
     raft_uv_close(&server->io);
     raft_uv_tcp_close(&server->transport);
     raft_guard_free(server->guard);
@@ -118,9 +117,8 @@ bool files_turn_until(const bool *reached, unsigned limit_ms)
     uv_timer_init(&files_loop, &limit);
     limit.data = &over;
     uv_timer_start(&limit, time_is_up, limit_ms, 0);
-    while (!*reached && !over) {
+    while (!*reached && !over)
         uv_run(&files_loop, UV_RUN_ONCE);
-    }
     uv_close((uv_handle_t *)&limit, NULL);
     uv_run(&files_loop, UV_RUN_NOWAIT);
     return *reached;
@@ -128,9 +126,8 @@ bool files_turn_until(const bool *reached, unsigned limit_ms)
 
 void files_await_ready(const struct files_server *server)
 {
-    for (int i = 0; i < 10000 && !raft_guard_is_ready(server->guard); i++) {
+    for (int i = 0; i < 10000 && !raft_guard_is_ready(server->guard); i++)
         uv_run(&files_loop, UV_RUN_ONCE);
-    }
     ck_assert(raft_guard_is_ready(server->guard));
 }
 
@@ -158,8 +155,7 @@ int files_write(struct files_server *server, uint64_t number, size_t size, int *
 
 bool files_has(const struct files_server *server, uint64_t number)
 {
-    for (uint64_t i = 0; i < server->count; i++) {
+    for (uint64_t i = 0; i < server->count; i++)
         if (server->numbers[i] == number) return true;
-    }
     return false;
 }

@@ -61,9 +61,8 @@ long syscall(long number, ...)
     long a[6];
     va_list arguments;
     va_start(arguments, number);
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < 6; i++)
         a[i] = va_arg(arguments, long);
-    }
     va_end(arguments);
     if (real == NULL) *(void **)&real = dlsym(RTLD_NEXT, "syscall");
     if (number == SYS_io_submit && write_times > 0) {

@@ -65,9 +65,9 @@ static void *run_world(void *data)
     }
     bool started = server != NULL && start_server(world, server, &error);
     world->closed = !started;
-    if (!started) { world->refusal = g_strdup(error->message); }
+    if (!started) world->refusal = g_strdup(error->message);
     sem_post(&world->opened);
-    if (started) { world->exit_code = server_run(server); }
+    if (started) world->exit_code = server_run(server);
     pthread_rwlock_wrlock(&world->gate);
     world->closed = true;
     pthread_rwlock_unlock(&world->gate);
@@ -79,7 +79,7 @@ static bool is_ready(struct world *world)
 {
     struct server_status status;
     operations_status(world->operations, &status);
-    if (!status.leads) { return false; }
+    if (!status.leads) return false;
     const struct state *state = operations_read_lock(world->operations);
     bool named = state_settings(state).cluster_id[0] != '\0';
     operations_read_unlock(world->operations);
@@ -91,16 +91,15 @@ void world_start(struct world *world)
     world->closed = false;
     ck_assert_int_eq(pthread_create(&world->thread, NULL, run_world, world), 0);
     while (sem_wait(&world->opened) != 0) {}
-    if (world->refusal != NULL || world->members != 1) { return; }
-    for (int i = 0; i < PATIENCE_MS / 10 && !is_ready(world); i++) {
+    if (world->refusal != NULL || world->members != 1) return;
+    for (int i = 0; i < PATIENCE_MS / 10 && !is_ready(world); i++)
         g_usleep(10000);
-    }
     ck_assert_msg(is_ready(world), "the server does not lead");
 }
 
 void world_stop(struct world *world)
 {
-    if (world->refusal == NULL) { kill(getpid(), SIGTERM); }
+    if (world->refusal == NULL) kill(getpid(), SIGTERM);
     pthread_join(world->thread, NULL);
     ck_assert_int_eq(world->exit_code, 0);
 }
@@ -111,11 +110,8 @@ static void remove_directory(const char *path)
     const char *name;
     while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
         g_autofree char *inner = g_build_filename(path, name, NULL);
-        if (g_file_test(inner, G_FILE_TEST_IS_DIR)) {
-            remove_directory(inner);
-        } else {
-            g_unlink(inner);
-        }
+        if (g_file_test(inner, G_FILE_TEST_IS_DIR)) remove_directory(inner);
+        else g_unlink(inner);
     }
     g_rmdir(path);
 }
@@ -151,7 +147,7 @@ void call_open(struct call *call, struct world *world)
 static bool enter(struct call *call)
 {
     pthread_rwlock_rdlock(&call->world->gate);
-    if (!call->world->closed) { return true; }
+    if (!call->world->closed) return true;
     pthread_rwlock_unlock(&call->world->gate);
     return false;
 }
@@ -174,7 +170,7 @@ bool call_propose(struct call *call, Brood__Command *command)
 
 bool call_barrier(struct call *call)
 {
-    if (!enter(call)) { return false; }
+    if (!enter(call)) return false;
     operations_barrier(call->world->operations, &call->operation);
     leave(call);
     return true;
@@ -185,7 +181,7 @@ bool call_renew(struct call *call, const char *node, uint64_t session)
     Brood__LeaseRequest asked = BROOD__LEASE_REQUEST__INIT;
     asked.has_session = true;
     asked.session = session;
-    if (!enter(call)) { return false; }
+    if (!enter(call)) return false;
     operations_renew(call->world->operations, &call->operation, node, &asked);
     leave(call);
     return true;
@@ -251,7 +247,7 @@ static void *run_writer(void *data)
         g_autofree char *name = child_name(writer->number, writer->count);
         struct call call;
         call_open(&call, writer->world);
-        if (!call_propose(&call, put_child(name, "/bin/true"))) { break; }
+        if (!call_propose(&call, put_child(name, "/bin/true"))) break;
         enum fault_code code = call_wait(&call);
         writer->codes[writer->count] = code;
         writer->revisions[writer->count] = call.operation.result.revision;
@@ -263,9 +259,9 @@ static void *run_writer(void *data)
         call_close(&call);
         if (code == FAULT_NONE && writer->acknowledge >= 0) {
             g_autofree char *line = g_strconcat(name, "\n", NULL);
-            if (write(writer->acknowledge, line, strlen(line)) < 0) { break; }
+            if (write(writer->acknowledge, line, strlen(line)) < 0) break;
         }
-        if (code != FAULT_NONE) { break; }
+        if (code != FAULT_NONE) break;
     }
     return NULL;
 }
@@ -286,9 +282,8 @@ struct writer *start_writers(struct world *world, unsigned first, size_t writes_
 
 void join_writers(struct writer *writers)
 {
-    for (unsigned i = 0; i < WRITERS; i++) {
+    for (unsigned i = 0; i < WRITERS; i++)
         pthread_join(writers[i].thread, NULL);
-    }
 }
 
 void check_remembered(const struct writer *writers)
@@ -296,9 +291,8 @@ void check_remembered(const struct writer *writers)
     for (unsigned i = 0; i < WRITERS; i++) {
         for (size_t j = 0; j < writers[i].count; j++) {
             g_autofree char *name = child_name(writers[i].number, j);
-            if (writers[i].codes[j] == FAULT_NONE) {
+            if (writers[i].codes[j] == FAULT_NONE)
                 ck_assert_msg(has_child(writers[i].world, name), "'%s' was forgotten", name);
-            }
         }
     }
 }

@@ -90,9 +90,8 @@ void turn_until(bool (*reached)(void))
     uv_timer_t limit;
     uv_timer_init(&loop, &limit);
     uv_timer_start(&limit, give_up, PATIENCE_MS, 0);
-    while (!reached()) {
+    while (!reached())
         uv_run(&loop, UV_RUN_ONCE);
-    }
     uv_close((uv_handle_t *)&limit, NULL);
     uv_run(&loop, UV_RUN_NOWAIT);
 }

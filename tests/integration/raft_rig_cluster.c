@@ -24,11 +24,9 @@ static void cluster_introduce(struct cluster *cluster, enum rig_mode mode)
     for (size_t i = 0; i < MEMBERS; i++) {
         struct peer_options *peers = &cluster->peers[i];
         g_autofree char *name = g_strdup_printf("server-%zu.brood", i + 1);
-        if (mode == RIG_TLS) {
-            peer_files_certify(peers, cluster->directory, authority, name, name);
-        } else if (mode == RIG_SECRET) {
+        if (mode == RIG_TLS) peer_files_certify(peers, cluster->directory, authority, name, name);
+        else if (mode == RIG_SECRET)
             peers->secret_file = peer_files_secret(cluster->directory, "secret", RIG_SECRET_TEXT);
-        }
         peers->cluster = "rig";
     }
     if (authority != NULL) peer_authority_free(authority);
@@ -74,9 +72,8 @@ void cluster_start(struct cluster *cluster, size_t i)
 
 void cluster_start_all(struct cluster *cluster)
 {
-    for (size_t i = 0; i < MEMBERS; i++) {
+    for (size_t i = 0; i < MEMBERS; i++)
         cluster_start(cluster, i);
-    }
 }
 
 struct cluster *cluster_new_started(enum rig_mode mode)
@@ -88,9 +85,8 @@ struct cluster *cluster_new_started(enum rig_mode mode)
 
 void cluster_silence(struct cluster *cluster)
 {
-    for (size_t i = 0; i < MEMBERS; i++) {
+    for (size_t i = 0; i < MEMBERS; i++)
         kill(cluster->pids[i], SIGUSR1);
-    }
 }
 
 static void cluster_hear(struct cluster *cluster, const char *line)
@@ -136,9 +132,8 @@ static int64_t now_ms(void)
 void cluster_pass(struct cluster *cluster, int64_t ms)
 {
     int64_t end_ms = now_ms() + ms;
-    while (now_ms() < end_ms) {
+    while (now_ms() < end_ms)
         cluster_listen(cluster, 20);
-    }
 }
 
 void cluster_await(struct cluster *cluster, bool (*reached)(struct cluster *cluster),
@@ -185,9 +180,8 @@ void cluster_await_writes(struct cluster *cluster, guint more)
 
 int cluster_leader(const struct cluster *cluster)
 {
-    for (int i = 0; i < MEMBERS; i++) {
+    for (int i = 0; i < MEMBERS; i++)
         if (cluster->pids[i] != 0 && cluster->roles[i] == RAFT_NODE_LEADER) return i;
-    }
     return -1;
 }
 
@@ -213,9 +207,8 @@ void cluster_hand_over(struct cluster *cluster, int heir)
         ck_assert_msg(now_ms() < end_ms, "server %d leads on", leader + 1);
         ck_assert(g_file_set_contents(path, id, -1, NULL));
         kill(cluster->pids[leader], SIGUSR2);
-        for (int i = 0; i < 50 && cluster_leader(cluster) == leader; i++) {
+        for (int i = 0; i < 50 && cluster_leader(cluster) == leader; i++)
             cluster_pass(cluster, 20);
-        }
         leader = cluster_await_leader(cluster);
     }
 }
@@ -232,9 +225,8 @@ void cluster_kill(struct cluster *cluster, int i)
 static bool all_alike(struct cluster *cluster)
 {
     uint64_t revision = cluster->revisions[0];
-    for (size_t i = 0; i < MEMBERS; i++) {
+    for (size_t i = 0; i < MEMBERS; i++)
         if (!cluster->quiet[i] || cluster->revisions[i] != revision) return false;
-    }
     return revision >= g_hash_table_size(cluster->acknowledged) && cluster_leader(cluster) >= 0;
 }
 
@@ -273,9 +265,8 @@ void cluster_end(struct cluster *cluster)
     GHashTableIter each;
     gpointer name;
     g_hash_table_iter_init(&each, cluster->acknowledged);
-    while (g_hash_table_iter_next(&each, &name, NULL)) {
+    while (g_hash_table_iter_next(&each, &name, NULL))
         ck_assert_msg(state_child(state, name) != NULL, "acknowledged and lost: %s", (char *)name);
-    }
     state_free(state);
 }
 

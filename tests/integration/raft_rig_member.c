@@ -48,9 +48,8 @@ static void member_applied(void *data, const struct entry_header *header,
                            struct apply_result *result)
 {
     const struct member *member = data;
-    if (header->proposer == member->proposer && result->fault.code == FAULT_NONE) {
+    if (header->proposer == member->proposer && result->fault.code == FAULT_NONE)
         member_say(member, "ack w-%" PRIx64 "-%" PRIu64 "\n", header->proposer, header->sequence);
-    }
 }
 
 static void member_report(uv_timer_t *timer)
@@ -103,9 +102,8 @@ static void member_write(uv_timer_t *timer)
         raft_node_batch_in_flight(member->node)) {
         return;
     }
-    for (size_t i = 0; i < BATCH; i++) {
+    for (size_t i = 0; i < BATCH; i++)
         entries[i] = put_entry(member->proposer, ++member->sequence, &sizes[i]);
-    }
     raft_node_propose(member->node, entries, sizes, BATCH);
 }
 

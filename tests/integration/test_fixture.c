@@ -108,9 +108,8 @@ static unsigned ready_server(void)
     unsigned newest = SERVERS;
     for (unsigned i = 0; i < SERVERS; i++) {
         if (!raft_fixture_alive(&fixture, i) || !raft_guard_is_ready(servers[i].guard)) continue;
-        if (newest == SERVERS || raft_of(i)->current_term > raft_of(newest)->current_term) {
+        if (newest == SERVERS || raft_of(i)->current_term > raft_of(newest)->current_term)
             newest = i;
-        }
     }
     return newest;
 }
@@ -295,9 +294,8 @@ static uint64_t random_below(uint64_t *seed, uint64_t limit)
 static unsigned alive_count(void)
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < SERVERS; i++) {
+    for (unsigned i = 0; i < SERVERS; i++)
         count += raft_fixture_alive(&fixture, i);
-    }
     return count;
 }
 
@@ -305,9 +303,8 @@ static void heal(void)
 {
     for (unsigned i = 0; i < SERVERS; i++) {
         if (!raft_fixture_alive(&fixture, i)) raft_fixture_revive(&fixture, i);
-        for (unsigned j = 0; j < SERVERS; j++) {
+        for (unsigned j = 0; j < SERVERS; j++)
             if (i != j) raft_fixture_desaturate(&fixture, i, j);
-        }
     }
 }
 

@@ -74,15 +74,13 @@ START_TEST(many_threads_write_and_read_at_once)
 {
     atomic_bool over = false;
     struct reader readers[2] = {{.over = &over}, {.over = &over}};
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < 2; i++)
         pthread_create(&readers[i].thread, NULL, run_reader, &readers[i]);
-    }
     struct writer *writers = start_writers(&world, 0, WRITES, -1);
     join_writers(writers);
     atomic_store(&over, true);
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < 2; i++)
         pthread_join(readers[i].thread, NULL);
-    }
 
     uint64_t revisions[WRITERS * WRITES];
     for (size_t i = 0; i < WRITERS * WRITES; i++) {
@@ -92,9 +90,8 @@ START_TEST(many_threads_write_and_read_at_once)
         revisions[i] = writer->revisions[i % WRITES];
     }
     qsort(revisions, G_N_ELEMENTS(revisions), sizeof *revisions, compare_numbers);
-    for (size_t i = 1; i < G_N_ELEMENTS(revisions); i++) {
+    for (size_t i = 1; i < G_N_ELEMENTS(revisions); i++)
         ck_assert_uint_lt(revisions[i - 1], revisions[i]); /* each was one command of its own */
-    }
     check_remembered(writers);
     ck_assert_uint_gt(atomic_load(&world.changes), 0);
     g_free(writers);
@@ -104,7 +101,7 @@ END_TEST
 static bool is_placed(const struct child *child, void *data)
 {
     unsigned *placed = data;
-    if (child->node != NULL) { *placed += 1; }
+    if (child->node != NULL) *placed += 1;
     return true;
 }
 
@@ -114,9 +111,8 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
 {
     enum { CHILDREN = LIMIT_EVENTS + 808 };
     static const char *const nodes[] = {"n1", "n2", "n3"};
-    for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
         ck_assert_int_eq(propose(&world, register_node(nodes[i], nodes[i], "boot")), FAULT_NONE);
-    }
     Brood__Command *command = g_new(Brood__Command, 1);
     brood__command__init(command);
     command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
@@ -184,12 +180,10 @@ static void *run_barriers(void *data)
 START_TEST(a_barrier_shows_what_was_acknowledged_before_it)
 {
     pthread_t threads[4];
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 4; i++)
         pthread_create(&threads[i], NULL, run_barriers, NULL);
-    }
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 4; i++)
         pthread_join(threads[i], NULL);
-    }
 }
 END_TEST
 
@@ -281,9 +275,8 @@ START_TEST(many_renewals_share_few_log_entries)
         renewers[i].session = session;
         pthread_create(&renewers[i].thread, NULL, run_renewals, &renewers[i]);
     }
-    for (int i = 0; i < 10; i++) {
+    for (int i = 0; i < 10; i++)
         pthread_join(renewers[i].thread, NULL);
-    }
     uint64_t took_ms = operations_now_ms() - began_ms;
     uint64_t after = settled_commit_index();
     ck_assert_uint_le(after - before, took_ms / 50 + 3);

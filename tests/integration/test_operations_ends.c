@@ -81,7 +81,9 @@ START_TEST(a_kill_under_load_forgets_nothing_that_was_acknowledged)
     char line[64];
     while (fgets(line, sizeof line, acknowledged) != NULL) {
         g_ptr_array_add(names, g_strndup(line, strcspn(line, "\n")));
-        if (names->len == 700) { kill(victim, SIGKILL); } /* what the pipe still holds counts too */
+        if (names->len == 700) {
+            kill(victim, SIGKILL);
+        } /* what the pipe still holds counts too */
     }
     fclose(acknowledged);
     int status;
@@ -138,7 +140,7 @@ START_TEST(what_is_asked_of_a_server_that_never_runs_is_answered_when_it_is_clos
         ck_assert_ptr_nonnull(server);
         world.operations = server_operations(server);
         struct server_member self = {.id = 1, .raft = world.raft, .http = "127.0.0.1:4700"};
-        if (started == 1) { ck_assert(server_start(server, &self, 1, NULL, &error)); }
+        if (started == 1) ck_assert(server_start(server, &self, 1, NULL, &error));
         struct call write, barrier;
         call_open(&write, &world), call_open(&barrier, &world);
         ck_assert(call_propose(&write, put_child("web", "/bin/true")) && call_barrier(&barrier));

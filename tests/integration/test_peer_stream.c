@@ -29,9 +29,8 @@ START_TEST(names_and_ipv6_are_dialled)
     drop(&two.out);
     for (one.answers = 0; one.out == NULL; one.answers = 0) { /* it may have tried ::1 */
         connect_to(&one, 2, &two);
-        while (one.answers == 0) {
+        while (one.answers == 0)
             uv_run(&loop, UV_RUN_ONCE);
-        }
     }
     ck_assert_int_eq(one.status, 0);
 }
@@ -98,9 +97,8 @@ START_TEST(one_that_knows_no_cluster_learns_it_from_whom_it_meets)
     ck_assert_int_eq(two.status, RAFT_NOCONNECTION);
     ck_assert_ptr_nonnull(strstr(said->str, "belongs to another cluster"));
     close_end(&third);
-    while (!third.closed) {
+    while (!third.closed)
         uv_run(&loop, UV_RUN_ONCE);
-    }
     peer_stream_free(third.stream);
     peer_files_clear(&third.options);
 }
@@ -192,9 +190,8 @@ START_TEST(a_call_that_nothing_answers_is_given_up_before_the_kernel_repeats_it)
     uint64_t took_ms = (uv_hrtime() - begun_ns) / 1000000;
     ck_assert_uint_ge(took_ms, PEER_DIAL_MS / 2); /* libuv counts from the turn's beginning */
     ck_assert_uint_lt(took_ms, PEER_DIAL_MS + PATIENCE_MS);
-    for (size_t i = 0; i < 4; i++) {
+    for (size_t i = 0; i < 4; i++)
         close(callers[i]);
-    }
     close(listener);
 }
 END_TEST

@@ -99,9 +99,8 @@ START_TEST(a_replayed_introduction_is_refused)
         peer_prove_encode(proof, prove);
         stranger_says(file, prove, sizeof prove);
         if (round == 0) {
-            while (one.ins == 0) {
+            while (one.ins == 0)
                 uv_run(&loop, UV_RUN_NOWAIT);
-            }
             drop(&one.in);
         }
         stranger_hears(file, heard, sizeof heard);
@@ -128,9 +127,8 @@ START_TEST(random_bytes_are_hung_up_on)
     open_end(&one, 1, "127.0.0.1");
     size_t before = memory_kib();
     for (int round = 0; round < 8; round++) {
-        for (size_t i = 0; i < SIZE; i++) {
+        for (size_t i = 0; i < SIZE; i++)
             bytes[i] = (uint8_t)g_rand_int(random);
-        }
         if (round % 2 == 1) right_hello(bytes); /* and the rest at random */
         int file = stranger_dial(&one);
         stranger_says(file, bytes, SIZE);
@@ -165,9 +163,8 @@ START_TEST(a_crowd_of_silent_ones_does_not_keep_a_server_out)
     open_both();
     for (int i = 0; i < CROWD; i++) {
         files[i] = stranger_dial(&one);
-        for (int turn = 0; turn < 3; turn++) {
+        for (int turn = 0; turn < 3; turn++)
             uv_run(&loop, UV_RUN_NOWAIT);
-        }
     }
     connect_to(&two, 1, &one);
     expect_meeting();

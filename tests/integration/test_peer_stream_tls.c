@@ -150,9 +150,8 @@ START_TEST(a_peer_that_takes_nothing_is_given_up)
     expect_meeting();
     failed_write = 0;
     uv_buf_t buffer = uv_buf_init(much, 16 * 1024 * 1024);
-    for (size_t i = 0; i < buffer.len; i += sizeof heartbeat) {
+    for (size_t i = 0; i < buffer.len; i += sizeof heartbeat)
         memcpy(much + i, heartbeat, sizeof heartbeat);
-    }
     uv_write(&write, two.out, &buffer, 1, on_write); /* and nobody reads one.in */
     turn_until(write_failed);                        /* by the kernel's clock or by the pump's */
 }

@@ -52,9 +52,8 @@ static void write_and_tell(uint64_t number, size_t size)
 {
     int status;
     if (files_write(&one, number, size, &status) != 0 || !await_status(&status)) return;
-    if (status == 0 && write(acknowledgements[1], &number, sizeof number) != sizeof number) {
+    if (status == 0 && write(acknowledgements[1], &number, sizeof number) != sizeof number)
         _exit(3);
-    }
 }
 
 /* Runs `scenario` in another process, and compares what it has acknowledged with what its files
@@ -82,9 +81,8 @@ static int end_and_restart(void (*scenario)(void), unsigned *acknowledged)
         *acknowledged += 1;
     }
     close(acknowledgements[0]);
-    for (uint64_t i = 0; i < one.count; i++) { /* they are proposed in this order */
+    for (uint64_t i = 0; i < one.count; i++) /* they are proposed in this order */
         ck_assert_msg(one.numbers[i] == i + 1, "a hole before %u", (unsigned)one.numbers[i]);
-    }
     files_close(&one);
     return status;
 }
@@ -93,12 +91,10 @@ static int end_and_restart(void (*scenario)(void), unsigned *acknowledged)
 
 static void write_odd_lengths(void)
 {
-    for (uint64_t number = 1; number <= 3; number++) {
+    for (uint64_t number = 1; number <= 3; number++)
         write_and_tell(number, 16);
-    }
-    for (uint64_t number = 4; number <= 8; number++) {
+    for (uint64_t number = 4; number <= 8; number++)
         write_and_tell(number, 8 + number);
-    }
 }
 
 START_TEST(what_is_acknowledged_is_there_after_a_restart_whatever_its_length)
@@ -121,9 +117,8 @@ static void write_while_the_disk_fails(void)
     files_fail_writes(fault, 1);
     write_and_tell(2, 16);
     if (files_faults() == 0) _exit(4);
-    for (uint64_t number = 3; number <= 6; number++) {
+    for (uint64_t number = 3; number <= 6; number++)
         write_and_tell(number, 16);
-    }
     if (one.failure == NULL || strstr(one.failure, "writing the log failed") == NULL) _exit(5);
     if (files_write(&one, 7, 16, &status) == 0) _exit(6);
 }
@@ -145,9 +140,8 @@ static void fail_several_at_once(void)
     bool never = false;
     write_and_tell(1, 16);
     files_fail_writes(-EIO, (unsigned)fault);
-    for (uint64_t i = 0; i < G_N_ELEMENTS(statuses); i++) {
+    for (uint64_t i = 0; i < G_N_ELEMENTS(statuses); i++)
         if (files_write(&one, 2 + i, 16, &statuses[i]) != 0) _exit(4);
-    }
     files_turn_until(&never, 300); /* what was submitted already may still be written */
     files_fail_writes(0, 0);
     write_and_tell(100, 16);
@@ -281,16 +275,14 @@ START_TEST(a_server_may_be_closed_while_its_log_is_shortened)
     ck_assert_uint_eq(raft_last_index(&one.raft), last);
 
     uv_sem_init(&released, 0);
-    for (size_t i = 0; i < G_N_ELEMENTS(busy); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(busy); i++)
         uv_queue_work(&files_loop, &busy[i], wait_for_release, after_release);
-    }
     ck_assert_int_eq(one.io.truncate(&one.io, last), 0);
     ck_assert_int_eq(one.io.append(&one.io, &request, &entry, 1, note_appended), 0);
     files_begin_close(&one);
     ck_assert_msg(!files_turn_until(&one.closed, 300), "closed while another thread works for it");
-    for (size_t i = 0; i < G_N_ELEMENTS(busy); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(busy); i++)
         uv_sem_post(&released);
-    }
     files_end_close(&one);
     ck_assert(appended);
     uv_sem_destroy(&released);

@@ -29,15 +29,12 @@ START_TEST(acknowledged_writes_survive_a_kill_of_all_servers)
     struct cluster *cluster = cluster_new_started(RIG_SECRET);
     for (int round = 0; round < 3; round++) {
         cluster_await_writes(cluster, 400);
-        for (int i = 0; i < MEMBERS; i++) {
+        for (int i = 0; i < MEMBERS; i++)
             kill(cluster->pids[i], SIGKILL);
-        }
-        for (int i = 0; i < MEMBERS; i++) {
+        for (int i = 0; i < MEMBERS; i++)
             cluster_kill(cluster, i);
-        }
-        for (size_t i = 0; i < MEMBERS; i++) {
+        for (size_t i = 0; i < MEMBERS; i++)
             cluster_start(cluster, i);
-        }
     }
     cluster_await_writes(cluster, 100);
     cluster_end(cluster);
@@ -120,9 +117,8 @@ static bool has_snapshot(const char *directory)
 
 static bool all_have_snapshots(struct cluster *cluster)
 {
-    for (size_t i = 0; i < MEMBERS; i++) {
+    for (size_t i = 0; i < MEMBERS; i++)
         if (!has_snapshot(cluster->directories[i])) return false;
-    }
     return true;
 }
 
@@ -135,12 +131,10 @@ START_TEST(servers_start_again_from_snapshots_taken_under_load)
         cluster_kill(cluster, i);
         cluster_start(cluster, (size_t)i);
     }
-    for (int i = 0; i < MEMBERS; i++) {
+    for (int i = 0; i < MEMBERS; i++)
         cluster_kill(cluster, i);
-    }
-    for (size_t i = 0; i < MEMBERS; i++) {
+    for (size_t i = 0; i < MEMBERS; i++)
         cluster_start(cluster, i);
-    }
     cluster_await_writes(cluster, 600);
     cluster_end(cluster);
     cluster_free(cluster);

@@ -68,18 +68,16 @@ static void close_alone(uv_loop_t *loop, struct raft_node *node)
 {
     bool closed = false;
     raft_node_close(node, note, &closed);
-    while (!closed) {
+    while (!closed)
         uv_run(loop, UV_RUN_ONCE);
-    }
     uv_run(loop, UV_RUN_DEFAULT);
     raft_node_free(node);
 }
 
 static void await_ready(uv_loop_t *loop, const struct raft_node *node)
 {
-    for (int i = 0; i < 1000 && !raft_node_is_ready(node); i++) {
+    for (int i = 0; i < 1000 && !raft_node_is_ready(node); i++)
         uv_run(loop, UV_RUN_ONCE);
-    }
     ck_assert(raft_node_is_ready(node));
 }
 
@@ -87,9 +85,8 @@ static void propose_batch(struct raft_node *node, uint64_t *sequence)
 {
     uint8_t *entries[BATCH];
     size_t sizes[BATCH];
-    for (size_t i = 0; i < BATCH; i++) {
+    for (size_t i = 0; i < BATCH; i++)
         entries[i] = put_entry(5, ++*sequence, &sizes[i]);
-    }
     ck_assert(raft_node_propose(node, entries, sizes, BATCH));
     ck_assert(raft_node_batch_in_flight(node));
 }
@@ -112,14 +109,12 @@ START_TEST(one_batch_at_a_time_and_each_is_ended_once)
     propose_batch(node, &sequence);
     ck_assert(!raft_node_propose(node, &refused, &refused_size, 1));
     ck_assert(!raft_node_barrier(node));
-    while (alone.over == 0) {
+    while (alone.over == 0)
         uv_run(&loop, UV_RUN_ONCE);
-    }
     ck_assert_uint_eq(alone.applied, BATCH);
     ck_assert(raft_node_barrier(node));
-    while (alone.over == 1) {
+    while (alone.over == 1)
         uv_run(&loop, UV_RUN_ONCE);
-    }
     ck_assert_uint_eq(alone.lost, 0);
     ck_assert(raft_node_peer(node, 0, &peer));
     ck_assert_int_eq(peer.role, RAFT_NODE_VOTER);
@@ -243,16 +238,13 @@ static unsigned write_until_snapshot(uv_loop_t *loop, struct raft_node *node, st
     uint64_t entries = 0;
     for (;;) {
         unsigned over = alone->over;
-        if (raft_node_snapshot_age_ms(node) != UINT64_MAX &&
-            raft_node_log_entries(node) < entries) {
+        if (raft_node_snapshot_age_ms(node) != UINT64_MAX && raft_node_log_entries(node) < entries)
             return alone->applied - before; /* the log has been shortened */
-        }
         entries = raft_node_log_entries(node);
         ck_assert_uint_lt(alone->applied - before, 20000);
         propose_batch(node, sequence);
-        while (alone->over == over) {
+        while (alone->over == over)
             uv_run(loop, UV_RUN_ONCE);
-        }
     }
 }
 
@@ -319,9 +311,8 @@ START_TEST(the_next_snapshot_waits_until_the_log_is_as_long_as_the_last_one)
     struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
     ck_assert_msg(node != NULL, "%s", error ? error->message : "");
     await_ready(&loop, node);
-    while (alone.applied < 1500) {
+    while (alone.applied < 1500)
         write_until_snapshot(&loop, node, &alone, &sequence);
-    }
     ck_assert_uint_gt(write_until_snapshot(&loop, node, &alone, &sequence), 300);
     close_alone(&loop, node);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
@@ -346,13 +337,11 @@ START_TEST(a_node_may_be_closed_while_it_takes_a_snapshot)
         while (alone.applied < 64) {
             unsigned over = alone.over;
             propose_batch(node, &sequence);
-            while (alone.over == over) {
+            while (alone.over == over)
                 uv_run(&loop, UV_RUN_ONCE);
-            }
         }
-        for (unsigned turn = 0; turn < more; turn++) {
+        for (unsigned turn = 0; turn < more; turn++)
             uv_run(&loop, UV_RUN_NOWAIT);
-        }
         g_autoptr(GByteArray) before = state_bytes(node);
         close_alone(&loop, node);
         node = open_alone(&loop, directory, 1, address, &again, &error);
@@ -396,9 +385,8 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     await_ready(&loop, node);
     write_until_snapshot(&loop, node, &alone, &sequence);
     propose_batch(node, &sequence);
-    for (unsigned over = alone.over; alone.over == over;) {
+    for (unsigned over = alone.over; alone.over == over;)
         uv_run(&loop, UV_RUN_ONCE);
-    }
     ck_assert(!raft_check_directory(directory, 0, &check, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "another server uses"));
     g_clear_error(&error);

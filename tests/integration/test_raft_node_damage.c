@@ -68,9 +68,8 @@ static void close_node(struct raft_node *node)
 {
     bool closed = false;
     raft_node_close(node, note, &closed);
-    while (!closed) {
+    while (!closed)
         uv_run(&loop, UV_RUN_ONCE);
-    }
     uv_run(&loop, UV_RUN_DEFAULT);
     raft_node_free(node);
 }
@@ -98,24 +97,20 @@ static void write_log(void)
     uint64_t sequence = 0;
     struct raft_node *node = open_node(&counts, &error);
     ck_assert_msg(node != NULL, "%s", error ? error->message : "");
-    while (!raft_node_is_ready(node)) {
+    while (!raft_node_is_ready(node))
         uv_run(&loop, UV_RUN_ONCE);
-    }
     for (unsigned i = 0; i < WRITES; i++) {
         uint8_t *entries[BATCH];
         size_t sizes[BATCH];
         unsigned over = counts.over;
-        for (size_t j = 0; j < BATCH; j++) {
+        for (size_t j = 0; j < BATCH; j++)
             entries[j] = put_entry(5, ++sequence, &sizes[j]);
-        }
         ck_assert(raft_node_propose(node, entries, sizes, BATCH));
-        while (counts.over == over) {
+        while (counts.over == over)
             uv_run(&loop, UV_RUN_ONCE);
-        }
     }
-    for (int turns = 0; turns < 1000 && !is_settled(); turns++) {
+    for (int turns = 0; turns < 1000 && !is_settled(); turns++)
         uv_run(&loop, UV_RUN_ONCE); /* the node's timers turn it */
-    }
     ck_assert(is_settled());
     raise(SIGKILL);
 }
@@ -352,11 +347,8 @@ START_TEST(a_damaged_snapshot_is_found)
     struct stat status;
     g_autofree char *path = newest_snapshot();
     ck_assert_int_eq(stat(path, &status), 0);
-    if (_i == 0) {
-        flip(path, status.st_size / 2);
-    } else {
-        ck_assert_int_eq(truncate(path, status.st_size / 2), 0);
-    }
+    if (_i == 0) flip(path, status.st_size / 2);
+    else ck_assert_int_eq(truncate(path, status.st_size / 2), 0);
     expect_damage(".");
 }
 END_TEST

@@ -73,9 +73,8 @@ static void put(GByteArray *bytes, uint64_t number)
 static void put_vote(GByteArray *bytes)
 {
     static const uint64_t vote[] = {3, 40, STRANGE_TERM, 2, STRANGE_TERM, 1 << 20, 1};
-    for (size_t i = 0; i < G_N_ELEMENTS(vote); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(vote); i++)
         put(bytes, vote[i]);
-    }
 }
 
 static void put_stock_handshake(GByteArray *bytes)
@@ -162,21 +161,16 @@ START_TEST(strangers_move_no_term_and_take_no_memory)
     cluster_await_writes(cluster, 100);
     cluster_silence(cluster); /* writes would take memory */
     cluster_await_writes(cluster, 0);
-    for (int i = 0; i < MEMBERS; i++) {
+    for (int i = 0; i < MEMBERS; i++)
         before[i] = memory_kib(cluster->pids[i]);
-    }
-    for (int round = 0; round < 3; round++) {
-        for (size_t i = 0; i < MEMBERS; i++) {
+    for (int round = 0; round < 3; round++)
+        for (size_t i = 0; i < MEMBERS; i++)
             annoy(cluster, i + 1, random);
-        }
-    }
-    for (int i = 0; i < MEMBERS; i++) {
+    for (int i = 0; i < MEMBERS; i++)
         ck_assert_uint_lt(memory_kib(cluster->pids[i]), before[i] + GROWTH_KIB);
-    }
-    cluster_end(cluster); /* they live, and agree */
-    for (int i = 0; i < MEMBERS; i++) { /* an election of their own moves it by one */
+    cluster_end(cluster);             /* they live, and agree */
+    for (int i = 0; i < MEMBERS; i++) /* an election of their own moves it by one */
         ck_assert_uint_lt(cluster->terms[i], STRANGE_TERM);
-    }
     cluster_free(cluster);
 }
 END_TEST
@@ -184,9 +178,8 @@ END_TEST
 static size_t least(const size_t *kib, int count)
 {
     size_t found = kib[0];
-    for (int i = 1; i < count; i++) {
+    for (int i = 1; i < count; i++)
         found = MIN(found, kib[i]);
-    }
     return found;
 }
 
@@ -199,9 +192,8 @@ static bool stays_flat(struct cluster *cluster, int i)
     for (int second = 0; second < STOPPED_S; second++) {
         cluster_pass(cluster, 1000);
         kib[second] = memory_kib(cluster->pids[i]);
-        if (second >= 7 && least(kib + second - 3, 4) < least(kib + second - 7, 4) + 2048) {
+        if (second >= 7 && least(kib + second - 3, 4) < least(kib + second - 7, 4) + 2048)
             return true;
-        }
     }
     return false;
 }
@@ -224,9 +216,8 @@ START_TEST(a_stopped_peer_takes_no_memory_of_the_leader)
     cluster_silence(cluster);
     ck_assert_msg(stays_flat(cluster, 2), "its memory grows and grows");
     ck_assert_int_eq(cluster_leader(cluster), 2);
-    for (int i = 0; i < MEMBERS; i++) {
+    for (int i = 0; i < MEMBERS; i++)
         cluster_kill(cluster, i);
-    }
     cluster_free(cluster);
 }
 END_TEST

@@ -98,7 +98,7 @@ static void try_truth(size_t row, enum end end, bool ordered)
     g_autofree char *spec =
         g_strdup_printf("{'restart':'%s','success_exit_codes':[7]}", truths[row].policy);
     set_up();
-    if (ordered) { rig_supervisor(rig, "{'strategy':'one_for_all'}"); }
+    if (ordered) rig_supervisor(rig, "{'strategy':'one_for_all'}");
     put("sibling", "{'placement':{'apart_from':['x']}}");
     put("x", spec);
     ck_assert_str_eq(rig_state(rig, "x"), "running");
@@ -111,8 +111,8 @@ static void try_truth(size_t row, enum end end, bool ordered)
                   "%s, end %d, %s: '%s' instead of '%s' (%s)", truths[row].policy, (int)end,
                   ordered ? "one_for_all" : "one_for_one", rig_state(rig, "x"),
                   truths[row].becomes[end], x->reason);
-    if (x->state == BROOD__CHILD_STATE__RUNNING) { ck_assert_uint_gt(child_fence(x), own); }
-    if (x->state == BROOD__CHILD_STATE__FAILED) { ck_assert_str_ne(x->reason, ""); }
+    if (x->state == BROOD__CHILD_STATE__RUNNING) ck_assert_uint_gt(child_fence(x), own);
+    if (x->state == BROOD__CHILD_STATE__FAILED) ck_assert_str_ne(x->reason, "");
     bool restarted = child_fence(rig_get(rig, "sibling")) != fence;
     ck_assert_msg(restarted == (ordered && truths[row].triggers[end]),
                   "%s, end %d, %s: its sibling %s", truths[row].policy, (int)end,
@@ -297,7 +297,7 @@ static void try_stop_all(const char *strategy, const char *stops)
     rig_end(rig, "c", 1, 0);
     static const char why[] = "children of 'shop' ended more often than its max_restarts allow (2 "
                               "within 60 s); last 'c': exit code 1";
-    if (stops != NULL) { rig_expect(rig, stops); }
+    if (stops != NULL) rig_expect(rig, stops);
     for (const char *const *name = (const char *const[]){"a", "b", "c", NULL}; *name != NULL;
          name++) {
         ck_assert_str_eq(rig_state(rig, *name), "failed");

@@ -124,9 +124,8 @@ START_TEST(a_child_becomes_its_user_for_good)
                   .command = (const char *[]){"sh", "-c", "id -u; id -g; id -G; sleep 1000", NULL},
               });
     struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 3; i++)
         ck_assert_int_eq(rig_read_number(started.output[0]), 65534);
-    }
     /* The change of user must not have undone the death signal. */
     kill(rig->warden, SIGKILL);
     rig_await_death(started.started.pid);
@@ -293,9 +292,8 @@ START_TEST(three_hundred_children_fit_into_little_memory)
     }
     long after_kib = rig_memory_kib(rig->warden, "VmRSS");
     if (!SANITIZED) ck_assert_int_le(after_kib - before_kib, 64 + MANY);
-    for (unsigned i = 0; i < MANY; i++) {
+    for (unsigned i = 0; i < MANY; i++)
         kill(pids[i], SIGKILL);
-    }
     unsigned exited = 0, empty = 0;
     while (empty < MANY) {
         struct heard heard;
@@ -420,16 +418,14 @@ START_TEST(a_broken_agent_breaks_nothing)
 {
     struct rig *rig = rig_open();
     static char large[WARDEN_MESSAGE_SIZE_MAX + 1000];
-    for (size_t size = 1; size < sizeof(struct warden_start) + 4; size++) {
+    for (size_t size = 1; size < sizeof(struct warden_start) + 4; size++)
         send_spoilt(rig, no_change, size);
-    }
     void (*const spoilers[])(struct warden_start *) = {
         unknown_kind,   news_kind,    no_command, fewer_arguments, more_arguments, many_arguments,
         many_variables, many_groups,  odd_umask,  odd_signal,      odd_time,       no_name,
         path_name,      endless_name, a_stop,     says_all};
-    for (size_t i = 0; i < sizeof spoilers / sizeof spoilers[0]; i++) {
+    for (size_t i = 0; i < sizeof spoilers / sizeof spoilers[0]; i++)
         send_spoilt(rig, spoilers[i], 0);
-    }
     send_spoilt(rig, says_all, WARDEN_MESSAGE_SIZE_MAX); /* strings without an end */
     rig_send(rig, large, sizeof large);
     rig_stop(rig, "unknown", SIGTERM, 0);

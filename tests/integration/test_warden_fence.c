@@ -193,9 +193,8 @@ START_TEST(what_was_asked_for_before_a_halt_is_not_started_after_the_lease)
     kill(rig->warden, SIGSTOP);
     rig_start(rig, &(struct rig_child){
                        .name = "late", .fence = _i != 0, .shutdown_ms = 0, .command = sleeper});
-    while (rig_now_ms() < end_ms) {
+    while (rig_now_ms() < end_ms)
         usleep(10000);
-    }
     kill(rig->warden, SIGCONT);
     struct heard heard;
     do {

@@ -21,9 +21,8 @@ static void find_base(const struct rig *rig, const char *controller, char *path,
     FILE *own = fopen("/proc/self/cgroup", "re");
     while (id != NULL && own != NULL && fgets(line, sizeof line, own) != NULL) {
         char list[256], where[512];
-        if (sscanf(line, "%*d:%255[^:]:%511s", list, where) == 2 && strcmp(list, controller) == 0) {
+        if (sscanf(line, "%*d:%255[^:]:%511s", list, where) == 2 && strcmp(list, controller) == 0)
             snprintf(below, sizeof below, "%s", strcmp(where, "/") == 0 ? "" : where);
-        }
     }
     if (own != NULL) fclose(own);
     if (id != NULL) snprintf(path, size, "/sys/fs/cgroup/%s%s%s", controller, below, id);
@@ -35,9 +34,8 @@ static unsigned count_directories(const char *path)
     unsigned count = 0;
     DIR *directory = opendir(path);
     const struct dirent *entry;
-    while (directory != NULL && (entry = readdir(directory)) != NULL) {
+    while (directory != NULL && (entry = readdir(directory)) != NULL)
         count += entry->d_type == DT_DIR && entry->d_name[0] != '.';
-    }
     if (directory != NULL) closedir(directory);
     return count;
 }
@@ -210,9 +208,7 @@ START_TEST(without_cgroups_the_addresses_are_limited)
     start_limited(rig, "ulimit -v; sleep 1000", 512 * MEBIBYTE, 0, 0);
     struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
     long limit = rig_read_number(started.output[0]);
-    if (started.started.limits[WARDEN_MEMORY] == WARDEN_RLIMIT) {
-        ck_assert_int_eq(limit, 512 * 1024);
-    }
+    if (started.started.limits[WARDEN_MEMORY] == WARDEN_RLIMIT) ck_assert_int_eq(limit, 512 * 1024);
     rig_stop(rig, "web", 0, 0);
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");

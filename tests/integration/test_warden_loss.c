@@ -218,9 +218,8 @@ static pid_t await_guardian(struct rig *rig, pid_t other)
 {
     uint64_t deadline_ms = rig_now_ms() + PATIENCE_MS;
     pid_t guardian;
-    while ((guardian = rig_find_guardian(rig)) == 0 || guardian == other) {
+    while ((guardian = rig_find_guardian(rig)) == 0 || guardian == other)
         ck_assert_msg(rig_now_ms() < deadline_ms, "there is no guardian");
-    }
     return guardian;
 }
 
@@ -420,9 +419,8 @@ START_TEST(the_last_words_of_an_agent_are_heeded)
         snprintf(name, sizeof name, "c%d", i);
         rig_start_script(rig, name, "sleep 1000");
     }
-    for (int i = 0; i < 40; i++) {
+    for (int i = 0; i < 40; i++)
         rig_expect(rig, WARDEN_STARTED, NULL);
-    }
     for (int i = 0; i < 40; i++) {
         char name[32];
         snprintf(name, sizeof name, "c%d", i);

@@ -85,9 +85,8 @@ static void hide_cgroups(void)
     FILE *mounts = fopen("/proc/self/mountinfo", "re");
     while (mounts != NULL && fgets(line, sizeof line, mounts) != NULL) {
         if (strstr(line, " - cgroup") == NULL) continue;
-        if (sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) == 1) {
+        if (sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) == 1)
             umount2(mount_point, MNT_DETACH);
-        }
     }
     if (mounts != NULL) fclose(mounts);
 }
@@ -184,9 +183,8 @@ void rig_free(struct rig *rig)
     rig_leave(rig);
     close(rig->listener);
     DIR *directory = opendir(rig->directory);
-    for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+    for (struct dirent *entry; (entry = readdir(directory)) != NULL;)
         if (entry->d_name[0] != '.') unlinkat(dirfd(directory), entry->d_name, 0);
-    }
     closedir(directory);
     ck_assert_int_eq(rmdir(rig->directory), 0);
     free(rig);
@@ -278,9 +276,8 @@ void rig_send(struct rig *rig, const void *message, size_t size)
 static uint32_t pack_strings(const char *const *strings, char **at)
 {
     uint32_t count = 0;
-    for (; strings != NULL && strings[count] != NULL; count++) {
+    for (; strings != NULL && strings[count] != NULL; count++)
         *at = stpcpy(*at, strings[count]) + 1;
-    }
     return count;
 }
 
@@ -428,9 +425,8 @@ pid_t rig_find_guardian(const struct rig *rig)
         if (file == NULL) continue;
         int fields = fscanf(file, "%d (%63[^)]) %*c %d", &pid, name, &parent);
         fclose(file);
-        if (fields == 3 && parent == rig->warden && strcmp(name, "brood-guardian") == 0) {
+        if (fields == 3 && parent == rig->warden && strcmp(name, "brood-guardian") == 0)
             found = pid;
-        }
     }
     closedir(processes);
     return found;
@@ -472,9 +468,8 @@ static unsigned count_directories(const char *path)
     unsigned count = 0;
     DIR *directory = opendir(path);
     if (directory == NULL) return 0;
-    for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+    for (struct dirent *entry; (entry = readdir(directory)) != NULL;)
         if (entry->d_type == DT_DIR && entry->d_name[0] != '.') count++;
-    }
     closedir(directory);
     return count;
 }
@@ -494,10 +489,9 @@ long rig_memory_kib(pid_t pid, const char *field)
     snprintf(path, sizeof path, "/proc/%d/status", pid);
     FILE *file = fopen(path, "re");
     ck_assert_ptr_nonnull(file);
-    while (fgets(line, sizeof line, file) != NULL) {
+    while (fgets(line, sizeof line, file) != NULL)
         if (strncmp(line, field, strlen(field)) == 0)
             kib = strtol(line + strlen(field) + 1, NULL, 10);
-    }
     fclose(file);
     return kib;
 }

@@ -38,7 +38,7 @@ static int check_all(const struct history *history, size_t sets_max)
     for (guint i = 0; i < history->names->len; i++) {
         const struct name_history *name = history->names->pdata[i];
         int result = check_name(name, sets_max, &tried);
-        if (result == 1) { return 1; }
+        if (result == 1) return 1;
         undecided = undecided != 0 ? undecided : result;
         operations += name->operations->len;
         for (guint k = 0; k < name->operations->len; k++) {

@@ -66,7 +66,7 @@ static bool find(const char *const *names, size_t count, const char *word, unsig
 
 static bool parse_number(const char *text, uint64_t *number, GError **error)
 {
-    if (g_ascii_string_to_unsigned(text, 10, 0, NEVER - 1, number, NULL)) { return true; }
+    if (g_ascii_string_to_unsigned(text, 10, 0, NEVER - 1, number, NULL)) return true;
     return fail(error, "'%s' is no number", text);
 }
 
@@ -100,9 +100,7 @@ static bool parse_argument(struct history *history, struct operation *operation,
         operation->match = MATCH_INDEX;
         return parse_number(word + 6, &operation->match_index, error);
     }
-    if (g_str_has_prefix(word, "fence=")) {
-        return parse_number(word + 6, &operation->fence, error);
-    }
+    if (g_str_has_prefix(word, "fence=")) return parse_number(word + 6, &operation->fence, error);
     return fail(error, "'%s' is no argument of an operation", word);
 }
 
@@ -137,9 +135,9 @@ static bool parse_times(struct operation *operation, const char *invoked, const 
                         GError **error)
 {
     operation->returned_us = NEVER;
-    if (!parse_number(invoked, &operation->invoked_us, error)) { return false; }
-    if (strcmp(returned, "-") == 0) { return true; }
-    if (!parse_number(returned, &operation->returned_us, error)) { return false; }
+    if (!parse_number(invoked, &operation->invoked_us, error)) return false;
+    if (strcmp(returned, "-") == 0) return true;
+    if (!parse_number(returned, &operation->returned_us, error)) return false;
     return operation->returned_us >= operation->invoked_us ||
            fail(error, "it returned at %s, before it was invoked", returned);
 }
@@ -151,14 +149,12 @@ static bool parse_words(struct history *history, struct operation *operation, ch
     unsigned kind = 0, outcome = 0;
     size_t i = 5;
 
-    if (!parse_times(operation, words[2], words[3], error)) { return false; }
-    if (!find(kind_names, G_N_ELEMENTS(kind_names), words[4], &kind)) {
+    if (!parse_times(operation, words[2], words[3], error)) return false;
+    if (!find(kind_names, G_N_ELEMENTS(kind_names), words[4], &kind))
         return fail(error, "there is no operation '%s'", words[4]);
-    }
     operation->kind = kind;
-    for (; words[i] != NULL && strcmp(words[i], "=>") != 0; i++) {
-        if (!parse_argument(history, operation, words[i], error)) { return false; }
-    }
+    for (; words[i] != NULL && strcmp(words[i], "=>") != 0; i++)
+        if (!parse_argument(history, operation, words[i], error)) return false;
     if (words[i] == NULL || words[++i] == NULL ||
         !find(outcome_names, G_N_ELEMENTS(outcome_names), words[i], &outcome)) {
         return fail(error, "'%s' is no outcome", words[i] == NULL ? "" : words[i]);
@@ -168,12 +164,10 @@ static bool parse_words(struct history *history, struct operation *operation, ch
         return fail(error, "'%s': the outcome is unknown, and only then, when it never returned",
                     words[i]);
     }
-    if (outcome != OUTCOME_UNKNOWN && !(outcomes_of[kind] & BIT(outcome))) {
+    if (outcome != OUTCOME_UNKNOWN && !(outcomes_of[kind] & BIT(outcome)))
         return fail(error, "'%s' is not answered so", words[4]);
-    }
-    for (i++; words[i] != NULL; i++) {
-        if (!parse_seen(history, &operation->seen, words[i], error)) { return false; }
-    }
+    for (i++; words[i] != NULL; i++)
+        if (!parse_seen(history, &operation->seen, words[i], error)) return false;
     return true;
 }
 
@@ -216,7 +210,7 @@ static bool parse_line(struct history *history, const char *line, GError **error
         name_of(history, words[1])->unplaced = true;
         return true;
     }
-    if (count < 7) { return fail(error, "'%s' is no operation", line); }
+    if (count < 7) return fail(error, "'%s' is no operation", line);
     operation = g_new0(struct operation, 1);
     if (!parse_words(history, operation, words, error)) {
         operation_free(operation);
@@ -237,7 +231,7 @@ struct history *history_parse(const char *text, GError **error)
     history->by_name = g_hash_table_new(g_str_hash, g_str_equal);
     history->values = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     for (size_t i = 0; lines[i] != NULL; i++) {
-        if (lines[i][0] == '\0' || lines[i][0] == '#') { continue; }
+        if (lines[i][0] == '\0' || lines[i][0] == '#') continue;
         if (!parse_line(history, lines[i], error)) {
             g_prefix_error(error, "line %zu: ", i + 1);
             history_free(history);
@@ -255,7 +249,7 @@ struct history *history_load(const char *path, GError **error)
 
 void history_free(struct history *history)
 {
-    if (history == NULL) { return; }
+    if (history == NULL) return;
     g_hash_table_unref(history->by_name);
     g_hash_table_unref(history->values);
     g_ptr_array_unref(history->names);

@@ -34,7 +34,7 @@ static void become_absent(struct name_state *state)
 
 bool name_state_remove(const struct name_state *before, struct name_state *after)
 {
-    if (!before->removing) { return false; }
+    if (!before->removing) return false;
     *after = *before;
     become_absent(after);
     return true;
@@ -44,14 +44,14 @@ bool name_state_remove(const struct name_state *before, struct name_state *after
 
 static bool agree(uint64_t *known, uint64_t shown)
 {
-    if (*known == UNKNOWN) { *known = shown; }
+    if (*known == UNKNOWN) *known = shown;
     return *known == shown;
 }
 
 static bool agree_fence(struct name_state *state, uint64_t shown)
 {
-    if (state->fence == shown) { return true; }
-    if (state->fence != UNKNOWN && shown != 0 && shown <= state->fence_max) { return false; }
+    if (state->fence == shown) return true;
+    if (state->fence != UNKNOWN && shown != 0 && shown <= state->fence_max) return false;
     /* A new start; or a new assignment, of which nothing has been started yet (0). */
     state->fence = shown;
     state->fence_max = MAX(state->fence_max, shown);
@@ -61,14 +61,14 @@ static bool agree_fence(struct name_state *state, uint64_t shown)
 
 static bool agree_all(struct name_state *state, const struct seen *seen)
 {
-    if (seen->has_value && !agree(&state->value, seen->value)) { return false; }
-    if (seen->has_generation && !agree(&state->generation, seen->generation)) { return false; }
+    if (seen->has_value && !agree(&state->value, seen->value)) return false;
+    if (seen->has_generation && !agree(&state->generation, seen->generation)) return false;
     if (seen->has_running) {
-        if (state->running == RUNNING_UNKNOWN) { state->running = seen->running; }
-        if (state->running != seen->running) { return false; }
+        if (state->running == RUNNING_UNKNOWN) state->running = seen->running;
+        if (state->running != seen->running) return false;
     }
     if (seen->has_modify) {
-        if (seen->modify < state->modify) { return false; }
+        if (seen->modify < state->modify) return false;
         state->modify = seen->modify;
     }
     return !seen->has_fence || agree_fence(state, seen->fence);
@@ -88,15 +88,15 @@ static bool condition_holds(struct name_state *state, const struct operation *op
     case MATCH_ABSENT: return !state->exists;
     case MATCH_INDEX: break;
     }
-    if (!state->exists || refused || operation->match_index < state->modify) { return false; }
+    if (!state->exists || refused || operation->match_index < state->modify) return false;
     state->modify = operation->match_index;
     return true;
 }
 
 static enum outcome put(struct name_state *state, const struct operation *operation)
 {
-    if (!condition_holds(state, operation)) { return OUTCOME_PRECONDITION; }
-    if (state->removing) { return OUTCOME_REMOVING; }
+    if (!condition_holds(state, operation)) return OUTCOME_PRECONDITION;
+    if (state->removing) return OUTCOME_REMOVING;
     if (!state->exists) {
         become_absent(state);
         state->modify += 1;
@@ -110,7 +110,7 @@ static enum outcome put(struct name_state *state, const struct operation *operat
         state->generation = UNKNOWN; /* it may have held this very value */
     } else if (state->value != operation->value) {
         state->modify += 1; /* its index is a new one, higher than any before */
-        if (state->generation != UNKNOWN) { state->generation += 1; }
+        if (state->generation != UNKNOWN) state->generation += 1;
     }
     state->value = operation->value;
     return OUTCOME_UPDATED;
@@ -121,13 +121,13 @@ static enum outcome create(struct name_state *state, const struct operation *ope
     return state->exists && !state->removing ? OUTCOME_EXISTS : put(state, operation);
 }
 
-static enum outcome delete (struct name_state *state, const struct operation *operation) {
+static enum outcome delete(struct name_state *state, const struct operation *operation) {
     if (!state->exists){return OUTCOME_MISSING;}
 if (!condition_holds(state, operation))
 {
     return OUTCOME_PRECONDITION;
 }
-if (state->removing) { return OUTCOME_ACCEPTED; }
+if (state->removing) return OUTCOME_ACCEPTED;
 state->modify += 1;
 if (state->unplaced) {
     become_absent(state);
@@ -142,17 +142,17 @@ static enum outcome request(struct name_state *state, const struct operation *op
 {
     bool running = operation->kind != OPERATION_STOP;
 
-    if (!state->exists) { return OUTCOME_MISSING; }
-    if (!condition_holds(state, operation)) { return OUTCOME_PRECONDITION; }
-    if (state->removing) { return OUTCOME_REMOVING; }
-    if (state->running != RUNNING_UNKNOWN && state->running != running) { state->modify += 1; }
+    if (!state->exists) return OUTCOME_MISSING;
+    if (!condition_holds(state, operation)) return OUTCOME_PRECONDITION;
+    if (state->removing) return OUTCOME_REMOVING;
+    if (state->running != RUNNING_UNKNOWN && state->running != running) state->modify += 1;
     state->running = running;
     return OUTCOME_DONE;
 }
 
 static enum outcome check(struct name_state *state, const struct operation *operation)
 {
-    if (!state->exists) { return OUTCOME_MISSING; }
+    if (!state->exists) return OUTCOME_MISSING;
     return operation->outcome == OUTCOME_CURRENT ? OUTCOME_CURRENT : OUTCOME_SUPERSEDED;
 }
 
@@ -162,11 +162,10 @@ static bool check_agrees(struct name_state *state, const struct operation *opera
 {
     bool same = operation->seen.has_fence && operation->seen.fence == operation->fence;
 
-    if (operation->kind != OPERATION_CHECK) { return true; }
-    if (operation->outcome == OUTCOME_CURRENT) {
+    if (operation->kind != OPERATION_CHECK) return true;
+    if (operation->outcome == OUTCOME_CURRENT)
         return same && operation->fence != 0 && !state->fence_over;
-    }
-    if (operation->outcome == OUTCOME_SUPERSEDED && same) { state->fence_over = true; }
+    if (operation->outcome == OUTCOME_SUPERSEDED && same) state->fence_over = true;
     return true;
 }
 
@@ -187,7 +186,9 @@ bool name_state_step(const struct name_state *before, const struct operation *op
     case OPERATION_CHECK: outcome = check(&state, operation); break;
     }
     if (operation->outcome == OUTCOME_UNKNOWN) {
-        if (memcmp(&state, before, sizeof state) == 0) { return false; } /* as good as never */
+        if (memcmp(&state, before, sizeof state) == 0) {
+            return false;
+        } /* as good as never */
     } else if (outcome != operation->outcome) {
         return false;
     } else if (operation->outcome == OUTCOME_PRECONDITION && operation->match == MATCH_INDEX &&

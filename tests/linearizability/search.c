@@ -43,9 +43,8 @@ static guint set_hash(gconstpointer data)
     const uint64_t *words = (const uint64_t *)(const void *)&set->state;
     uint64_t hash = 14695981039346656037u;
 
-    for (size_t i = 0; i < sizeof set->state / sizeof *words; i++) {
+    for (size_t i = 0; i < sizeof set->state / sizeof *words; i++)
         hash = (hash ^ words[i]) * 1099511628211u;
-    }
     for (size_t i = 0; i < set->words; i++) {
         hash = (hash ^ set->taken[i]) * 1099511628211u;
         hash ^= hash >> 29;
@@ -84,13 +83,13 @@ static bool remember(struct search *search, size_t number, const struct name_sta
 static void unlink_entry(struct entry *entry)
 {
     entry->previous->next = entry->next;
-    if (entry->next != NULL) { entry->next->previous = entry->previous; }
+    if (entry->next != NULL) entry->next->previous = entry->previous;
 }
 
 static void link_entry(struct entry *entry)
 {
     entry->previous->next = entry;
-    if (entry->next != NULL) { entry->next->previous = entry; }
+    if (entry->next != NULL) entry->next->previous = entry;
 }
 
 static void take(struct search *search, struct entry *call)
@@ -125,8 +124,8 @@ static int compare_entries(const void *a, const void *b)
     const struct entry *left = *(struct entry *const *)a, *right = *(struct entry *const *)b;
     uint64_t before = time_of(left), after = time_of(right);
 
-    if (before != after) { return before < after ? -1 : 1; }
-    if (left->is_call != right->is_call) { return left->is_call ? -1 : 1; }
+    if (before != after) return before < after ? -1 : 1;
+    if (left->is_call != right->is_call) return left->is_call ? -1 : 1;
     return left->number < right->number ? -1 : 1;
 }
 
@@ -142,7 +141,7 @@ static void link_all(struct search *search, struct operation *const *operations,
         call->number = returns->number = i;
         call->is_call = true;
         order[entries++] = call;
-        if (operations[i]->returned_us == NEVER) { continue; }
+        if (operations[i]->returned_us == NEVER) continue;
         call->returns = returns;
         order[entries++] = returns;
         search->to_return += 1;
@@ -171,14 +170,13 @@ static bool try_next(struct search *search, struct level *level)
     level->removed = false;
     at = level->at == NULL ? search->head.next : level->at->next;
     for (;;) {
-        while (at != NULL && at->is_call && (at->returns == NULL) != level->open_calls) {
+        while (at != NULL && at->is_call && (at->returns == NULL) != level->open_calls)
             at = at->next;
-        }
         if (at != NULL && at->is_call) {
             level->at = at;
             return true;
         }
-        if (level->open_calls) { return false; }
+        if (level->open_calls) return false;
         level->open_calls = true;
         at = search->head.next;
     }
@@ -188,7 +186,7 @@ static bool step(const struct level *level, struct name_state *after)
 {
     struct name_state removed;
 
-    if (!level->removed) { return name_state_step(&level->state, level->at->operation, after); }
+    if (!level->removed) return name_state_step(&level->state, level->at->operation, after);
     return name_state_remove(&level->state, &removed) &&
            name_state_step(&removed, level->at->operation, after);
 }
@@ -200,7 +198,7 @@ static bool deepen(struct search *search)
     struct name_state after;
 
     while (try_next(search, level)) {
-        if (!step(level, &after) || !remember(search, level->at->number, &after)) { continue; }
+        if (!step(level, &after) || !remember(search, level->at->number, &after)) continue;
         take(search, level->at);
         level->taken = level->at;
         search->depth += 1;
@@ -216,9 +214,9 @@ static enum verdict search_from(struct search *search, const struct name_state *
     search->depth = 0;
     search->levels[0] = (struct level){.state = *initial};
     while (search->to_return > 0) {
-        if (g_hash_table_size(search->sets) > sets_max) { return UNDECIDED; }
-        if (deepen(search)) { continue; }
-        if (search->depth == 0) { return NOT_LINEARIZABLE; }
+        if (g_hash_table_size(search->sets) > sets_max) return UNDECIDED;
+        if (deepen(search)) continue;
+        if (search->depth == 0) return NOT_LINEARIZABLE;
         search->depth -= 1;
         give_back(search, search->levels[search->depth].taken);
     }
@@ -236,10 +234,9 @@ enum verdict search_order(struct operation *const *operations, size_t count,
     search.levels = g_new(struct level, count + 1);
     search.sets = g_hash_table_new_full(set_hash, set_equal, g_free, NULL);
     link_all(&search, operations, count);
-    for (size_t i = 0; i < initial_count && verdict == NOT_LINEARIZABLE; i++) {
+    for (size_t i = 0; i < initial_count && verdict == NOT_LINEARIZABLE; i++)
         verdict = search_from(&search, &initial[i], sets_max);
-    }
-    if (tried != NULL) { *tried += g_hash_table_size(search.sets); }
+    if (tried != NULL) *tried += g_hash_table_size(search.sets);
     g_hash_table_unref(search.sets);
     g_free(search.entries);
     g_free(search.levels);

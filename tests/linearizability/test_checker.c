@@ -181,9 +181,8 @@ START_TEST(names_are_searched_alone)
                                             &error);
     ck_assert_ptr_nonnull(history);
     ck_assert_uint_eq(history->names->len, 2);
-    for (guint i = 0; i < 2; i++) {
+    for (guint i = 0; i < 2; i++)
         ck_assert_int_eq(search_name(history->names->pdata[i], SETS_MAX, NULL), LINEARIZABLE);
-    }
     history_free(history);
 }
 END_TEST
@@ -296,7 +295,7 @@ START_TEST(two_exchanged_answers_in_a_long_history_are_found)
         struct operation *first = NULL, *second = NULL;
         for (guint i = 100; i < name->operations->len && second == NULL; i++) {
             struct operation *operation = name->operations->pdata[i];
-            if (operation->outcome != OUTCOME_FOUND) { continue; }
+            if (operation->outcome != OUTCOME_FOUND) continue;
             if (first == NULL) {
                 first = operation;
             } else if (operation->invoked_us > first->returned_us + 2000 &&
@@ -348,9 +347,8 @@ END_TEST
 START_TEST(a_search_that_would_take_too_much_says_so)
 {
     GString *text = g_string_new("a 0 1 2 put value=w => created generation=1\n");
-    for (unsigned i = 0; i < 24; i++) {
+    for (unsigned i = 0; i < 24; i++)
         g_string_append_printf(text, "a %u 10 - put value=v%u => unknown\n", i, i);
-    }
     g_string_append(text, "a 0 20 30 get => missing\n");
     g_autofree char *whole = g_string_free(text, FALSE);
     struct history *history = history_parse(whole, NULL);

@@ -32,10 +32,8 @@ static GPtrArray *cut(const GPtrArray *operations, uint64_t from_us, uint64_t to
     for (guint i = 0; i < operations->len; i++) {
         const struct operation *operation = operations->pdata[i];
         bool whole = operation->invoked_us >= from_us && operation->returned_us <= to_us;
-        if (operation->returned_us < from_us || operation->invoked_us > to_us) { continue; }
-        if (!whole && (is_worth_nothing(operation) || operation_has_no_effect(operation))) {
-            continue;
-        }
+        if (operation->returned_us < from_us || operation->invoked_us > to_us) continue;
+        if (!whole && (is_worth_nothing(operation) || operation_has_no_effect(operation))) continue;
         struct operation *own = copy(operation);
         if (!whole) {
             own->returned_us = NEVER;
@@ -81,7 +79,7 @@ static GArray *times(const GPtrArray *operations, bool returns)
     for (guint i = 0; i < operations->len; i++) {
         const struct operation *operation = operations->pdata[i];
         uint64_t time = returns ? operation->returned_us : operation->invoked_us;
-        if (time != NEVER) { g_array_append_val(found, time); }
+        if (time != NEVER) g_array_append_val(found, time);
     }
     g_array_sort(found, compare_times);
     return found;
@@ -95,11 +93,8 @@ static uint64_t find_end(const struct name_history *name, size_t sets_max)
 
     while (bad - good > 1) {
         guint middle = good + (bad - good) / 2;
-        if (part_fails(name, 0, g_array_index(returns, uint64_t, middle), sets_max)) {
-            bad = middle;
-        } else {
-            good = middle;
-        }
+        if (part_fails(name, 0, g_array_index(returns, uint64_t, middle), sets_max)) bad = middle;
+        else good = middle;
     }
     return g_array_index(returns, uint64_t, bad);
 }
@@ -112,11 +107,9 @@ static uint64_t find_start(const struct name_history *name, uint64_t to_us, size
     while (good - bad > 1) {
         guint middle = bad + (good - bad) / 2;
         uint64_t from_us = g_array_index(calls, uint64_t, middle);
-        if (from_us > 0 && from_us <= to_us && part_fails(name, from_us, to_us, sets_max)) {
+        if (from_us > 0 && from_us <= to_us && part_fails(name, from_us, to_us, sets_max))
             bad = middle;
-        } else {
-            good = middle;
-        }
+        else good = middle;
     }
     return g_array_index(calls, uint64_t, bad);
 }
@@ -126,13 +119,11 @@ static void thin_out(struct window *window, bool unplaced, size_t sets_max)
 {
     for (guint i = window->operations->len; i-- > 0;) {
         struct operation *operation = window->operations->pdata[i];
-        if (!operation_has_no_effect(operation)) { continue; }
+        if (!operation_has_no_effect(operation)) continue;
         g_ptr_array_steal_index(window->operations, i);
-        if (fails(window->operations, unplaced, window->from_the_start, sets_max)) {
+        if (fails(window->operations, unplaced, window->from_the_start, sets_max))
             free_operation(operation);
-        } else {
-            g_ptr_array_insert(window->operations, (gint)i, operation);
-        }
+        else g_ptr_array_insert(window->operations, (gint)i, operation);
     }
 }
 
@@ -140,7 +131,7 @@ static gint compare_calls(gconstpointer a, gconstpointer b)
 {
     const struct operation *left = *(struct operation *const *)a;
     const struct operation *right = *(struct operation *const *)b;
-    if (left->invoked_us == right->invoked_us) { return 0; }
+    if (left->invoked_us == right->invoked_us) return 0;
     return left->invoked_us < right->invoked_us ? -1 : 1;
 }
 
@@ -183,7 +174,7 @@ char *window_text(const struct name_history *name, const struct window *window)
 
 void window_free(struct window *window)
 {
-    if (window == NULL) { return; }
+    if (window == NULL) return;
     g_ptr_array_unref(window->operations);
     g_free(window);
 }

@@ -62,9 +62,8 @@ static void pop(void)
     heap[0] = heap[--waiting];
     for (size_t at = 0;;) {
         size_t least = at, left = 2 * at + 1;
-        for (size_t below = left; below < left + 2 && below < waiting; below++) {
+        for (size_t below = left; below < left + 2 && below < waiting; below++)
             if (heap[below].due_ns < heap[least].due_ns) least = below;
-        }
         if (least == at) return;
         swap(at, least);
         at = least;
@@ -99,11 +98,9 @@ static int open_device(const char *device)
 static long option(int argc, char **argv, const char *name)
 {
     size_t size = strlen(name);
-    for (int i = 3; i < argc; i++) {
-        if (strncmp(argv[i], name, size) == 0 && argv[i][size] == '=') {
+    for (int i = 3; i < argc; i++)
+        if (strncmp(argv[i], name, size) == 0 && argv[i][size] == '=')
             return strtol(argv[i] + size + 1, NULL, 10);
-        }
-    }
     return 0;
 }
 

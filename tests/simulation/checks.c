@@ -58,9 +58,8 @@ static uint64_t digest_of(const void *bytes, size_t size)
 {
     const uint8_t *at = bytes;
     uint64_t digest = 14695981039346656037u;
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = 0; i < size; i++)
         digest = (digest ^ at[i]) * 1099511628211u;
-    }
     return digest | 1;
 }
 
@@ -260,19 +259,16 @@ static void look_at(const struct state *state, const uint8_t *bytes, size_t size
         g_hash_table_add(checks.lost, g_strdup(command->node_change->name));
     } else if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE &&
                result->registered != NULL) {
-        if (g_hash_table_remove(checks.lost, command->register_node->name)) {
+        if (g_hash_table_remove(checks.lost, command->register_node->name))
             coverage_count(COVERED_NODE_RETURNED);
-        }
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
     } else if (command->kind_case == BROOD__COMMAND__KIND_REPORT) {
         for (size_t i = 0; i < command->report->report->n_children; i++) {
-            if (command->report->report->children[i]->limit_reached) {
+            if (command->report->report->children[i]->limit_reached)
                 coverage_count(COVERED_LIMIT_REACHED);
-            }
             fake_channels_reported(state, command->report->report->children[i]);
-            if (command->report->report->children[i]->conflict != NULL) {
+            if (command->report->report->children[i]->conflict != NULL)
                 coverage_count(COVERED_CONFLICT);
-            }
         }
     }
     brood__command__free_unpacked(command, NULL);
@@ -430,14 +426,12 @@ static bool visit_child(const struct child *child, void *data)
     if (child->removing) {
         settling->why = g_strdup_printf("%s was deleted and is there still", child->name);
     } else if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
-        if (lives || child->node != NULL) {
+        if (lives || child->node != NULL)
             settling->why = g_strdup_printf("%s was stopped and lives", child->name);
-        }
     } else if (child->ended_at_ms != 0) {
         if (lives) settling->why = g_strdup_printf("%s has ended for good and lives", child->name);
-        if (child->state == BROOD__CHILD_STATE__FAILED && reason[0] == '\0') {
+        if (child->state == BROOD__CHILD_STATE__FAILED && reason[0] == '\0')
             settling->why = g_strdup_printf("%s has failed without a reason", child->name);
-        }
     } else if (child->state == BROOD__CHILD_STATE__RUNNING) {
         g_autofree char *name = g_strdup_printf("n%u", node);
         if (!lives || epoch != child->epoch || g_strcmp0(name, child->node) != 0) {
@@ -451,7 +445,7 @@ static bool visit_child(const struct child *child, void *data)
         bool waits = child->state == BROOD__CHILD_STATE__BACKOFF || child->turn == TURN_WAITS;
         settling->waits = child->node == NULL && waits;
     }
-    if (settling->why == NULL) { settling->why = fake_channels_unsettled(child); }
+    if (settling->why == NULL) settling->why = fake_channels_unsettled(child);
     return settling->why == NULL;
 }
 
@@ -483,9 +477,8 @@ char *checks_unsettled(bool *waits)
     }
     for (unsigned i = 1; i <= servers_count(); i++) {
         const struct state *state = server_state(server_get(i));
-        if (state == NULL || state_revision(state) + 4 < state_revision(settling.state)) {
+        if (state == NULL || state_revision(state) + 4 < state_revision(settling.state))
             return g_strdup_printf("server %u is behind", i);
-        }
     }
     state_each_child(settling.state, NULL, visit_child, &settling);
     *waits = settling.waits;

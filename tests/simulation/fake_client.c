@@ -74,9 +74,8 @@ static void on_closed(uv_handle_t *handle)
 void client_close(struct client *client, void (*closed)(void *data), void *data)
 {
     if (client == NULL) return;
-    while (client->calls->len > 0) {
+    while (client->calls->len > 0)
         client_cancel(client->calls->pdata[0]);
-    }
     struct closing *closing = g_new0(struct closing, 1);
     closing->closed = closed;
     closing->data = data;

@@ -185,9 +185,8 @@ static int io_snapshot_put(struct raft_io *io, unsigned trailing,
     kept->configuration_index = snapshot->configuration_index;
     raft_disk_members_copy(&snapshot->configuration, &kept->configuration);
     GByteArray *bytes = g_byte_array_new();
-    for (unsigned i = 0; i < snapshot->n_bufs; i++) {
+    for (unsigned i = 0; i < snapshot->n_bufs; i++)
         g_byte_array_append(bytes, snapshot->bufs[i].base, (guint)snapshot->bufs[i].len);
-    }
     kept->size = bytes->len;
     kept->bytes = g_byte_array_free(bytes, FALSE);
     request->cb = cb;
@@ -260,9 +259,8 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *vote,
     *count = disk->entries->len;
     *entries = NULL;
     if (*count == 0) return 0;
-    for (guint i = 0; i < disk->entries->len; i++) {
+    for (guint i = 0; i < disk->entries->len; i++)
         size += ((const struct disk_entry *)disk->entries->pdata[i])->size;
-    }
     /* One piece of memory for all, which libraft frees with the last of them. */
     uint8_t *batch = raft_malloc(MAX(size, 1));
     *entries = raft_calloc(*count, sizeof **entries);
@@ -364,12 +362,10 @@ static int io_start(struct raft_io *io, unsigned ms, raft_io_tick_cb tick, raft_
 static void on_timer_closed(uv_handle_t *handle)
 {
     struct inner *inner = handle->data;
-    while (!g_queue_is_empty(&inner->writes)) {
+    while (!g_queue_is_empty(&inner->writes))
         write_finish(g_queue_peek_head(&inner->writes), RAFT_CANCELED);
-    }
-    while (!g_queue_is_empty(&inner->pending)) {
+    while (!g_queue_is_empty(&inner->pending))
         pending_finish(g_queue_peek_head(&inner->pending));
-    }
     inner->closed(inner->io);
 }
 

@@ -20,9 +20,8 @@ static void begin(struct identity *identity, const struct agent_node *node, unsi
     identity->boot_id = g_strdup(node->boot_id);
     if (identity->instance != NULL) {
         g_ptr_array_insert(identity->former, 0, identity->instance);
-        if (identity->former->len > LIMIT_AGENT_STARTS) {
+        if (identity->former->len > LIMIT_AGENT_STARTS)
             g_ptr_array_set_size(identity->former, LIMIT_AGENT_STARTS);
-        }
     }
     identity->instance = g_strdup_printf("start-%u-%u", node->number, start);
 }

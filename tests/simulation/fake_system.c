@@ -13,11 +13,9 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     if (process == NULL) return (int)syscall(SYS_clock_gettime, clock, now);
     const struct machine *machine = process->machine;
     uint64_t us = machine_boot_us(machine);
-    if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) {
+    if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)
         us = (uint64_t)((int64_t)us + machine->wall_us);
-    } else if (clock != CLOCK_BOOTTIME) {
-        us = machine_monotonic_us(machine);
-    }
+    else if (clock != CLOCK_BOOTTIME) us = machine_monotonic_us(machine);
     now->tv_sec = (time_t)(us / 1000000);
     now->tv_nsec = (long)(us % 1000000) * 1000;
     return 0;
@@ -27,8 +25,7 @@ ssize_t getrandom(void *bytes, size_t size, unsigned flags)
 {
     uint8_t *at = bytes;
     (void)flags;
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = 0; i < size; i++)
         at[i] = (uint8_t)luck_below(LUCK_SERVERS, 256);
-    }
     return (ssize_t)size;
 }

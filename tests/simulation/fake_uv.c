@@ -168,9 +168,8 @@ static void set_wake(struct inner *inner)
 
 static bool has_tasks(const struct inner *inner)
 {
-    for (guint i = 0; i < inner->asyncs->len; i++) {
+    for (guint i = 0; i < inner->asyncs->len; i++)
         if (((const uv_async_t *)inner->asyncs->pdata[i])->pending) return true;
-    }
     return inner->tasks.length > 0 || inner->closing->len > 0;
 }
 
@@ -352,9 +351,8 @@ void uv_close(uv_handle_t *handle, uv_close_cb close_cb)
     GPtrArray *const lists[] = {inner->timers, inner->prepares, inner->checks, inner->asyncs,
                                 inner->signals};
     g_assert(!(handle->flags & HANDLE_CLOSING));
-    for (size_t i = 0; i < G_N_ELEMENTS(lists); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(lists); i++)
         g_ptr_array_remove(lists[i], handle);
-    }
     handle->flags = HANDLE_CLOSING;
     handle->close_cb = close_cb;
     g_ptr_array_add(inner->closing, handle);

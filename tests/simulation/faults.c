@@ -73,11 +73,8 @@ char *fault_text(const struct fault_event *fault)
 
 static void change_cut(unsigned from, unsigned to, bool cut)
 {
-    if (cut) {
-        network_cut(from, to);
-    } else {
-        network_mend(from, to);
-    }
+    if (cut) network_cut(from, to);
+    else network_mend(from, to);
 }
 
 static void cut_node(unsigned node, unsigned servers, bool there, bool back, bool cut)
@@ -159,9 +156,8 @@ static void begin_at_servers(struct running *running)
     case FAULT_KILL_LEADER:
     case FAULT_KILL_SERVER: server_kill(fault->target); break;
     case FAULT_KILL_ALL_SERVERS:
-        for (unsigned i = 1; i <= servers_count(); i++) {
+        for (unsigned i = 1; i <= servers_count(); i++)
             server_kill(i);
-        }
         break;
     case FAULT_STOP_LEADER:
     case FAULT_STOP_SERVER: stop_process(running, &server->process); break;
@@ -187,9 +183,8 @@ static void end_at_servers(struct running *running)
     case FAULT_KILL_LEADER:
     case FAULT_KILL_SERVER: server_boot(fault->target); break;
     case FAULT_KILL_ALL_SERVERS:
-        for (unsigned i = 1; i <= servers_count(); i++) {
+        for (unsigned i = 1; i <= servers_count(); i++)
             server_boot(i);
-        }
         break;
     case FAULT_STOP_LEADER:
     case FAULT_STOP_SERVER: continue_process(running, &server->process); break;
@@ -218,11 +213,8 @@ static void mend_node(void *data)
 static void end_with_disk(void *data)
 {
     struct fault_event *fault = data;
-    if (fault->other % 2 == 1) {
-        node_kill_agent(fault->target);
-    } else {
-        node_kill_warden(fault->target);
-    }
+    if (fault->other % 2 == 1) node_kill_agent(fault->target);
+    else node_kill_warden(fault->target);
     g_free(fault);
 }
 
@@ -352,22 +344,16 @@ static void begin(void *data)
 {
     struct running *running = data;
     struct fault_event *fault = &running->fault;
-    if (fault->kind == FAULT_KILL_LEADER || fault->kind == FAULT_STOP_LEADER) {
+    if (fault->kind == FAULT_KILL_LEADER || fault->kind == FAULT_STOP_LEADER)
         fault->target = leader_number(fault->target);
-    }
     g_autofree char *text = fault_text(fault);
     trace("fault: %s", text);
     coverage_count(kinds[fault->kind].covered);
     active++;
-    if (fault->kind == FAULT_LOSE_LEADER_AND_NODE) {
-        lose_machine(running);
-    } else if (fault->kind == FAULT_STALE_LEADER) {
-        make_stale(running);
-    } else if (kinds[fault->kind].node) {
-        begin_at_nodes(running);
-    } else {
-        begin_at_servers(running);
-    }
+    if (fault->kind == FAULT_LOSE_LEADER_AND_NODE) lose_machine(running);
+    else if (fault->kind == FAULT_STALE_LEADER) make_stale(running);
+    else if (kinds[fault->kind].node) begin_at_nodes(running);
+    else begin_at_servers(running);
     world_in(fault->lasts, NULL, finish, g_free, running);
 }
 
@@ -397,9 +383,8 @@ void faults_begin(const GArray *faults, const bool *skipped)
 static enum fault_kind draw_kind(bool gentle)
 {
     unsigned sum = 0;
-    for (unsigned i = 0; i < FAULT_KINDS; i++) {
+    for (unsigned i = 0; i < FAULT_KINDS; i++)
         if (!gentle || kinds[i].gentle) sum += kinds[i].weight;
-    }
     uint64_t at = luck_below(LUCK_PLAN, sum);
     for (unsigned i = 0; i < FAULT_KINDS; i++) {
         if (gentle && !kinds[i].gentle) continue;

@@ -302,9 +302,8 @@ static void guardian_kills(void *data)
     struct guardian *guardian = data;
     struct kernel *kernel = guardian->kernel;
     /* It holds the cgroups of its own warden open; the next one clears them, and makes new ones. */
-    if (guardian->boots == kernel->boots && guardian->wardens == kernel->wardens) {
+    if (guardian->boots == kernel->boots && guardian->wardens == kernel->wardens)
         kernel_clear(kernel);
-    }
     g_free(guardian);
 }
 

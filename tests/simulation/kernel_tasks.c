@@ -191,9 +191,8 @@ static void execute(void *data)
     } else if (task != NULL && !task->doomed) {
         struct process_habits habits = process_habits(task->name, task->epoch, task->incarnation);
         task->executed = true;
-        for (unsigned i = 0; i < habits.grandchildren; i++) {
+        for (unsigned i = 0; i < habits.grandchildren; i++)
             task_new(kernel, task->cgroup, false);
-        }
         if (habits.lives != MOMENT_NEVER) {
             struct task_event *event = g_new(struct task_event, 1);
             *event = (struct task_event){kernel, kernel->boots, task->pid, habits.code, 0};
@@ -214,9 +213,8 @@ static void execute(void *data)
 void kernel_kill_cgroup(struct kernel *kernel, struct cgroup *cgroup)
 {
     cgroup->killed = true;
-    for (guint i = 0; i < cgroup->tasks->len; i++) {
+    for (guint i = 0; i < cgroup->tasks->len; i++)
         kernel_doom(kernel, cgroup->tasks->pdata[i]);
-    }
 }
 
 int kernel_clone(void *data, int cgroup_descriptor, int outcome)
@@ -243,11 +241,9 @@ int kernel_signal(void *data, int pid, int number)
         kernel_doom(kernel, task);
     } else if (number == SIGTERM || number == SIGINT) {
         struct process_habits habits = process_habits(task->name, task->epoch, task->incarnation);
-        if (task->main && !task->executed) {
+        if (task->main && !task->executed)
             kernel_doom(kernel, task); /* the signal's usual action */
-        } else if (!habits.stubborn) {
-            end_task_in(kernel, task, habits.stops_within, 0, 0);
-        }
+        else if (!habits.stubborn) end_task_in(kernel, task, habits.stops_within, 0, 0);
     }
     return 0;
 }

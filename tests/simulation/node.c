@@ -31,11 +31,10 @@ struct agent_node *node_get(unsigned number)
 
 struct agent_node *node_of_process(const struct process *process)
 {
-    for (unsigned i = 0; i < nodes.count; i++) {
+    for (unsigned i = 0; i < nodes.count; i++)
         if (&nodes.all[i].agent == process || &nodes.all[i].renewer == process ||
             &nodes.all[i].warden == process)
             return &nodes.all[i];
-    }
     return NULL;
 }
 
@@ -88,9 +87,8 @@ static void heed_agent_end(void *data)
         warden_maybe_left(node);
         return;
     }
-    if (world_now() - node->agent_since >= LIVED_MS * MILLISECOND) {
+    if (world_now() - node->agent_since >= LIVED_MS * MILLISECOND)
         node->restart_delay_ms = DELAY_MIN_MS;
-    }
     world_in(node->restart_delay_ms * MILLISECOND, &node->warden, start_agent, NULL, node);
     node->restart_delay_ms = MIN(node->restart_delay_ms * 2, DELAY_MAX_MS);
 }
@@ -102,11 +100,8 @@ static void on_agent_stopped(void *data)
     bool lost = node->running->warden_lost;
     if (lost) agent_outlive_warden(node->running);
     end_agent(node);
-    if (lost) {
-        world_in(10 * MILLISECOND, NULL, start_warden, NULL, node);
-    } else if (node->warden.alive) {
-        world_in(50, &node->warden, heed_agent_end, NULL, node);
-    }
+    if (lost) world_in(10 * MILLISECOND, NULL, start_warden, NULL, node);
+    else if (node->warden.alive) world_in(50, &node->warden, heed_agent_end, NULL, node);
 }
 
 static void open_agent(void *data)
@@ -240,11 +235,8 @@ static void begin_leave(void *data)
     struct agent_node *node = data;
     node->core->leave();
     world_in(LEAVE_LIMIT_MS * MILLISECOND, &node->warden, leave_limit, NULL, node);
-    if (node->agent.alive) {
-        loop_signal(&node->running->loop, SIGTERM);
-    } else {
-        node->core->stop_all();
-    }
+    if (node->agent.alive) loop_signal(&node->running->loop, SIGTERM);
+    else node->core->stop_all();
 }
 
 /* Leaving, the warden ends with its last child. */

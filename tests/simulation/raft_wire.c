@@ -10,9 +10,8 @@ static void entries_copy(struct raft_append_entries *append)
         append->entries = NULL;
         return;
     }
-    for (unsigned i = 0; i < append->n_entries; i++) {
+    for (unsigned i = 0; i < append->n_entries; i++)
         size += from[i].buf.len;
-    }
     uint8_t *batch = raft_malloc(MAX(size, 1));
     append->entries = raft_calloc(append->n_entries, sizeof *append->entries);
     size = 0;

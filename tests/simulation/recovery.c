@@ -73,8 +73,7 @@ void recovery_begin(struct recovery *recovery, void (*done)(void))
         recovery_free(recovery);
         return;
     }
-    for (unsigned i = 1; i <= servers_count(); i++) {
+    for (unsigned i = 1; i <= servers_count(); i++)
         server_kill(i);
-    }
     world_in(TAKES, NULL, recover, recovery_free, recovery);
 }

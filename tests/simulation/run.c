@@ -88,9 +88,8 @@ void run_until(moment until)
 static bool undrain_node(const struct node *node, void *data)
 {
     (void)data;
-    if (node->draining || !node->eligible) {
+    if (node->draining || !node->eligible)
         workload_wish(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
-    }
     return true;
 }
 
@@ -98,9 +97,8 @@ static bool undrain_node(const struct node *node, void *data)
 static void calm_down(void)
 {
     kernel_calm(true);
-    for (unsigned i = 1; i <= nodes_count(); i++) {
+    for (unsigned i = 1; i <= nodes_count(); i++)
         if (!node_get(i)->machine.off) node_boot(i);
-    }
 }
 
 /* Who drains is known to a leader, which there may not be yet. */
@@ -139,12 +137,10 @@ static void settle(const struct setting *setting)
 
 static void boot_all(void)
 {
-    for (unsigned i = 1; i <= servers_count(); i++) {
+    for (unsigned i = 1; i <= servers_count(); i++)
         server_boot(i);
-    }
-    for (unsigned i = 1; i <= nodes_count(); i++) {
+    for (unsigned i = 1; i <= nodes_count(); i++)
         node_boot(i);
-    }
 }
 
 /* ---- for scenarios */
@@ -168,12 +164,10 @@ void run_open(const struct run_setting *asked)
                                                .snapshot_threshold = 400};
     setting.checks.lease_ms = asked->lease_ms;
     open_world(&setting, scenario_scratch);
-    for (unsigned i = 1; i <= setting.servers.count; i++) {
+    for (unsigned i = 1; i <= setting.servers.count; i++)
         machine_set_rate(&server_get(i)->machine, 0);
-    }
-    for (unsigned i = 1; i <= setting.nodes; i++) {
+    for (unsigned i = 1; i <= setting.nodes; i++)
         machine_set_rate(&node_get(i)->machine, 0);
-    }
     boot_all();
 }
 
@@ -197,9 +191,8 @@ struct run_result run_seed(const struct run_options *options)
     faults_begin(faults, options->skipped);
     workload_begin();
     run_until(setting.faults.until);
-    while (world_failure() == NULL && faults_active() > 0) {
+    while (world_failure() == NULL && faults_active() > 0)
         run_until(world_now() + LOOK);
-    }
     if (world_failure() == NULL) {
         trace("calm");
         calm_down();
@@ -232,9 +225,8 @@ GPtrArray *run_faults(const struct run_options *options)
     struct setting setting = draw_setting(options->seed);
     open_world(&setting, options->scratch);
     GArray *faults = faults_draw(&setting.faults);
-    for (guint i = 0; i < faults->len; i++) {
+    for (guint i = 0; i < faults->len; i++)
         g_ptr_array_add(texts, fault_text(&g_array_index(faults, struct fault_event, i)));
-    }
     g_array_unref(faults);
     close_world();
     return texts;

@@ -85,12 +85,10 @@ static char *check_runs(const char *name, char **words)
                                child == NULL ? "unknown" : child->reason);
     }
     const char *before = g_hash_table_lookup(scenario.was, name);
-    if (words[0] != NULL && strcmp(words[0], "on") == 0 && strcmp(words[1], place) != 0) {
+    if (words[0] != NULL && strcmp(words[0], "on") == 0 && strcmp(words[1], place) != 0)
         return g_strdup_printf("%s runs on %s", name, place);
-    }
-    if (words[0] != NULL && strcmp(words[0], "elsewhere") == 0 && g_strcmp0(before, place) == 0) {
+    if (words[0] != NULL && strcmp(words[0], "elsewhere") == 0 && g_strcmp0(before, place) == 0)
         return g_strdup_printf("%s runs still on %s", name, place);
-    }
     g_hash_table_insert(scenario.was, g_strdup(name), g_strdup(place));
     return NULL;
 }
@@ -110,11 +108,9 @@ static char *check_leader(const char *wanted)
     unsigned number = leader != NULL ? leader->number : 0;
     bool same = number == scenario.leader;
     if (leader == NULL) return g_strdup("there is no leader");
-    if (strcmp(wanted, "noted") == 0) {
-        scenario.leader = number;
-    } else if (same != (strcmp(wanted, "same") == 0)) {
+    if (strcmp(wanted, "noted") == 0) scenario.leader = number;
+    else if (same != (strcmp(wanted, "same") == 0))
         return g_strdup_printf("the leader is s%u, and was s%u", number, scenario.leader);
-    }
     return NULL;
 }
 
@@ -126,9 +122,8 @@ static char *check_one(char **words)
     if (count >= 4 && strcmp(words[0], "node") == 0) return check_node(words[1], words[3]);
     if (count == 3 && strcmp(words[0], "leader") == 0) return check_leader(words[2]);
     if (count >= 2 && strcmp(words[1], "runs") == 0) return check_runs(words[0], words + 2);
-    if (count == 2 && strcmp(words[1], "stands") == 0) {
+    if (count == 2 && strcmp(words[1], "stands") == 0)
         return checks_lives(words[0], &epoch, &node) ? g_strdup_printf("%s lives", words[0]) : NULL;
-    }
     if (count == 3 && strcmp(words[1], "starts") == 0) {
         unsigned starts = checks_starts(words[0]);
         if (starts == g_ascii_strtoull(words[2], NULL, 10)) return NULL;
@@ -149,9 +144,8 @@ static Brood__ChildRequest__Kind request_kind(const char *verb)
                  {"restart", BROOD__CHILD_REQUEST__KIND__RESTART},
                  {"move", BROOD__CHILD_REQUEST__KIND__MOVE},
                  {"delete", BROOD__CHILD_REQUEST__KIND__REMOVE}};
-    for (size_t i = 0; i < G_N_ELEMENTS(kinds); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(kinds); i++)
         if (strcmp(kinds[i].verb, verb) == 0) return kinds[i].kind;
-    }
     return -1;
 }
 
@@ -159,19 +153,15 @@ static void begin_fault(char **words)
 {
     struct fault_event fault = {.at = world_now()};
     unsigned kind = 0;
-    while (kind < FAULT_KINDS && strcmp(fault_kind_name(kind), words[1]) != 0) {
+    while (kind < FAULT_KINDS && strcmp(fault_kind_name(kind), words[1]) != 0)
         kind++;
-    }
     if (kind == FAULT_KINDS) g_error("%s: no such fault", scenario.where);
     fault.kind = kind;
     fault.target = target_of(words[2]);
-    for (guint i = 3; words[i] != NULL && words[i + 1] != NULL; i += 2) {
-        if (strcmp(words[i], "other") == 0) {
+    for (guint i = 3; words[i] != NULL && words[i + 1] != NULL; i += 2)
+        if (strcmp(words[i], "other") == 0)
             fault.other = (unsigned)g_ascii_strtoull(words[i + 1], NULL, 10);
-        } else {
-            fault.lasts = time_of(words[i + 1]);
-        }
-    }
+        else fault.lasts = time_of(words[i + 1]);
     fault_begin(&fault);
 }
 
@@ -260,9 +250,8 @@ static char *squeeze(const char *text)
 static void plan_line(const char *where, const char *text)
 {
     g_auto(GStrv) head = g_strsplit(text, " ", 3);
-    if (g_strv_length(head) < 3 || strcmp(head[0], "at") != 0) {
+    if (g_strv_length(head) < 3 || strcmp(head[0], "at") != 0)
         g_error("%s: not understood: %s", where, text);
-    }
     scenario.where = (char *)where;
     moment at = time_of(head[1]);
     g_auto(GStrv) clauses = g_strsplit(head[2], ";", -1);
@@ -291,17 +280,14 @@ static void read_setting(struct run_setting *setting, const char *text)
     for (char **clause = clauses; *clause != NULL; clause++) {
         g_autofree char *plain = squeeze(*clause);
         g_auto(GStrv) words = g_strsplit(plain, " ", 2);
-        if (strcmp(words[0], "servers") == 0) {
+        if (strcmp(words[0], "servers") == 0)
             setting->servers = (unsigned)g_ascii_strtoull(words[1], NULL, 10);
-        } else if (strcmp(words[0], "nodes") == 0) {
+        else if (strcmp(words[0], "nodes") == 0)
             setting->nodes = (unsigned)g_ascii_strtoull(words[1], NULL, 10);
-        } else if (strcmp(words[0], "lease") == 0) {
+        else if (strcmp(words[0], "lease") == 0)
             setting->lease_ms = (int64_t)(time_of(words[1]) / MILLISECOND);
-        } else if (strcmp(words[0], "breaks") == 0) {
-            scenario.breaks = g_strdup(words[1]);
-        } else {
-            g_error("%s: not understood: %s", scenario.where, plain);
-        }
+        else if (strcmp(words[0], "breaks") == 0) scenario.breaks = g_strdup(words[1]);
+        else g_error("%s: not understood: %s", scenario.where, plain);
     }
 }
 
@@ -333,9 +319,8 @@ static bool conclude(const char *name)
                      : failure == NULL;
     printf("%s %s%s%s\n", right ? "ok    " : "FAILED", name, failure != NULL ? ": " : "",
            failure != NULL ? failure : "");
-    if (scenario.breaks != NULL && failure == NULL) {
+    if (scenario.breaks != NULL && failure == NULL)
         printf("       it should break: %s\n", scenario.breaks);
-    }
     return right;
 }
 

@@ -25,9 +25,8 @@ struct server *server_get(unsigned number)
 struct server *server_current(void)
 {
     const struct process *process = world_current();
-    for (unsigned i = 0; process != NULL && i < servers.options.count; i++) {
+    for (unsigned i = 0; process != NULL && i < servers.options.count; i++)
         if (&servers.all[i].process == process) return &servers.all[i];
-    }
     return NULL;
 }
 
@@ -42,9 +41,8 @@ struct server *servers_leader(void)
     for (unsigned i = 0; i < servers.options.count; i++) {
         struct server *server = &servers.all[i];
         if (!process_runs(&server->process) || !raft_node_is_ready(server->node)) continue;
-        if (leader == NULL || raft_node_term(server->node) > raft_node_term(leader->node)) {
+        if (leader == NULL || raft_node_term(server->node) > raft_node_term(leader->node))
             leader = server;
-        }
     }
     return leader;
 }

@@ -226,11 +226,9 @@ static void look_at_parked(struct server *server)
         }
         struct request *request = g_steal_pointer(&parked->request);
         bool behind = state_revision(operations_state(server->operations)) < parked->min_index;
-        if (behind) {
+        if (behind)
             refuse(server, request, FAULT_TIMEOUT, "this server has not reached the revision yet");
-        } else {
-            answer_assignments(server, request, parked->node, parked->index);
-        }
+        else answer_assignments(server, request, parked->node, parked->index);
         g_ptr_array_remove_index(server->parked, i);
     }
 }

@@ -96,16 +96,14 @@ static void run_range(struct report *report, uint64_t end, unsigned step)
         run_result_clear(&result);
     }
     report->took += processor_seconds() - begun;
-    for (unsigned i = 0; i < COVERED_COUNT; i++) {
+    for (unsigned i = 0; i < COVERED_COUNT; i++)
         report->coverage[i] += coverage[i];
-    }
 }
 
 static void add_report(struct report *sum, const struct report *part)
 {
-    for (unsigned i = 0; i < COVERED_COUNT; i++) {
+    for (unsigned i = 0; i < COVERED_COUNT; i++)
         sum->coverage[i] += part->coverage[i];
-    }
     sum->failed += part->failed;
     sum->events += part->events;
     sum->faults += part->faults;
@@ -120,9 +118,8 @@ static void run_jobs(struct report *reports, unsigned jobs, uint64_t end)
     g_autofree pid_t *pids = g_new0(pid_t, jobs);
     unsigned running = jobs;
     fflush(stdout);
-    for (unsigned i = 0; i < jobs; i++) {
+    for (unsigned i = 0; i < jobs; i++)
         if ((pids[i] = fork()) == 0) run_range(&reports[i], end, jobs), _exit(0);
-    }
     while (running > 0) {
         int status;
         pid_t pid = wait(&status);
@@ -151,13 +148,11 @@ static int run_many(uint64_t from, uint64_t count, unsigned jobs, bool all_cover
         mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (reports == MAP_FAILED) abort();
     found = (bool *)&reports[jobs];
-    for (unsigned i = 0; i < jobs; i++) {
+    for (unsigned i = 0; i < jobs; i++)
         reports[i].seed = from + i;
-    }
     run_jobs(reports, jobs, from + count);
-    for (unsigned i = 0; i < jobs; i++) {
+    for (unsigned i = 0; i < jobs; i++)
         add_report(&sum, &reports[i]);
-    }
     munmap(reports, size);
     unsigned zero = coverage_print(stdout, sum.coverage);
     double hours = (double)sum.simulated / 3600e6;
@@ -196,16 +191,14 @@ static int shrink(uint64_t seed)
     for (guint size = MAX(texts->len / 2, 1); size > 0; size /= 2) {
         for (guint from = 0; from < texts->len; from += size) {
             g_autofree bool *former = g_memdup2(skipped, (texts->len + 1) * sizeof *skipped);
-            for (guint i = from; i < MIN(from + size, texts->len); i++) {
+            for (guint i = from; i < MIN(from + size, texts->len); i++)
                 skipped[i] = true;
-            }
             if (!still_fails(seed, skipped)) memcpy(skipped, former, texts->len * sizeof *skipped);
         }
     }
     printf("seed %" PRIu64 " fails with these of its %u faults:\n", seed, texts->len);
-    for (guint i = 0; i < texts->len; i++) {
+    for (guint i = 0; i < texts->len; i++)
         if (!skipped[i]) printf("  %s\n", (const char *)texts->pdata[i]);
-    }
     options.skipped = skipped;
     options.shown = true;
     struct run_result result = run_seed(&options);
@@ -230,11 +223,8 @@ static void remove_tree(const char *path)
     const char *name;
     while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
         g_autofree char *inner = g_build_filename(path, name, NULL);
-        if (g_file_test(inner, G_FILE_TEST_IS_DIR)) {
-            remove_tree(inner);
-        } else {
-            g_unlink(inner);
-        }
+        if (g_file_test(inner, G_FILE_TEST_IS_DIR)) remove_tree(inner);
+        else g_unlink(inner);
     }
     g_rmdir(path);
 }

@@ -133,9 +133,8 @@ bool loop_open(void)
 bool loop_add(int descriptor, uint32_t events, enum loop_source source, uint32_t slot)
 {
     (void)events;
-    if (source == SOURCE_OUTCOME || source == SOURCE_EVENTS) {
+    if (source == SOURCE_OUTCOME || source == SOURCE_EVENTS)
         kernel.listen(kernel.machine, descriptor, slot);
-    }
     return true;
 }
 
@@ -316,9 +315,8 @@ static void core_agent_spoke(void)
 {
     void *message;
     size_t size;
-    while (link_is_open() && link_receive(&message, &size) == LINK_MESSAGE) {
+    while (link_is_open() && link_receive(&message, &size) == LINK_MESSAGE)
         carry_out(message, size);
-    }
 }
 
 static void core_agent_came(unsigned starts)

@@ -87,9 +87,8 @@ static void conclude(struct wish *wish, const struct answer *answer)
         checks_acknowledged(answer->revision);
     }
     /* A name that nobody else uses, with an Idempotency-Key. */
-    if (wish->command->idempotency_key != NULL && answer->fault == FAULT_EXISTS) {
+    if (wish->command->idempotency_key != NULL && answer->fault == FAULT_EXISTS)
         world_fail("%s was asked for once, and the answer is that it exists already", wish->text);
-    }
     if (wish->told != NULL) wish->told(wish->data, answer->fault);
 }
 
@@ -186,9 +185,8 @@ Brood__Command *workload_put(const char *name, const char *json, bool create_onl
     Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_text(&brood__child_spec__descriptor,
                                                                   json, strlen(json), &fault);
     if (spec != NULL && spec->name == NULL) spec->name = g_strdup(name);
-    if (spec == NULL || !spec_check(spec, "", &fault)) {
+    if (spec == NULL || !spec_check(spec, "", &fault))
         g_error("%s: %s %s", json, fault.field, fault.detail);
-    }
     spec_canonicalise(spec);
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_CHILD);
     command->put_child = g_new(Brood__PutChild, 1);
@@ -206,9 +204,8 @@ Brood__Command *workload_supervisor(const char *name, const char *json)
     Brood__SupervisorSpec *spec = (Brood__SupervisorSpec *)json_decode_text(
         &brood__supervisor_spec__descriptor, json, strlen(json), &fault);
     if (spec != NULL && spec->name == NULL) spec->name = g_strdup(name);
-    if (spec == NULL || !supervisor_check(spec, "", &fault)) {
+    if (spec == NULL || !supervisor_check(spec, "", &fault))
         g_error("%s: %s %s", json, fault.field, fault.detail);
-    }
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_SUPERVISOR);
     command->put_supervisor = g_new(Brood__PutSupervisor, 1);
     brood__put_supervisor__init(command->put_supervisor);

@@ -61,9 +61,8 @@ bool luck_happens(enum luck stream, unsigned per_mille)
 uint64_t luck_of(const char *words)
 {
     uint64_t value = world.seed;
-    for (; *words != '\0'; words++) {
+    for (; *words != '\0'; words++)
         value = (value ^ (uint8_t)*words) * 1099511628211u;
-    }
     return mix(value);
 }
 
@@ -138,9 +137,8 @@ void process_end(struct process *process)
     process->alive = false;
     process->stopped = false;
     process->life += 1;
-    while ((event = g_queue_pop_head(&process->deferred)) != NULL) {
+    while ((event = g_queue_pop_head(&process->deferred)) != NULL)
         event_drop(event);
-    }
 }
 
 bool process_runs(const struct process *process)
@@ -294,17 +292,15 @@ void world_open(uint64_t seed)
 {
     memset(&world, 0, sizeof world);
     world.seed = mix(seed);
-    for (unsigned i = 0; i < LUCK_STREAMS; i++) {
+    for (unsigned i = 0; i < LUCK_STREAMS; i++)
         world.luck[i] = mix(world.seed + i);
-    }
     world.heap = g_ptr_array_new();
 }
 
 void world_close(void)
 {
-    for (guint i = 0; i < world.heap->len; i++) {
+    for (guint i = 0; i < world.heap->len; i++)
         event_drop(world.heap->pdata[i]);
-    }
     g_ptr_array_unref(world.heap);
     g_free(world.failure);
     memset(&world, 0, sizeof world);
@@ -329,9 +325,8 @@ struct process *world_current(void)
 
 void trace_open(bool shown)
 {
-    for (unsigned i = 0; i < TAIL_LINES; i++) {
+    for (unsigned i = 0; i < TAIL_LINES; i++)
         g_clear_pointer(&told.tail[i], g_free);
-    }
     told.shown = shown;
     told.digest = 14695981039346656037u;
     told.next = 0;
@@ -350,9 +345,8 @@ void trace(const char *format, ...)
     va_end(arguments);
     char *line = g_strdup_printf("%10.3f %-8s %s", (double)world.now / 1e6,
                                  world.current != NULL ? world.current->name : "", text);
-    for (const char *at = line; *at != '\0'; at++) {
+    for (const char *at = line; *at != '\0'; at++)
         told.digest = (told.digest ^ (uint8_t)*at) * 1099511628211u;
-    }
     if (told.shown) puts(line);
     g_free(told.tail[told.next % TAIL_LINES]);
     told.tail[told.next++ % TAIL_LINES] = line;

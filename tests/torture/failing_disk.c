@@ -187,14 +187,12 @@ static long submit_short(long context, struct iocb *block)
     struct iovec *parts = (struct iovec *)(uintptr_t)block->aio_buf;
     uint64_t count = block->aio_nbytes;
     size_t size = 0;
-    for (uint64_t i = 0; i < count; i++) {
+    for (uint64_t i = 0; i < count; i++)
         size += parts[i].iov_len;
-    }
     size_t rest = shortened(size);
     uint64_t used = 0;
-    while (rest > parts[used].iov_len) {
+    while (rest > parts[used].iov_len)
         rest -= parts[used++].iov_len;
-    }
     size_t whole = parts[used].iov_len;
     parts[used].iov_len = rest;
     block->aio_nbytes = used + 1;
@@ -207,9 +205,8 @@ static long submit_short(long context, struct iocb *block)
 /* libraft submits one write at a time, as IOCB_CMD_PWRITEV. */
 static long failing_submit(long context, long count, struct iocb **blocks)
 {
-    if (count != 1 || blocks[0]->aio_lio_opcode != IOCB_CMD_PWRITEV) {
+    if (count != 1 || blocks[0]->aio_lio_opcode != IOCB_CMD_PWRITEV)
         return submit(context, count, blocks);
-    }
     /* RWF_NOWAIT: it may be refused, and is then submitted again by another thread. */
     enum kind kind = next_fault((int)blocks[0]->aio_fildes);
     long result;
@@ -232,9 +229,8 @@ static long reporting_getevents(long arguments[6])
     struct io_event *events = (struct io_event *)(uintptr_t)arguments[3];
     long count = real_syscall(SYS_io_getevents, arguments[0], arguments[1], arguments[2], events,
                               arguments[4]);
-    for (long i = 0; i < count; i++) {
+    for (long i = 0; i < count; i++)
         if (is_reported(events[i].obj) && events[i].res != -EAGAIN) events[i].res = -EIO;
-    }
     return count;
 }
 
@@ -243,13 +239,11 @@ long syscall(long number, ...)
     long arguments[6];
     va_list list;
     va_start(list, number);
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < 6; i++)
         arguments[i] = va_arg(list, long);
-    }
     va_end(list);
-    if (number == SYS_io_submit) {
+    if (number == SYS_io_submit)
         return failing_submit(arguments[0], arguments[1], (struct iocb **)(uintptr_t)arguments[2]);
-    }
     if (number == SYS_io_getevents) return reporting_getevents(arguments);
     return real_syscall(number, arguments[0], arguments[1], arguments[2], arguments[3],
                         arguments[4], arguments[5]);

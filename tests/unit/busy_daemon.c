@@ -16,8 +16,8 @@ enum MHD_Result MHD_get_timeout(struct MHD_Daemon *daemon, MHD_UNSIGNED_LONG_LON
 {
     enum MHD_Result (*truth)(struct MHD_Daemon *, MHD_UNSIGNED_LONG_LONG *) = NULL;
     *(void **)&truth = dlsym(RTLD_NEXT, "MHD_get_timeout");
-    if (truth == NULL) { abort(); }
-    if (!is_busy) { return truth(daemon, timeout); }
+    if (truth == NULL) abort();
+    if (!is_busy) return truth(daemon, timeout);
     *timeout = 0;
     return MHD_YES;
 }

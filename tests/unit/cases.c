@@ -43,9 +43,8 @@ static int run_parts(const struct parts *parts, size_t count)
             break;
         }
     }
-    for (; running > 0; running--) {
+    for (; running > 0; running--)
         if (wait(&status) < 0 || status != 0) result = EXIT_FAILURE;
-    }
     return result;
 }
 

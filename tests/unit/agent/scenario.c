@@ -218,33 +218,20 @@ static void set_assignment(Brood__Assignment *assignment, const char *key, const
 {
     int64_t number = g_ascii_strtoll(value, NULL, 10);
     if (set_spec(assignment->spec, key, value)) return;
-    if (strcmp(key, "epoch") == 0) {
-        SET(assignment, epoch, (uint64_t)number);
-    } else if (strcmp(key, "index") == 0) {
-        SET(assignment, index, (uint64_t)number);
-    } else if (strcmp(key, "generation") == 0) {
-        SET(assignment, generation, (uint64_t)number);
-    } else if (strcmp(key, "stop_within") == 0) {
-        SET(assignment, stop_within_ms, number);
-    } else if (strcmp(key, "signal") == 0) {
-        assignment->signal = g_strdup(value);
-    } else if (strcmp(key, "handoff") == 0) {
-        SET(assignment, handoff, (uint64_t)number);
-    } else if (strcmp(key, "state_index") == 0) {
-        SET(state_of(assignment), index, (uint64_t)number);
-    } else if (strcmp(key, "state") == 0) {
-        state_of(assignment)->text = g_strdup(value);
-    } else if (strcmp(key, "incarnation") == 0) {
+    if (strcmp(key, "epoch") == 0) SET(assignment, epoch, (uint64_t)number);
+    else if (strcmp(key, "index") == 0) SET(assignment, index, (uint64_t)number);
+    else if (strcmp(key, "generation") == 0) SET(assignment, generation, (uint64_t)number);
+    else if (strcmp(key, "stop_within") == 0) SET(assignment, stop_within_ms, number);
+    else if (strcmp(key, "signal") == 0) assignment->signal = g_strdup(value);
+    else if (strcmp(key, "handoff") == 0) SET(assignment, handoff, (uint64_t)number);
+    else if (strcmp(key, "state_index") == 0) SET(state_of(assignment), index, (uint64_t)number);
+    else if (strcmp(key, "state") == 0) state_of(assignment)->text = g_strdup(value);
+    else if (strcmp(key, "incarnation") == 0)
         SET(assignment, incarnation, (uint32_t)strtoul(value, NULL, 10));
-    } else if (strcmp(key, "signal_index") == 0) {
-        SET(assignment, signal_index, (uint64_t)number);
-    } else if (strcmp(key, "ordered") == 0) {
-        SET(assignment, ordered, number != 0);
-    } else if (strcmp(key, "streak") == 0) {
-        SET(assignment, streak, (uint32_t)number);
-    } else {
-        ck_abort_msg("unknown word '%s'", key);
-    }
+    else if (strcmp(key, "signal_index") == 0) SET(assignment, signal_index, (uint64_t)number);
+    else if (strcmp(key, "ordered") == 0) SET(assignment, ordered, number != 0);
+    else if (strcmp(key, "streak") == 0) SET(assignment, streak, (uint32_t)number);
+    else ck_abort_msg("unknown word '%s'", key);
 }
 
 Brood__Assignment *assignment_of(const char *words, uint64_t index)

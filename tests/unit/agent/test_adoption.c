@@ -248,10 +248,10 @@ START_TEST(a_record_without_sense_is_not_taken)
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     record.assignment = assignment;
     record.status = &status;
-    status.name = (char *)(uintptr_t) "other";
+    status.name = (char *)(uintptr_t)"other";
     status.has_epoch = TRUE, status.epoch = 5;
     ck_assert(!supervisor_recall(supervisor, &record, true));
-    status.name = (char *)(uintptr_t) "web";
+    status.name = (char *)(uintptr_t)"web";
     status.epoch = 4;
     ck_assert(!supervisor_recall(supervisor, &record, true));
     status.epoch = 5;

@@ -167,9 +167,8 @@ START_TEST(a_follower_gets_each_line_as_it_comes)
 {
     struct got got;
     struct client_call *call = ask("GET", "/v1/children/web/logs?follow&stream=both", &got);
-    for (int i = 0; i < 20; i++) { /* the first ones may come before it is followed */
+    for (int i = 0; i < 20; i++) /* the first ones may come before it is followed */
         uv_run(&loop, UV_RUN_NOWAIT);
-    }
     say(out_fd, "one\n");
     UNTIL(strcmp(got.text->str, "one\n") == 0);
     say(err_fd, "two\n");
@@ -195,9 +194,8 @@ START_TEST(a_follower_comes_to_the_end_with_its_epoch)
     }
     ended_epoch = 5; /* that it has ended is known before its last words are read */
     logs_notify(logs, "web");
-    for (int i = 0; i < 20; i++) {
+    for (int i = 0; i < 20; i++)
         uv_run(&loop, UV_RUN_NOWAIT);
-    }
     ck_assert(!gots[0].done && !gots[1].done);
     ck_assert_int_eq(pipe2(next_out, O_CLOEXEC | O_NONBLOCK), 0);
     logs_attach(logs, "web", 6, 1, (int[2]){next_out[0], -1}, NULL);
@@ -226,9 +224,8 @@ START_TEST(many_followers_and_readers_do_not_disturb_each_other)
     uint64_t limit_ms = clock_boot_ms() + 2 * PATIENCE_MS;
     while (complete < FOLLOWERS && clock_boot_ms() < limit_ms) {
         uv_run(&loop, UV_RUN_ONCE);
-        for (complete = 0; complete < FOLLOWERS; complete++) {
+        for (complete = 0; complete < FOLLOWERS; complete++)
             if (strcmp(gots[complete].text->str, "line\n") != 0) break;
-        }
     }
     ck_assert_uint_eq(complete, FOLLOWERS);
     expect_answer("GET", "/livez", 200, "ok");

@@ -103,9 +103,8 @@ START_TEST(lines_come_out_of_any_pieces)
         struct channel_reader reader;
         g_autoptr(GString) lines = g_string_new(NULL);
         channel_reader_open(&reader);
-        for (size_t at = 0; at < sizeof text - 1; at += piece) {
+        for (size_t at = 0; at < sizeof text - 1; at += piece)
             channel_reader_feed(&reader, text + at, MIN(piece, sizeof text - 1 - at), note, lines);
-        }
         ck_assert_str_eq(lines->str, "one|two|three|");
         ck_assert_str_eq(reader.rest->str, "rest");
         channel_reader_close(&reader);

@@ -63,7 +63,7 @@ START_TEST(a_port_is_kept_over_restarts_and_given_back_at_the_end)
     ck_assert_uint_eq(choose("web port=http"), one); /* a start that came to nothing */
     Brood__PortEntry kept = BROOD__PORT_ENTRY__INIT;
     Brood__PortEntry *ports[] = {&kept};
-    kept.key = (char *)(uintptr_t) "http";
+    kept.key = (char *)(uintptr_t)"http";
     kept.value = one;
     status.ports = ports, status.n_ports = 1;
     ck_assert_uint_eq(choose("web port=http"), one);

@@ -386,7 +386,7 @@ START_TEST(old_output_of_what_is_gone_is_removed)
         if (i < 2) ck_assert_int_eq(g_utime(files[i], &(struct utimbuf){1000, 1000}), 0);
     }
     GHashTable *known = g_hash_table_new(g_str_hash, g_str_equal);
-    g_hash_table_add(known, (gpointer)(uintptr_t) "db");
+    g_hash_table_add(known, (gpointer)(uintptr_t)"db");
     log_file_prune(directory, known, 3600);
     g_hash_table_unref(known);
     ck_assert(has_files("web") && has_files("db") && has_files("fresh"));

@@ -98,7 +98,7 @@ START_TEST(a_registration_disowns_what_belongs_elsewhere)
     Brood__LiveChild gone = BROOD__LIVE_CHILD__INIT;
     Brood__LiveChild *kill[] = {&gone};
     Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
-    gone.name = (char *)(uintptr_t) "a";
+    gone.name = (char *)(uintptr_t)"a";
     gone.epoch = 3;
     answer.kill = kill;
     answer.n_kill = 1;
@@ -119,7 +119,7 @@ START_TEST(one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile)
     Brood__LiveChild older = BROOD__LIVE_CHILD__INIT;
     Brood__LiveChild *conflict[] = {&older};
     Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
-    older.name = (char *)(uintptr_t) "a";
+    older.name = (char *)(uintptr_t)"a";
     older.epoch = 3;
     answer.conflict = conflict;
     answer.n_conflict = 1;

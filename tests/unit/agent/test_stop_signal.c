@@ -8,11 +8,8 @@ static void hear(bool of_warden, void *data)
 {
     int *heard = data;
     ck_assert(!of_warden);
-    if (++*heard == 1) {
-        raise(SIGTERM);
-    } else {
-        stop_signal_close();
-    }
+    if (++*heard == 1) raise(SIGTERM);
+    else stop_signal_close();
 }
 
 START_TEST(one_that_comes_while_another_is_acted_on_is_heard)

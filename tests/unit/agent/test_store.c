@@ -198,9 +198,8 @@ START_TEST(the_id_is_made_once)
     ck_assert_str_ne(identity->instance, instance);
     ck_assert_uint_eq(identity->former->len, 1);
     ck_assert_str_eq(g_ptr_array_index(identity->former, 0), instance);
-    for (int i = 0; i < 2 * LIMIT_AGENT_STARTS; i++) {
+    for (int i = 0; i < 2 * LIMIT_AGENT_STARTS; i++)
         open_again();
-    }
     ck_assert_uint_eq(store_identity(store)->former->len, LIMIT_AGENT_STARTS);
 }
 END_TEST
@@ -242,9 +241,8 @@ START_TEST(a_copied_directory_is_another_agent)
     g_autofree char *id = g_strdup(store_identity(store)->id);
     g_autofree char *copy = g_dir_make_tmp("brood-store-XXXXXX", NULL);
     static const char *const names[] = {"agent-id", "instances", "children.records", "lease"};
-    for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
         copy_file(copy, names[i]);
-    }
     struct store *first = store;
     struct store_lease lease;
     store = store_open(copy, NULL);

@@ -40,9 +40,8 @@ static uint32_t pick(struct walk *walk, uint32_t below)
 
 static struct place *place_of(struct walk *walk, const char *name)
 {
-    for (int i = 0; i < NAMES; i++) {
+    for (int i = 0; i < NAMES; i++)
         if (strcmp(walk->places[i].name, name) == 0) return &walk->places[i];
-    }
     ck_abort_msg("an effect for '%s'", name);
 }
 

@@ -358,7 +358,7 @@ START_TEST(an_assignment_without_sense_is_refused)
     ck_assert(!step(s, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = &empty}));
     Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
     empty.spec = &spec;
-    spec.name = (char *)(uintptr_t) "../etc";
+    spec.name = (char *)(uintptr_t)"../etc";
     empty.has_epoch = TRUE, empty.epoch = 1;
     ck_assert(!step(s, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = &empty}));
     ck_assert(!want_up(s, "web epoch=0"));

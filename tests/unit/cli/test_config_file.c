@@ -5,7 +5,7 @@ static char *merge(const char *text, int argc, const char **argv)
 {
     g_autoptr(GError) error = NULL;
     g_auto(GStrv) merged = config_file_merge(text, argc, (char *const *)argv, &error);
-    if (merged == NULL) { return g_strconcat("refused: ", error->message, NULL); }
+    if (merged == NULL) return g_strconcat("refused: ", error->message, NULL);
     return g_strjoinv(" ", merged);
 }
 

@@ -148,11 +148,8 @@ static void expect_manifests(const char *name, const char *json)
     bool good = manifests_read(manifests, files, path, &error);
     good = good && manifests_join(manifests, files, &error);
     char *text = good ? cJSON_PrintUnformatted(manifests) : g_strdup(error->message);
-    if (good) {
-        ck_assert_str_eq(text, json);
-    } else {
-        ck_assert_msg(strstr(text, json) != NULL, "%s", text);
-    }
+    if (good) ck_assert_str_eq(text, json);
+    else ck_assert_msg(strstr(text, json) != NULL, "%s", text);
     g_free(text);
     cJSON_Delete(manifests);
 }

@@ -340,9 +340,8 @@ START_TEST(a_stream_comes_in_parts_and_may_be_paused)
     ck_assert_uint_ge(seen.pauses, 10);
     ck_assert_str_eq(seen.body, "");
     ck_assert_uint_eq(seen.stream->len, HTTP_PEER_LONG_BODY);
-    for (size_t i = 0; i < HTTP_PEER_LONG_BODY; i++) {
+    for (size_t i = 0; i < HTTP_PEER_LONG_BODY; i++)
         if (seen.stream->str[i] != (char)('a' + i % 26)) ck_abort_msg("byte %zu is wrong", i);
-    }
     seen_close(&seen);
 }
 END_TEST

@@ -27,7 +27,7 @@ struct server *add_server(uint64_t id, unsigned expect)
 
 void crash(struct server *server)
 {
-    if (server->self != NULL) { brood__server_self__free_unpacked(server->self, NULL); }
+    if (server->self != NULL) brood__server_self__free_unpacked(server->self, NULL);
     server->self = NULL;
     g_clear_pointer(&server->shown, g_free);
 }
@@ -73,7 +73,7 @@ Brood__ServerSelf *new_document(const struct server *server, const char *phase)
 
 void boot(struct server *server)
 {
-    if (server->self != NULL) { return; }
+    if (server->self != NULL) return;
     server->written = server->disk != NULL;
     server->self =
         server->written ? decode(server->disk) : new_document(server, BOOTSTRAP_PREPARED);
@@ -114,7 +114,7 @@ static void show_disk(struct server *server)
 static void start(struct server *server)
 {
     g_autofree char *members = members_text(server->self);
-    if (server->members != NULL) { ck_assert_str_eq(server->members, members); }
+    if (server->members != NULL) ck_assert_str_eq(server->members, members);
     g_free(server->members);
     server->members = g_strdup(members);
     server->started = true;
@@ -140,49 +140,45 @@ enum bootstrap_decision step(struct server *server, hears_function hears,
                              enum crash_point crash_point)
 {
     boot(server);
-    if (server->started || server->refused) { return BOOTSTRAP_WAIT; }
+    if (server->started || server->refused) return BOOTSTRAP_WAIT;
     Brood__ServerSelf *answers[SERVERS_MAX] = {NULL};
     size_t count = 0;
     for (size_t i = 0; i < server_count; i++) {
         const char *shown = servers[i].shown;
-        if (shown != NULL && hears(server, &servers[i])) { answers[count++] = decode(shown); }
+        if (shown != NULL && hears(server, &servers[i])) answers[count++] = decode(shown);
     }
     enum bootstrap_decision decision =
         bootstrap_decide(server->self, server->written, server->expect, answers, count,
                          server->reason, sizeof server->reason);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         brood__server_self__free_unpacked(answers[i], NULL);
-    }
-    if (decision == BOOTSTRAP_REFUSE) { server->refused = true; }
+    if (decision == BOOTSTRAP_REFUSE) server->refused = true;
     if (crash_point == BEFORE_WRITE) {
         crash(server);
         return decision;
     }
-    if (decision == BOOTSTRAP_PREPARE || decision == BOOTSTRAP_AGREE) { write_disk(server); }
+    if (decision == BOOTSTRAP_PREPARE || decision == BOOTSTRAP_AGREE) write_disk(server);
     if (crash_point == AFTER_WRITE) {
         crash(server);
         return decision;
     }
-    if (decision == BOOTSTRAP_PREPARE || decision == BOOTSTRAP_AGREE) { show_disk(server); }
-    if (decision == BOOTSTRAP_START) { start(server); }
+    if (decision == BOOTSTRAP_PREPARE || decision == BOOTSTRAP_AGREE) show_disk(server);
+    if (decision == BOOTSTRAP_START) start(server);
     return decision;
 }
 
 void settle(void)
 {
-    for (int round = 0; round < 20; round++) {
-        for (size_t i = 0; i < server_count; i++) {
+    for (int round = 0; round < 20; round++)
+        for (size_t i = 0; i < server_count; i++)
             step(&servers[i], hears_all, NO_CRASH);
-        }
-    }
 }
 
 size_t count_started(void)
 {
     size_t started = 0;
-    for (size_t i = 0; i < server_count; i++) {
+    for (size_t i = 0; i < server_count; i++)
         started += servers[i].members != NULL;
-    }
     return started;
 }
 
@@ -190,8 +186,8 @@ void check_same_members(void)
 {
     const char *members = NULL;
     for (size_t i = 0; i < server_count; i++) {
-        if (servers[i].members == NULL) { continue; }
-        if (members == NULL) { members = servers[i].members; }
+        if (servers[i].members == NULL) continue;
+        if (members == NULL) members = servers[i].members;
         ck_assert_str_eq(members, servers[i].members);
     }
 }

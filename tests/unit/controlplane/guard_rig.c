@@ -49,9 +49,8 @@ static int machine_restore(struct raft_fsm *fsm, struct raft_buffer *buffer)
 
 static unsigned server_of(const struct raft_io *io)
 {
-    for (unsigned i = 0; i < fixture.n; i++) {
+    for (unsigned i = 0; i < fixture.n; i++)
         if (&fixture.servers[i].io == io) return i;
-    }
     ck_abort_msg("an io of no server");
 }
 
@@ -98,9 +97,8 @@ static int wire_put(struct raft_io *io, unsigned trailing, struct raft_io_snapsh
     } else {
         ck_assert_uint_eq(wire->installing, snapshot->index); /* told before it begins */
     }
-    if (trailing != 0 ? !wire->hold_snapshot : !wire->fail_install) {
+    if (trailing != 0 ? !wire->hold_snapshot : !wire->fail_install)
         return wire->put(io, trailing, request, snapshot, done);
-    }
     wire->fail_install = wire->hold_snapshot = false;
     wire->held_put = request;
     wire->held_put_done = done;

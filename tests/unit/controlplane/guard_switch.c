@@ -16,9 +16,8 @@ bool raft_guard_stands(enum raft_guard_hazard hazard)
 #undef RAFT_GUARD_TEXT
     const char *without = getenv("BROOD_TEST_WITHOUT_GUARD");
     bool known = without == NULL || strcmp(without, "all") == 0;
-    for (size_t i = 0; i < G_N_ELEMENTS(names) && !known; i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(names) && !known; i++)
         known = strcmp(without, names[i]) == 0;
-    }
     if (!known) g_error("BROOD_TEST_WITHOUT_GUARD=%s: there is no such hazard", without);
     return without == NULL || (strcmp(without, "all") != 0 && strcmp(without, names[hazard]) != 0);
 }

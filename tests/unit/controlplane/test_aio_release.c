@@ -27,9 +27,8 @@ static bool context_lives(aio_context_t context)
 static void await_end(aio_context_t context)
 {
     struct timespec pause = {.tv_nsec = 2000000};
-    for (int i = 0; i < 5000 && context_lives(context); i++) {
+    for (int i = 0; i < 5000 && context_lives(context); i++)
         nanosleep(&pause, NULL);
-    }
     ck_assert(!context_lives(context));
 }
 
@@ -50,16 +49,13 @@ START_TEST(contexts_are_ended_by_the_thread)
     aio_context_t contexts[8];
     aio_release_begin();
     aio_release_begin();
-    for (size_t i = 0; i < 8; i++) {
+    for (size_t i = 0; i < 8; i++)
         contexts[i] = context_new();
-    }
-    for (size_t i = 0; i < 8; i++) {
+    for (size_t i = 0; i < 8; i++)
         ck_assert_int_eq(syscall(SYS_io_destroy, contexts[i]), 0);
-    }
     ck_assert_uint_eq(aio_release_count(), 8);
-    for (size_t i = 0; i < 8; i++) {
+    for (size_t i = 0; i < 8; i++)
         await_end(contexts[i]);
-    }
 }
 END_TEST
 

@@ -26,9 +26,8 @@ static guint judge(uint64_t at_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     bad_nodes_judge(state, leases, at_ms, commands);
-    for (guint i = 0; i < commands->len; i++) {
+    for (guint i = 0; i < commands->len; i++)
         apply_code(state, g_ptr_array_index(commands, i));
-    }
     return commands->len;
 }
 
@@ -128,9 +127,8 @@ START_TEST(a_node_is_taken_back_when_what_failed_there_is_replaced)
         run_on(names[i], "n2");
     }
     ck_assert_uint_eq(judge(120000), 1);
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 3; i++)
         apply_code(state, put_child(names[i], "/bin/mended"));
-    }
     ck_assert_uint_eq(judge(120000), 1);
     ck_assert_ptr_null(state_node(state, "n1")->aside_reason);
 }

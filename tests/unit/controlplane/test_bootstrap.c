@@ -8,9 +8,8 @@
 
 static void three_servers(void)
 {
-    for (uint64_t id = 1; id <= 3; id++) {
+    for (uint64_t id = 1; id <= 3; id++)
         add_server(id, 3);
-    }
 }
 
 /* ---------------------------------------------------------------- scenarios */
@@ -33,9 +32,8 @@ START_TEST(three_servers_find_each_other_in_any_order)
     three_servers();
     for (size_t i = 0; i < 3; i++) {
         struct server *server = server_at(orders[_i][i]);
-        for (int look = 0; look < 5; look++) {
+        for (int look = 0; look < 5; look++)
             step(server, hears_all, NO_CRASH);
-        }
         ck_assert_msg(server->members == NULL, "it started before it had heard of the others");
     }
     settle();
@@ -98,12 +96,10 @@ START_TEST(all_servers_crash_at_once_and_remember)
 {
     for (int steps = 0; steps < 15; steps++) {
         three_servers();
-        for (int i = 0; i < steps; i++) {
+        for (int i = 0; i < steps; i++)
             step(server_at((size_t)(i % 3)), hears_all, NO_CRASH);
-        }
-        for (size_t i = 0; i < 3; i++) {
+        for (size_t i = 0; i < 3; i++)
             crash(server_at(i));
-        }
         settle();
         check_all_started();
         clear_servers();
@@ -115,9 +111,8 @@ END_TEST
 START_TEST(one_that_has_started_is_enough_for_the_others)
 {
     three_servers();
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < 6; i++)
         step(server_at((size_t)(i % 3)), hears_all, NO_CRASH);
-    }
     ck_assert_int_eq(step(server_at(0), hears_all, NO_CRASH), BOOTSTRAP_START);
     ck_assert_ptr_null(server_at(1)->members);
     crash(server_at(2));
@@ -149,9 +144,8 @@ START_TEST(a_lost_disk_is_refused_also_when_nobody_answers_at_first)
     three_servers();
     settle();
     lose_disk(server_at(2));
-    for (int i = 0; i < 5; i++) {
+    for (int i = 0; i < 5; i++)
         step(server_at(2), hears_nobody, NO_CRASH);
-    }
     ck_assert_ptr_nonnull(server_at(2)->disk);
     step(server_at(2), hears_all, NO_CRASH);
     check_refused(server_at(2), "it was lost");
@@ -162,9 +156,8 @@ END_TEST
 START_TEST(a_lost_disk_is_refused_by_those_who_only_agreed)
 {
     three_servers();
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < 6; i++)
         step(server_at((size_t)(i % 3)), hears_all, NO_CRASH);
-    }
     crash(server_at(0));
     ck_assert_uint_eq(server_at(1)->self->n_members, 3);
     ck_assert_ptr_null(server_at(1)->members);
@@ -177,9 +170,8 @@ END_TEST
 /* Each has written its document before it hears of any other. */
 static void prepare_all(void)
 {
-    for (size_t i = 0; i < server_count; i++) {
+    for (size_t i = 0; i < server_count; i++)
         step(&servers[i], hears_nobody, NO_CRASH);
-    }
 }
 
 START_TEST(two_servers_with_one_id_are_refused)
@@ -188,9 +180,8 @@ START_TEST(two_servers_with_one_id_are_refused)
     prepare_all();
     settle();
     ck_assert_uint_eq(count_started(), 0);
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < 3; i++)
         check_refused(server_at(i), "two servers have the id 2");
-    }
 }
 END_TEST
 
@@ -210,9 +201,8 @@ START_TEST(more_servers_than_expected_are_refused)
 {
     three_servers();
     add_server(4, 3);
-    for (size_t i = 0; i < 4; i++) {
+    for (size_t i = 0; i < 4; i++)
         step(server_at(i), hears_all, NO_CRASH);
-    }
     settle();
     ck_assert_uint_eq(count_started(), 0);
     check_refused(server_at(0), "4 servers answer, and --bootstrap-expect is 3");
@@ -234,20 +224,17 @@ END_TEST
 START_TEST(nothing_is_written_that_contradicts_what_another_has_written)
 {
     three_servers();
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < 6; i++)
         step(server_at((size_t)(i % 3)), hears_all, NO_CRASH);
-    }
     crash(server_at(2));
     struct server *fourth = add_server(4, 3);
     step(fourth, hears_all, NO_CRASH);
     step(fourth, hears_all, NO_CRASH);
     check_refused(fourth, "has agreed on other first servers");
     ck_assert_ptr_null(strstr(fourth->disk, "members\":[{"));
-    for (int round = 0; round < 5; round++) {
-        for (size_t i = 0; i < 3; i++) {
+    for (int round = 0; round < 5; round++)
+        for (size_t i = 0; i < 3; i++)
             step(server_at(i), hears_all, NO_CRASH);
-        }
-    }
     ck_assert_uint_eq(count_started(), 3);
     check_same_members();
 }
@@ -268,9 +255,8 @@ END_TEST
 START_TEST(a_server_that_runs_alone_is_not_joined_by_others)
 {
     add_server(1, 1), add_server(2, 3), add_server(3, 3);
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 3; i++)
         step(server_at(0), hears_nobody, NO_CRASH);
-    }
     settle();
     ck_assert_uint_eq(count_started(), 1);
     check_refused(server_at(1), "runs already, without this server");
@@ -281,9 +267,8 @@ END_TEST
 START_TEST(an_address_that_changed_after_others_agreed_on_it_is_noticed)
 {
     three_servers();
-    for (int i = 0; i < 5; i++) {
+    for (int i = 0; i < 5; i++)
         step(server_at((size_t)(i % 3)), hears_all, NO_CRASH);
-    }
     ck_assert_uint_eq(server_at(0)->self->n_members, 3);
     struct server *third = server_at(2);
     ck_assert_uint_eq(third->self->n_members, 0);
@@ -315,9 +300,8 @@ static void run_random(uint32_t seed)
 {
     dice = g_rand_new_with_seed(seed);
     unsigned count = (unsigned)g_rand_int_range(dice, 1, SERVERS_MAX);
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < count; i++)
         add_server(100 - 7 * i, count);
-    }
     int steps = g_rand_int_range(dice, 0, 60 * (int)count);
     for (int i = 0; i < steps; i++) {
         struct server *server = server_at((size_t)g_rand_int_range(dice, 0, (int)count));
@@ -343,9 +327,8 @@ static void run_random(uint32_t seed)
 
 START_TEST(random_runs_start_all_with_the_same_members)
 {
-    for (uint32_t seed = 0; seed < 25; seed++) {
+    for (uint32_t seed = 0; seed < 25; seed++)
         run_random((uint32_t)_i * 25 + seed);
-    }
 }
 END_TEST
 
@@ -366,9 +349,8 @@ static void run_wrong(uint32_t seed)
             crash(server);
             server->refused = false; /* somebody starts it once more */
             server->started = false;
-            if (server->disk != NULL && strstr(server->disk, BOOTSTRAP_INITIALISED) != NULL) {
+            if (server->disk != NULL && strstr(server->disk, BOOTSTRAP_INITIALISED) != NULL)
                 server->started = true;
-            }
         } else {
             step(server, hears_sometimes, chance < 80 ? BEFORE_WRITE : NO_CRASH);
         }
@@ -376,7 +358,7 @@ static void run_wrong(uint32_t seed)
     for (size_t i = 0; i < server_count; i++) {
         for (size_t j = 0; j < i; j++) {
             const struct server *a = &servers[i], *b = &servers[j];
-            if (a->members == NULL || b->members == NULL) { continue; }
+            if (a->members == NULL || b->members == NULL) continue;
             if (strstr(a->members, b->raft) != NULL || strstr(b->members, a->raft) != NULL) {
                 ck_assert_msg(strcmp(a->members, b->members) == 0, "seed %u: '%s' and '%s'", seed,
                               a->members, b->members);
@@ -389,9 +371,8 @@ static void run_wrong(uint32_t seed)
 
 START_TEST(wrong_flags_never_split_those_who_know_each_other)
 {
-    for (uint32_t seed = 0; seed < 25; seed++) {
+    for (uint32_t seed = 0; seed < 25; seed++)
         run_wrong((uint32_t)_i * 25 + seed);
-    }
 }
 END_TEST
 

@@ -13,9 +13,8 @@ static void watch(struct leases *leases, unsigned alive, uint64_t from, uint64_t
             leases_grant(leases, name, state_node(state, name)->session, now);
         }
         reconciler_watch_nodes(reconciler, state, leases, now, commands);
-        for (guint i = 0; i < commands->len; i++) {
+        for (guint i = 0; i < commands->len; i++)
             apply_code(state, g_ptr_array_index(commands, i));
-        }
         while (round_at(now) > 0) {}
     }
 }
@@ -112,9 +111,8 @@ START_TEST(those_that_went_just_before_count)
 {
     struct leases *leases = add_nodes(6);
     const char *const late[] = {"n5", "n6"};
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < 2; i++)
         leases_grant(leases, late[i], state_node(state, late[i])->session, 2500);
-    }
     watch(leases, 2, 1000, 4500); /* n3 is over at 4160, n4 at 4360; n5 and n6 are silent only since
                                      4300: two of six, three, then four */
     ck_assert_uint_ne(reconciler_held_until_ms(reconciler), 0);

@@ -155,7 +155,7 @@ static void count_choices(unsigned of, unsigned counts[4], GPtrArray *nodes)
             scheduler_choose(scheduler, state_child(state, name), reason, sizeof reason);
         ck_assert_ptr_nonnull(node);
         counts[node->name[1] - '1']++;
-        if (nodes != NULL) { g_ptr_array_add(nodes, g_strdup(node->name)); }
+        if (nodes != NULL) g_ptr_array_add(nodes, g_strdup(node->name));
     }
     scheduler_free(scheduler);
 }
@@ -179,13 +179,12 @@ START_TEST(a_ring_moves_few_names_when_a_node_comes)
         put_placed(name, BROOD__PLACEMENT__STRATEGY__RING, NULL, NULL);
     }
     count_choices(400, counts, before);
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 3; i++)
         ck_assert_msg(counts[i] > 90 && counts[i] < 180, "n%d has %u", i + 1, counts[i]);
-    }
     add_weighted("n4", 1);
     count_choices(400, counts, after);
     for (guint i = 0; i < 400; i++) {
-        if (strcmp(before->pdata[i], after->pdata[i]) == 0) { continue; }
+        if (strcmp(before->pdata[i], after->pdata[i]) == 0) continue;
         ck_assert_str_eq(after->pdata[i], "n4"); /* none goes from an old node to another old one */
         moved++;
     }
@@ -277,9 +276,8 @@ END_TEST
 void observe(void)
 {
     const struct events *events = state_events(state);
-    for (; observed < events_end_position(events); observed++) {
+    for (; observed < events_end_position(events); observed++)
         reconciler_observe(reconciler, events_at(events, observed));
-    }
 }
 
 /* One round; its commands are applied. Returns how many there were. */
@@ -403,15 +401,11 @@ START_TEST(a_node_without_renewals_is_silent_then_lost_then_its_children_move)
         g_autoptr(GPtrArray) commands = g_ptr_array_new();
         leases_grant(leases, "n2", state_node(state, "n2")->session, now);
         reconciler_watch_nodes(reconciler, state, leases, now, commands);
-        for (guint i = 0; i < commands->len; i++) {
+        for (guint i = 0; i < commands->len; i++)
             apply_code(state, g_ptr_array_index(commands, i));
-        }
-        if (silent == 0 && state_node(state, "n1")->state == BROOD__NODE_STATE__NODE_SILENT) {
+        if (silent == 0 && state_node(state, "n1")->state == BROOD__NODE_STATE__NODE_SILENT)
             silent = now;
-        }
-        if (lost == 0 && state_node(state, "n1")->state == BROOD__NODE_STATE__NODE_LOST) {
-            lost = now;
-        }
+        if (lost == 0 && state_node(state, "n1")->state == BROOD__NODE_STATE__NODE_LOST) lost = now;
     }
     ck_assert_uint_eq(silent, 1800);
     ck_assert_uint_eq(lost, 3600); /* 3060 + 500, at the next look */
@@ -432,9 +426,8 @@ static void ck_same_work(const struct reconciler *kept)
     g_autoptr(GPtrArray) b = reconciler_work(rebuilt);
     ck_assert_uint_eq(none->len, 0); /* nothing that the kept one has overlooked */
     ck_assert_uint_eq(a->len, b->len);
-    for (guint i = 0; i < a->len; i++) {
+    for (guint i = 0; i < a->len; i++)
         ck_assert_str_eq(g_ptr_array_index(a, i), g_ptr_array_index(b, i));
-    }
     reconciler_free(rebuilt);
 }
 

@@ -54,9 +54,8 @@ static size_t size;
 
 static void put(uint64_t value, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         bytes[size++] = (uint8_t)(value >> (8 * i));
-    }
 }
 
 /* A batch of `count` entries of 16 bytes each. Returns its place. */
@@ -65,13 +64,11 @@ static size_t put_batch(uint64_t count)
     size_t start = size, header = size + 8;
     size += 8;
     put(count, 8);
-    for (uint64_t i = 0; i < count; i++) {
+    for (uint64_t i = 0; i < count; i++)
         put(7, 8), put(1, 1), put(0, 3), put(16, 4);
-    }
     size_t data = size;
-    for (uint64_t i = 0; i < 2 * count; i++) {
+    for (uint64_t i = 0; i < 2 * count; i++)
         put(0x0102030405060708, 8);
-    }
     size_t end = size;
     size = start;
     put(raft_crc32(bytes + header, data - header, 0), 4);
@@ -126,11 +123,8 @@ START_TEST(what_is_flipped_before_the_last_batch_is_damage)
     for (size_t at = 0; at < end; at++) {
         bytes[at] ^= 0x41;
         const char *fault = read_open(&count);
-        if (at < last) {
-            ck_assert_msg(fault != NULL, "byte %zu is not missed", at);
-        } else {
-            ck_assert_msg(count == 5, "byte %zu: %u entries", at, count);
-        }
+        if (at < last) ck_assert_msg(fault != NULL, "byte %zu is not missed", at);
+        else ck_assert_msg(count == 5, "byte %zu: %u entries", at, count);
         bytes[at] ^= 0x41;
     }
     ck_assert_ptr_null(read_open(&count));

@@ -29,9 +29,8 @@ START_TEST(a_lease_is_over_only_after_the_agents_own_end)
     struct leases *leases = leases_new();
     leases_configure(leases, 10000, 500);
     leases_grant(leases, "n1", 3, 100000);
-    for (uint64_t now = 100000; now < 110700; now += 100) {
+    for (uint64_t now = 100000; now < 110700; now += 100)
         ck_assert_int_eq(look(leases, now), now < 106000 ? LEASE_RUNS : LEASE_SILENT);
-    }
     ck_assert_int_eq(look(leases, 110700), LEASE_OVER); /* T(1 + 2 %) + K */
     ck_assert_uint_eq(leases_end_ms(leases, "n1", 3), 110700);
     ck_assert_uint_eq(leases_end_ms(leases, "n1", 2), 0);
@@ -59,9 +58,8 @@ START_TEST(a_lease_that_was_called_over_does_not_come_back_to_life)
     struct leases *leases = leases_new();
     leases_configure(leases, 3000, 500);
     leases_grant(leases, "n1", 3, 1000);
-    for (uint64_t now = 1100; now < 4560; now += 100) {
+    for (uint64_t now = 1100; now < 4560; now += 100)
         look(leases, now);
-    }
     ck_assert_int_eq(look(leases, 4600), LEASE_OVER);
     /* The proposal that the node is lost is on its way: a renewal that comes now must not give the
      * agent a lease again. */
@@ -83,9 +81,8 @@ START_TEST(a_clock_that_jumped_takes_nobodys_lease)
     ck_assert_int_eq(look(leases, 60000),
                      LEASE_RUNS); /* this process was stopped: renewals wait to be read */
     uint64_t now = 60000;
-    while (look(leases, now) != LEASE_OVER) {
+    while (look(leases, now) != LEASE_OVER)
         now += 100;
-    }
     ck_assert_uint_ge(now, 63560);
     leases_free(leases);
 }
@@ -97,9 +94,8 @@ START_TEST(a_loop_that_waits_for_a_commit_lengthens_nobodys_lease)
     leases_configure(leases, 3000, 500);
     leases_grant(leases, "n1", 3, 1000);
     ck_assert_int_eq(look(leases, 1100), LEASE_RUNS);
-    for (uint64_t now = 1200; now < 4560; now += 100) {
+    for (uint64_t now = 1200; now < 4560; now += 100)
         leases_tick(leases, now); /* what the last look led to is not committed yet */
-    }
     ck_assert_int_eq(look(leases, 4600), LEASE_OVER);
     leases_free(leases);
 }

@@ -21,16 +21,14 @@ static void look(uint64_t now_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     name_leases_look(leases, state, now_ms, commands);
-    for (guint i = 0; i < commands->len; i++) {
+    for (guint i = 0; i < commands->len; i++)
         apply_code(state, g_ptr_array_index(commands, i));
-    }
 }
 
 static void look_from_to(uint64_t from_ms, uint64_t to_ms)
 {
-    for (uint64_t now_ms = from_ms; now_ms <= to_ms; now_ms += 100) {
+    for (uint64_t now_ms = from_ms; now_ms <= to_ms; now_ms += 100)
         look(now_ms);
-    }
 }
 
 static bool is_there(const char *name)
@@ -94,14 +92,12 @@ START_TEST(an_expiry_that_was_lost_is_said_again)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     apply_code(state, put_name("db", "10.0.0.9", 1000));
-    for (uint64_t now_ms = 0; now_ms < 10000; now_ms += 100) {
+    for (uint64_t now_ms = 0; now_ms < 10000; now_ms += 100)
         name_leases_look(leases, state, now_ms, commands);
-    }
     ck_assert_uint_gt(commands->len, 2);
     ck_assert_uint_lt(commands->len, 10);
-    for (guint i = 0; i < commands->len; i++) {
+    for (guint i = 0; i < commands->len; i++)
         apply_code(state, g_ptr_array_index(commands, i));
-    }
     ck_assert(!is_there("db"));
 }
 END_TEST

@@ -23,9 +23,8 @@ START_TEST(an_address_is_a_host_and_a_port)
     ck_assert_str_eq(port, "4701");
     ck_assert(peer_address_split("[2001:db8::1]:65535", host, port));
     ck_assert_str_eq(host, "2001:db8::1");
-    for (size_t i = 0; i < G_N_ELEMENTS(wrong); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(wrong); i++)
         ck_assert_msg(!peer_address_split(wrong[i], host, port), "%s", wrong[i]);
-    }
 }
 END_TEST
 
@@ -36,12 +35,10 @@ START_TEST(loopback_is_told_from_what_only_looks_so)
                                           "127.1:1",         "127.0.0.x:1",
                                           "localhost.com:1", "[::]:1",
                                           "0.0.0.0:1",       "127.0.0.1"};
-    for (size_t i = 0; i < G_N_ELEMENTS(inside); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(inside); i++)
         ck_assert_msg(peer_address_is_loopback(inside[i]), "%s", inside[i]);
-    }
-    for (size_t i = 0; i < G_N_ELEMENTS(outside); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(outside); i++)
         ck_assert_msg(!peer_address_is_loopback(outside[i]), "%s", outside[i]);
-    }
 }
 END_TEST
 
@@ -228,9 +225,8 @@ static void begin(uint64_t type, uint64_t header)
 
 static void zeros(guint count)
 {
-    for (guint i = 0; i < count; i++) {
+    for (guint i = 0; i < count; i++)
         g_byte_array_append(message, (const uint8_t *)"", 1);
-    }
 }
 
 static void entry(uint64_t type, uint64_t size)
@@ -247,9 +243,8 @@ static bool passes(void)
     bool whole = peer_frame_check(frame, message->data, message->len);
     peer_frame_begin(frame);
     bool bytewise = true;
-    for (guint i = 0; i < message->len && bytewise; i++) {
+    for (guint i = 0; i < message->len && bytewise; i++)
         bytewise = peer_frame_check(frame, message->data + i, 1);
-    }
     ck_assert_int_eq(whole, bytewise);
     if (whole) ck_assert_int_eq(frame->part, PEER_FRAME_PREAMBLE); /* nothing is missing */
     g_free(frame);
@@ -337,14 +332,12 @@ static void snapshot(uint64_t members, guint address, uint8_t role, uint64_t pay
     g_byte_array_append(message, (const uint8_t *)"\1", 1);
     number(1);
     number(9);
-    for (guint i = 0; i < address; i++) {
+    for (guint i = 0; i < address; i++)
         g_byte_array_append(message, (const uint8_t *)"a", 1);
-    }
     g_byte_array_append(message, (const uint8_t *)"", 1);
     g_byte_array_append(message, &role, 1);
-    while (message->len < 16 + 40 + members) {
+    while (message->len < 16 + 40 + members)
         zeros(1);
-    }
     g_byte_array_set_size(message, (guint)(16 + 40 + members));
     number(payload);
     zeros(8);

@@ -17,9 +17,8 @@ START_TEST(a_leader_whose_write_fails_says_nothing_more)
     wire_end_append(0, RAFT_IOERR);
     write_value(0, 222, NULL); /* which it must not take, or the servers differ at that place */
     pass(10000);
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 3; i++)
         ck_assert(machines[i].count == 0 || machines[i].values[0] == 111);
-    }
     ck_assert_uint_eq(machines[1].count, 1); /* what the others have stored counts */
     ck_assert_uint_eq(machines[0].count, 0);
     ck_assert(raft_guard_is_frozen(guards[0]));
@@ -212,9 +211,8 @@ START_TEST(nothing_is_deleted_while_a_snapshot_is_written)
     }
     silence_from(0, 1);
     silence_from(0, 2);
-    for (uint64_t value = 21; value <= 23; value++) {
+    for (uint64_t value = 21; value <= 23; value++)
         ck_assert_int_eq(write_value(0, value, NULL), 0);
-    }
     pass(60);
     raft_index tail = raft_last_index(raft_of(0));
     raft_fixture_kill(&fixture, 0);

@@ -42,17 +42,15 @@ START_TEST(a_follower_acknowledges_only_what_was_compared)
     /* Three entries reach nobody but their leader. */
     silence_from(0, 1);
     silence_from(0, 2);
-    for (uint64_t value = 1; value <= 3; value++) {
+    for (uint64_t value = 1; value <= 3; value++)
         ck_assert_int_eq(write_value(0, value, NULL), 0);
-    }
     pass(60);
     raft_index tail = raft_last_index(raft_of(0)), common = tail - 3;
     raft_fixture_kill(&fixture, 0);
     raft_fixture_set_randomized_election_timeout(&fixture, 1, 1000);
     raft_fixture_set_randomized_election_timeout(&fixture, 2, 1999);
-    while (raft_state(raft_of(1)) != RAFT_LEADER) {
+    while (raft_state(raft_of(1)) != RAFT_LEADER)
         raft_fixture_step(&fixture);
-    }
     /* Its first, empty messages are on their way when it gets an entry of its own. */
     raft_fixture_revive(&fixture, 0);
     ck_assert_uint_le(raft_last_index(raft_of(1)), common + 1);
@@ -135,16 +133,14 @@ static struct raft_heap keeping_heap = {
 
 static void only_2_hears(unsigned from)
 {
-    for (unsigned i = 0; i < 5; i++) {
+    for (unsigned i = 0; i < 5; i++)
         if (i != from && i != 2) silence_from(from, i);
-    }
 }
 
 static void campaigns_first(unsigned first)
 {
-    for (unsigned i = 0; i < 5; i++) {
+    for (unsigned i = 0; i < 5; i++)
         raft_fixture_set_randomized_election_timeout(&fixture, i, i == first ? 1000 : 1999);
-    }
 }
 
 START_TEST(an_entry_that_comes_back_while_it_is_written_is_counted_once)
@@ -169,17 +165,15 @@ START_TEST(an_entry_that_comes_back_while_it_is_written_is_counted_once)
     ck_assert_uint_ne(term_at(2, index), term); /* it gave way … */
     raft_fixture_kill(&fixture, 1);
     campaigns_first(0);
-    for (unsigned i = 1; i < 5; i++) {
+    for (unsigned i = 1; i < 5; i++)
         if (i != 2) raft_fixture_desaturate(&fixture, 0, i);
-    }
     raft_fixture_revive(&fixture, 0);
     while (raft_of(0)->current_term == term || raft_state(raft_of(0)) != RAFT_LEADER) {
         ck_assert_uint_lt(raft_fixture_time(&fixture), 60000);
         raft_fixture_step(&fixture);
     }
-    for (int i = 0; i < 40 && term_at(2, index) != term; i++) {
+    for (int i = 0; i < 40 && term_at(2, index) != term; i++)
         raft_fixture_step(&fixture); /* … and comes back */
-    }
     wire_end_append(2, 0);
     pass(3000);
     ck_assert_uint_eq(term_at(2, index), term);

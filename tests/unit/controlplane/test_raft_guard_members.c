@@ -35,9 +35,8 @@ START_TEST(a_snapshot_names_committed_members_only)
     while (raft_of(0)->commit_index < change) {
         ck_assert_uint_lt(raft_fixture_time(&fixture), 60000);
         raft_fixture_step(&fixture);
-        for (unsigned i = 0; i < 3; i++) {
+        for (unsigned i = 0; i < 3; i++)
             ck_assert(wires[i].snapshot_index >= change || wires[i].snapshot_members <= 3);
-        }
     }
     for (uint64_t value = 13; value <= 30; value++) { /* and then they are taken again */
         ck_assert_int_eq(write_value(0, value, NULL), 0);
@@ -122,9 +121,8 @@ START_TEST(members_are_not_taken_back_with_those_that_came_after_them)
     raft_index committed = add_a_server();
     pass(300);
     ck_assert_uint_ge(raft_of(0)->commit_index, committed);
-    for (unsigned i = 1; i < 4; i++) {
+    for (unsigned i = 1; i < 4; i++)
         silence_from(0, i);
-    }
     raft_index taken_back = add_a_server();
     wires[0].hide_commit = wires[1].hide_commit = true;
     raft_fixture_desaturate(&fixture, 0, 4);
@@ -184,9 +182,8 @@ static void write_until_a_snapshot(void)
 
 static bool has_applied(unsigned i, uint64_t value)
 {
-    for (uint64_t k = 0; k < machines[i].count; k++) {
+    for (uint64_t k = 0; k < machines[i].count; k++)
         if (machines[i].values[k] == value) return true;
-    }
     return false;
 }
 
@@ -231,9 +228,8 @@ START_TEST(who_installs_a_snapshot_is_not_elected_by_the_members_before_it)
     begin_install(2);
     raft_fixture_kill(&fixture, 0);
     raft_fixture_revive(&fixture, 1);
-    for (unsigned i = 1; i < 5; i++) {
+    for (unsigned i = 1; i < 5; i++)
         raft_fixture_set_randomized_election_timeout(&fixture, i, i == 2 ? 1000 : 1999);
-    }
     pass(10000);
     wire_end_install(2, 0);
     pass(40000); /* the new leader waits 30 s for the snapshot that it sent meanwhile */

@@ -19,9 +19,8 @@ START_TEST(entries_of_older_terms_are_committed_with_one_of_the_own)
     raft_fixture_set_randomized_election_timeout(&fixture, 2, 1990);
     await_leader(1);
     const struct raft *raft = raft_of(1);
-    while (raft->commit_index <= before && raft_fixture_time(&fixture) < 60000) {
+    while (raft->commit_index <= before && raft_fixture_time(&fixture) < 60000)
         raft_fixture_step(&fixture);
-    }
     ck_assert_uint_gt(raft->commit_index, before); /* it does get committed */
     ck_assert_uint_eq(term_at(1, raft->commit_index), raft->current_term);
     close_cluster();
@@ -45,9 +44,8 @@ START_TEST(what_all_have_of_an_older_term_waits_for_one_of_the_own)
     raft_fixture_set_randomized_election_timeout(&fixture, 2, 1990);
     await_leader(1);
     const struct raft *raft = raft_of(1);
-    while (raft->commit_index <= before && raft_fixture_time(&fixture) < 60000) {
+    while (raft->commit_index <= before && raft_fixture_time(&fixture) < 60000)
         raft_fixture_step(&fixture);
-    }
     ck_assert_uint_gt(raft->commit_index, before);
     ck_assert_uint_eq(term_at(1, raft->commit_index), raft->current_term);
     close_cluster();
@@ -88,17 +86,15 @@ START_TEST(what_was_applied_is_never_replaced)
     open_cluster(5);
     raft_fixture_elect(&fixture, 0);
     pass(600);
-    for (unsigned i = 2; i < 5; i++) {
+    for (unsigned i = 2; i < 5; i++)
         silence_from(0, i);
-    }
     ck_assert_int_eq(write_value(0, 7, NULL), 0);
     pass(50); /* servers 0 and 1 have it */
     set_alive(0, false);
     set_alive(1, false);
     unsigned rival = await_leader_among(0x1c, raft_of(0)->current_term);
-    for (unsigned i = 0; i < 5; i++) {
+    for (unsigned i = 0; i < 5; i++)
         if (i != rival && raft_fixture_alive(&fixture, i)) silence_from(rival, i);
-    }
     ck_assert_int_eq(write_value(rival, 9, NULL), 0);
     pass(50); /* it alone has that */
     set_alive(rival, false);
@@ -106,9 +102,8 @@ START_TEST(what_was_applied_is_never_replaced)
     set_alive(1, true);
     unsigned third = await_leader_among(all_but(rival), raft_of(rival)->current_term);
     raft_time end = raft_fixture_time(&fixture) + 5000;
-    while (machines[third].count == 0 && raft_fixture_time(&fixture) < end) {
+    while (machines[third].count == 0 && raft_fixture_time(&fixture) < end)
         raft_fixture_step(&fixture);
-    }
     unsigned other = third == 0 ? 1 : 0;
     set_alive(third, false);
     if (third < 2) set_alive(other, false);
@@ -162,9 +157,8 @@ START_TEST(writes_are_committed_while_others_keep_coming)
     unsigned submitted = 0, committed = 0;
     memset(noted, 0, sizeof noted);
     open_cluster(3);
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 3; i++)
         raft_fixture_set_disk_latency(&fixture, i, 1);
-    }
     raft_fixture_elect(&fixture, 0);
     pass(500);
     raft_time next = raft_fixture_time(&fixture);
@@ -175,9 +169,8 @@ START_TEST(writes_are_committed_while_others_keep_coming)
         submitted++;
         next += 5; /* a round trip takes 30 ms */
     }
-    for (unsigned i = 0; i < submitted; i++) {
+    for (unsigned i = 0; i < submitted; i++)
         committed += noted[i] == 1;
-    }
     ck_assert_uint_ge(committed, 45);
     close_cluster();
 }

@@ -219,7 +219,7 @@ static char *step(struct rebalance *rebalance, uint64_t now_ms)
     rebalance_look(rebalance, state, now_ms, commands);
     for (guint i = 0; i < commands->len; i++) {
         Brood__Command *command = g_ptr_array_index(commands, i);
-        if (i > 0) { g_string_append_c(text, ' '); }
+        if (i > 0) g_string_append_c(text, ' ');
         g_string_append(text, command->kind_case == BROOD__COMMAND__KIND_REBALANCE
                                   ? "done"
                                   : command->child_request->name);
@@ -339,9 +339,8 @@ START_TEST(one_that_is_asked_for_its_state_already_is_not_planned_for)
 {
     static const char *const names[] = {"a-0", "a-1"};
     add_node("n1", "a"), add_node("n2", "b");
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < 2; i++)
         run_as(put_channel_child(names[i]), "n1");
-    }
     for (int i = 0; i < 2; i++) { /* to no node in particular */
         Brood__Command *move = child_request(names[i], BROOD__CHILD_REQUEST__KIND__MOVE, NULL);
         ck_assert_int_eq(apply_code(state, move), FAULT_NONE);

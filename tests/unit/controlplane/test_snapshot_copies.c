@@ -70,14 +70,12 @@ START_TEST(a_disk_that_hangs_is_told_until_a_copy_is_stored)
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     g_mutex_lock(&disk);
     struct snapshot_copies *copies = snapshot_copies_open(&loop, NULL, 1, &options);
-    while (told.trouble[0] == '\0') {
+    while (told.trouble[0] == '\0')
         uv_run(&loop, UV_RUN_ONCE);
-    }
     ck_assert_ptr_nonnull(strstr(told.trouble, "'/mnt/backup' hangs"));
     g_mutex_unlock(&disk);
-    while (told.trouble[0] != '\0') {
+    while (told.trouble[0] != '\0')
         uv_run(&loop, UV_RUN_ONCE);
-    }
     ck_assert_uint_ne(told.newest_ms, 0);
     snapshot_copies_close(copies);
     uv_run(&loop, UV_RUN_DEFAULT);

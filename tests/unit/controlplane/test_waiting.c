@@ -63,9 +63,8 @@ static clock_t time_of_choices(const char *name)
     struct scheduler *scheduler = scheduler_new(state);
     const struct child *child = state_child(state, name);
     clock_t begun = clock();
-    for (int i = 0; i < 100; i++) {
+    for (int i = 0; i < 100; i++)
         scheduler_choose(scheduler, child, reason, sizeof reason);
-    }
     clock_t spent = clock() - begun;
     scheduler_free(scheduler);
     return spent;

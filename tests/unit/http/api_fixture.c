@@ -133,7 +133,7 @@ static void remove_tree(const char *path)
         g_autofree char *inner = g_build_filename(path, name, NULL);
         remove_tree(inner);
     }
-    if (entries != NULL) { g_dir_close(entries); }
+    if (entries != NULL) g_dir_close(entries);
     g_remove(path);
 }
 
@@ -206,7 +206,9 @@ void send_text(int fd, const char *text)
     size_t size = strlen(text);
     while (size > 0) {
         ssize_t sent = send(fd, text, size, MSG_NOSIGNAL);
-        if (sent <= 0) { return; } /* it has answered and closed: the answer tells */
+        if (sent <= 0) {
+            return;
+        } /* it has answered and closed: the answer tells */
         text += sent;
         size -= (size_t)sent;
     }
@@ -221,7 +223,7 @@ static bool receive(int fd, GString *text, int patience_ms)
 
     ck_assert_msg(poll(&ready, 1, patience_ms) == 1, "nothing came; so far:\n%s", text->str);
     size = recv(fd, part, sizeof part, 0);
-    if (size <= 0) { return false; }
+    if (size <= 0) return false;
     g_string_append_len(text, part, size);
     return true;
 }
@@ -229,9 +231,8 @@ static bool receive(int fd, GString *text, int patience_ms)
 char *read_until(int fd, const char *wanted)
 {
     GString *text = g_string_new(NULL);
-    while (strstr(text->str, wanted) == NULL) {
+    while (strstr(text->str, wanted) == NULL)
         ck_assert_msg(receive(fd, text, PATIENCE_MS), "ended without '%s':\n%s", wanted, text->str);
-    }
     return g_string_free(text, FALSE);
 }
 
@@ -302,7 +303,7 @@ struct answer *expect_problem(const char *code, const char *field, const char *m
                   path, code, answer->body);
     ck_assert_str_eq(header(answer, "Content-Type"), "application/problem+json");
     ck_assert_uint_eq((unsigned)number_of(answer->json, "status"), answer->status);
-    if (field != NULL) { ck_assert_str_eq(text_of(answer->json, "field"), field); }
+    if (field != NULL) ck_assert_str_eq(text_of(answer->json, "field"), field);
     ck_assert_str_ne(text_of(answer->json, "detail"), "");
     return answer;
 }
@@ -340,7 +341,7 @@ void wait_for_waiting(unsigned count)
         const struct answer *answer = ask("GET", "/metrics", "", NULL);
         const char *at = strstr(answer->body, gauge);
         ck_assert_ptr_nonnull(at);
-        if (g_ascii_strtod(at + strlen(gauge), NULL) >= count) { return; }
+        if (g_ascii_strtod(at + strlen(gauge), NULL) >= count) return;
         g_usleep(10000);
     }
     ck_abort_msg("%u requests do not wait", count);
@@ -368,7 +369,7 @@ const char *header(const struct answer *answer, const char *name)
     static char value[512];
     g_autofree char *line = g_strdup_printf("\r\n%s:", name);
     const char *at = strstr(answer->head, line);
-    if (at == NULL) { return NULL; }
+    if (at == NULL) return NULL;
     at += strlen(line);
     g_strlcpy(value, at, MIN(sizeof value, strcspn(at, "\r") + 1));
     return g_strstrip(value);

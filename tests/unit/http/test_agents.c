@@ -44,7 +44,7 @@ static const cJSON *assignment_of(const char *name, uint64_t after)
         const cJSON *item = NULL;
         cJSON_ArrayForEach(item, cJSON_GetObjectItem(answer->json, "assignments"))
         {
-            if (strcmp(text_of(item, "spec/name"), name) == 0) { return item; }
+            if (strcmp(text_of(item, "spec/name"), name) == 0) return item;
         }
         after = (uint64_t)number_of(answer->json, "index");
     }
@@ -151,7 +151,7 @@ START_TEST(waiting_ends_with_the_reason_when_it_cannot_be)
     asked = ask_later("DELETE", "/v1/children/web?wait&timeout_ms=10000", NULL);
     for (int i = 0; i < 100 && !asked_is_done(asked); i++) {
         answer = expect(200, "GET", "/v1/children/web", NULL);
-        if (strstr(text_of(answer->json, "reason"), "removed") != NULL) { break; }
+        if (strstr(text_of(answer->json, "reason"), "removed") != NULL) break;
     }
     report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
     ck_assert_uint_eq(asked_answer(asked)->status, 204);

@@ -42,7 +42,7 @@ static char *read_request(int fd)
             return body;
         }
         ssize_t size = read(fd, buffer, sizeof buffer);
-        if (size <= 0) { break; }
+        if (size <= 0) break;
         g_string_append_len(text, buffer, size);
     }
     g_string_free(text, TRUE);
@@ -59,7 +59,7 @@ static void serve(int fd)
     agent.heard = body;
     answer = g_strdup(agent.answer);
     g_mutex_unlock(&agent.mutex);
-    if (answer != NULL && write(fd, answer, strlen(answer)) < 0) { return; }
+    if (answer != NULL && write(fd, answer, strlen(answer)) < 0) return;
 }
 
 static void *run_agent(void *data)
@@ -67,9 +67,9 @@ static void *run_agent(void *data)
     (void)data;
     while (!g_atomic_int_get(&agent.ends)) {
         struct pollfd polled = {.fd = agent.fd, .events = POLLIN};
-        if (poll(&polled, 1, 50) <= 0) { continue; }
+        if (poll(&polled, 1, 50) <= 0) continue;
         int fd = accept(agent.fd, NULL, NULL);
-        if (fd < 0) { continue; }
+        if (fd < 0) continue;
         serve(fd);
         close(fd);
     }

@@ -64,7 +64,7 @@ static const cJSON *resolve(const cJSON *item)
 {
     const char *reference = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(item, "$ref"));
     const cJSON *found = description;
-    if (reference == NULL) { return item; }
+    if (reference == NULL) return item;
     g_auto(GStrv) parts = g_strsplit(reference, "/", -1);
     for (char **part = parts + 1; *part != NULL; part++) {
         found = cJSON_GetObjectItemCaseSensitive(found, *part);
@@ -75,9 +75,8 @@ static const cJSON *resolve(const cJSON *item)
 
 static bool is_in(const char *const *list, const char *name)
 {
-    for (; *list != NULL; list++) {
-        if (strcmp(*list, name) == 0) { return true; }
-    }
+    for (; *list != NULL; list++)
+        if (strcmp(*list, name) == 0) return true;
     return false;
 }
 
@@ -88,14 +87,13 @@ START_TEST(every_query_parameter_is_described)
             cJSON_GetObjectItemCaseSensitive(operation_of(&routes[i]), "parameters");
         const cJSON *item = NULL;
         size_t own = 0;
-        while (routes[i].parameters[own] != NULL) {
+        while (routes[i].parameters[own] != NULL)
             own++;
-        }
         cJSON_ArrayForEach(item, parameters)
         {
             const cJSON *parameter = resolve(item);
             const char *name = text_of(parameter, "name");
-            if (strcmp(text_of(parameter, "in"), "query") != 0) { continue; }
+            if (strcmp(text_of(parameter, "in"), "query") != 0) continue;
             if (is_in(routes[i].parameters, name)) {
                 own--;
             } else {
@@ -133,11 +131,11 @@ static char *target_of(const char *pattern, const cJSON *operation)
     cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(operation, "parameters"))
     {
         const char *example = text_of(item, "example");
-        if (example == NULL) { continue; }
+        if (example == NULL) continue;
         g_autofree char *braces = g_strdup_printf("{%s}", text_of(item, "name"));
         g_string_replace(path, braces, example, 1);
     }
-    if (query != NULL) { g_string_append_printf(path, "?%s", query); }
+    if (query != NULL) g_string_append_printf(path, "?%s", query);
     return g_string_free(path, FALSE);
 }
 
@@ -170,9 +168,8 @@ START_TEST(every_operation_answers_as_described)
         {
             cJSON_ArrayForEach(operation, path)
             {
-                if ((strcmp(operation->string, "delete") == 0) == (removing == 1)) {
+                if ((strcmp(operation->string, "delete") == 0) == (removing == 1))
                     try_operation(path->string, operation->string, operation);
-                }
             }
         }
     }

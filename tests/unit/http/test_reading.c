@@ -29,7 +29,7 @@ static uint64_t settled_index(void)
         {
             settled = settled && *text_of(item, "reason") != '\0';
         }
-        if (settled) { return index_of(answer); }
+        if (settled) return index_of(answer);
         usleep(20000);
     }
     ck_abort_msg("the children do not settle");
@@ -56,9 +56,8 @@ START_TEST(a_blocking_query_answers_when_its_own_result_changes)
     wait_for_waiting(3);
     touch("db"); /* another's */
     usleep(100000);
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < 3; i++)
         ck_assert(!asked_is_done(asked[i]));
-    }
     touch("web");
     for (size_t i = 0; i < 3; i++) {
         struct answer *answer = asked_answer(asked[i]);
@@ -208,20 +207,16 @@ START_TEST(many_connections_are_all_answered)
     enum { connections = 256 };
     int fds[connections];
     touch("web");
-    for (int i = 0; i < connections; i++) {
+    for (int i = 0; i < connections; i++)
         fds[i] = api_connect();
-    }
     for (int round = 0; round < 3; round++) {
-        for (int i = 0; i < connections; i++) {
+        for (int i = 0; i < connections; i++)
             send_text(fds[i], "GET /v1/names/web?stale HTTP/1.1\r\nHost: x\r\n\r\n");
-        }
-        for (int i = 0; i < connections; i++) {
+        for (int i = 0; i < connections; i++)
             free(read_until(fds[i], "\"external\":false}"));
-        }
     }
-    for (int i = 0; i < connections; i++) {
+    for (int i = 0; i < connections; i++)
         close(fds[i]);
-    }
 }
 END_TEST
 

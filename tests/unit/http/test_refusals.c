@@ -43,9 +43,8 @@ static const struct {
 
 START_TEST(queries)
 {
-    for (size_t i = 0; i < G_N_ELEMENTS(bad_queries); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(bad_queries); i++)
         expect_problem(bad_queries[i].code, bad_queries[i].field, "GET", bad_queries[i].path, NULL);
-    }
 }
 END_TEST
 
@@ -168,9 +167,8 @@ START_TEST(a_write_whose_client_has_gone_is_not_begun)
 
     ck_assert_int_eq(send(fd, text, sizeof text - 1, MSG_MORE), sizeof text - 1);
     ck_assert_int_eq(shutdown(fd, SHUT_WR), 0); /* with the bytes that waited for more */
-    for (ssize_t size = 0; (size = recv(fd, part, sizeof part, 0)) > 0;) {
+    for (ssize_t size = 0; (size = recv(fd, part, sizeof part, 0)) > 0;)
         g_string_append_len(answer, part, size);
-    }
     close(fd);
     ck_assert_msg(g_str_has_prefix(answer->str, "HTTP/1.1 503 "), "%s", answer->str);
     ck_assert_msg(strstr(answer->str, "nothing was done") != NULL, "%s", answer->str);

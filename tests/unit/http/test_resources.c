@@ -31,9 +31,8 @@ END_TEST
 static void settle(const char *name)
 {
     g_autofree char *path = g_strdup_printf("/v1/children/%s", name);
-    while (text_of(expect(200, "GET", path, NULL)->json, "reason")[0] == '\0') {
+    while (text_of(expect(200, "GET", path, NULL)->json, "reason")[0] == '\0')
         g_usleep(10000);
-    }
 }
 
 static unsigned put_if(const char *condition)

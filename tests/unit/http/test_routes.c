@@ -56,9 +56,8 @@ START_TEST(methods_have_names)
     ck_assert_int_eq(http_method_from_name("HEAD"), HTTP_GET);
     ck_assert_int_eq(http_method_from_name("get"), HTTP_METHODS);
     ck_assert_int_eq(http_method_from_name("BREW"), HTTP_METHODS);
-    for (int method = 0; method < HTTP_METHODS; method++) {
+    for (int method = 0; method < HTTP_METHODS; method++)
         ck_assert_int_eq(http_method_from_name(http_method_name((enum http_method)method)), method);
-    }
 }
 END_TEST
 

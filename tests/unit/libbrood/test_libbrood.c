@@ -54,11 +54,8 @@ static void expect_event(enum brood_kind kind, uint64_t id, const char *value)
     ck_assert_int_eq(event.kind, kind);
     ck_assert_uint_eq(event.id, id);
     char *text = event.value == NULL ? NULL : cJSON_PrintUnformatted(event.value);
-    if (value == NULL) {
-        ck_assert_ptr_null(text);
-    } else {
-        ck_assert_str_eq(text, value);
-    }
+    if (value == NULL) ck_assert_ptr_null(text);
+    else ck_assert_str_eq(text, value);
     cJSON_free(text);
     brood_event_clear(&event);
 }

@@ -25,9 +25,8 @@ static char *random_string(GRand *random)
                                          "=",
                                          "{"};
     GString *string = g_string_new(NULL);
-    for (int left = g_rand_int_range(random, 0, 12); left > 0; left--) {
+    for (int left = g_rand_int_range(random, 0, 12); left > 0; left--)
         g_string_append(string, pieces[g_rand_int_range(random, 0, G_N_ELEMENTS(pieces))]);
-    }
     return g_string_free(string, FALSE);
 }
 
@@ -82,14 +81,10 @@ static void tidy_map(ProtobufCMessage **entries, size_t *count)
 {
     size_t kept = 0;
     json_sort_entries(entries, *count);
-    for (size_t i = 0; i < *count; i++) {
-        if (kept > 0 &&
-            strcmp(json_entry_key(entries[kept - 1]), json_entry_key(entries[i])) == 0) {
+    for (size_t i = 0; i < *count; i++)
+        if (kept > 0 && strcmp(json_entry_key(entries[kept - 1]), json_entry_key(entries[i])) == 0)
             protobuf_c_message_free_unpacked(entries[i], NULL);
-        } else {
-            entries[kept++] = entries[i];
-        }
-    }
+        else entries[kept++] = entries[i];
     *count = kept;
 }
 
@@ -100,9 +95,8 @@ static void random_repeated(GRand *random, const ProtobufCFieldDescriptor *field
     if (count == 0) return;
     size_t size = json_value_size(field);
     char *values = g_malloc0(count * size);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         random_value(random, field, values + i * size);
-    }
     if (json_field_is_map(field)) tidy_map((ProtobufCMessage **)(void *)values, &count);
     JSON_MEMBER(size_t, message, field->quantifier_offset) = count;
     JSON_MEMBER(char *, message, field->offset) = values;

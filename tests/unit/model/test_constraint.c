@@ -169,9 +169,8 @@ START_TEST(what_has_no_order_is_neither_less_nor_more)
 {
     static const char *const odd[] = {"",    "a",  "1a",  "1.", ".5",  "1..2",
                                       "--1", "+1", "1e3", " 1", "0x1", "-"};
-    for (size_t i = 0; i < G_N_ELEMENTS(odd); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(odd); i++)
         ck_assert_msg(!holds_for(odd[i], "x < 5") && !holds_for(odd[i], "x >= 5"), "%s", odd[i]);
-    }
     ck_assert(!holds_for("5", "x <= many") && !holds_for("5", "x > many"));
     ck_assert(!holds("cores < 5")); /* nor what is not there */
 }
@@ -193,9 +192,8 @@ START_TEST(labels_are_keys_that_constraints_can_name)
     struct fault fault;
     memset(long_key, 'k', 64);
     memset(long_value, 'v', 256);
-    for (size_t i = 0; i < G_N_ELEMENTS(labels); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(labels); i++)
         labels[i] = &entry;
-    }
     entry.key = "topology.example/zone_1-A", entry.value = long_value + 1;
     ck_assert(labels_check(labels, LIMIT_LABELS, "/labels", NULL));
     ck_assert(!labels_check(labels, LIMIT_LABELS + 1, "/labels", &fault));

@@ -55,12 +55,10 @@ START_TEST(a_long_text_is_cut_between_characters)
     struct fault fault = {.code = FAULT_NONE};
     for (size_t lead = 0; lead < 4; lead++) {
         GString *text = g_string_new(NULL);
-        for (size_t i = 0; i < lead; i++) {
+        for (size_t i = 0; i < lead; i++)
             g_string_append_c(text, 'a');
-        }
-        while (text->len < 2000) {
+        while (text->len < 2000)
             g_string_append(text, "\xe2\x82\xac");
-        }
         fault_set(&fault, FAULT_INVALID, text->str, "%s", text->str);
         ck_assert(g_utf8_validate(fault.field, -1, NULL));
         ck_assert(g_utf8_validate(fault.detail, -1, NULL));

@@ -123,9 +123,8 @@ END_TEST
 START_TEST(a_key_given_twice_among_many_is_refused)
 {
     g_autoptr(GString) text = g_string_new("{");
-    for (int i = 0; i < 5000; i++) {
+    for (int i = 0; i < 5000; i++)
         g_string_append_printf(text, "\"key-%d\":%d,", i, i);
-    }
     size_t size = text->len;
     g_string_append(text, "\"z\":1}");
     expect_parsed(text->str);
@@ -141,21 +140,18 @@ END_TEST
 START_TEST(nesting_has_a_limit)
 {
     g_autoptr(GString) text = g_string_new(NULL);
-    for (int i = 0; i < LIMIT_JSON_DEPTH; i++) {
+    for (int i = 0; i < LIMIT_JSON_DEPTH; i++)
         g_string_append(text, "[");
-    }
-    for (int i = 0; i < LIMIT_JSON_DEPTH; i++) {
+    for (int i = 0; i < LIMIT_JSON_DEPTH; i++)
         g_string_append(text, "]");
-    }
     expect_parsed(text->str);
     g_string_prepend(text, "[");
     g_string_append(text, "]");
     expect_refused(text->str, text->len, "", "nested too deeply");
     /* A hundred thousand brackets must not be a hundred thousand calls. */
     g_string_truncate(text, 0);
-    for (int i = 0; i < 100000; i++) {
+    for (int i = 0; i < 100000; i++)
         g_string_append(text, "{\"a\":[");
-    }
     expect_refused(text->str, text->len, "", "nested too deeply");
 }
 END_TEST
@@ -164,9 +160,8 @@ START_TEST(a_truncated_document_is_refused_wherever_it_ends)
 {
     g_autofree char *whole =
         json_of("{'name':'web','command':['/bin/sh','\\u00e9'],'shutdown_ms':100,'env':{}}");
-    for (size_t size = 1; size < strlen(whole); size++) {
+    for (size_t size = 1; size < strlen(whole); size++)
         expect_refused(whole, size, "", "this is not JSON");
-    }
 }
 END_TEST
 

@@ -55,9 +55,8 @@ static void expect_round_trip(GRand *random, const ProtobufCMessageDescriptor *t
 START_TEST(random_messages_come_back_byte_for_byte)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
-    for (int turn = 0; turn < 100; turn++) {
+    for (int turn = 0; turn < 100; turn++)
         expect_round_trip(random, types[_i]);
-    }
 }
 END_TEST
 

@@ -25,9 +25,8 @@ START_TEST(what_is_no_signal_has_no_number)
                                       "sigterm",   "SIGTERM ",    "SIGFOO",      "SIGRTMIN+0",
                                       "SIGRTMIN+", "SIGRTMIN+99", "SIGRTMAX-0",  "SIGRTMAX-99",
                                       "SIGRTMAX-", "SIGRTMAX--1", "SIGRTMAX-1x", "SIGRTMAX-001"};
-    for (size_t i = 0; i < G_N_ELEMENTS(bad); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(bad); i++)
         ck_assert_msg(signal_from_name(bad[i]) == 0, "%s", bad[i]);
-    }
     ck_assert_int_eq(signal_from_name(NULL), 0);
     ck_assert_ptr_null(signal_to_name(0));
     ck_assert_ptr_null(signal_to_name(-1));

@@ -60,9 +60,8 @@ START_TEST(names_are_short_and_plain)
                          "a\x7f",
                          "a:b",
                          longer};
-    for (size_t i = 0; i < G_N_ELEMENTS(good); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(good); i++)
         ck_assert_msg(name_is_valid(good[i]), "%s", good[i]);
-    }
     for (size_t i = 0; i < G_N_ELEMENTS(bad); i++) {
         struct fault fault = {.code = FAULT_NONE};
         ck_assert_msg(!name_is_valid(bad[i]), "%s", bad[i]);
@@ -132,9 +131,8 @@ START_TEST(bad_processes_are_refused)
         {"'umask':'0080'", "/umask", "'0080' is not a umask"},
         {"'umask':'-1'", "/umask", "octal"},
     };
-    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
         expect_refused(&refusals[i]);
-    }
 }
 END_TEST
 
@@ -193,9 +191,8 @@ START_TEST(bad_lives_are_refused)
         {"'handoff_timeout_ms':-1", "/handoff_timeout_ms", "between 0"},
         {"'retain_ms':9000000000000000", "/retain_ms", "30 days"},
     };
-    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
         expect_refused(&refusals[i]);
-    }
 }
 END_TEST
 
@@ -229,9 +226,8 @@ START_TEST(bad_places_are_refused)
         {"'logs':{'max_bytes':9007199254740992}", "/logs/max_bytes", "between"},
         {"'logs':{'keep':101}", "/logs/keep", "between 0 and 100"},
     };
-    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
         expect_refused(&refusals[i]);
-    }
 }
 END_TEST
 

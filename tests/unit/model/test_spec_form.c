@@ -200,9 +200,8 @@ static void expect_decided(const ProtobufCMessageDescriptor *type, const char *a
             continue;
         }
         bool decided = false;
-        for (size_t row = 0; row < G_N_ELEMENTS(decisions); row++) {
+        for (size_t row = 0; row < G_N_ELEMENTS(decisions); row++)
             decided = decided || strcmp(decisions[row].field, name) == 0;
-        }
         ck_assert_msg(decided, "does a change of '%s' need another process?", name);
     }
 }

@@ -34,7 +34,7 @@ Brood__Command *child_request(const char *name, Brood__ChildRequest__Kind kind, 
     request->name = g_strdup(name);
     request->kind = kind;
     request->node = g_strdup(node);
-    if (kind == BROOD__CHILD_REQUEST__KIND__SIGNAL) { request->signal = g_strdup("SIGHUP"); }
+    if (kind == BROOD__CHILD_REQUEST__KIND__SIGNAL) request->signal = g_strdup("SIGHUP");
     return command;
 }
 
@@ -110,7 +110,7 @@ Brood__Command *assign(const struct state *state, const char *name, const char *
     item->node = g_strdup(node);
     item->has_session = record != NULL;
     item->session = record != NULL ? record->session : 0;
-    if (node == NULL) { item->reason = g_strdup("no node fits"); }
+    if (node == NULL) item->reason = g_strdup("no node fits");
     command->assign = g_new(Brood__Assign, 1);
     brood__assign__init(command->assign);
     command->assign->n_items = 1;
@@ -190,7 +190,7 @@ struct refresh {
 static bool find_refresh(const struct name_record *record, uint64_t index, void *data)
 {
     struct refresh *refresh = data;
-    if (strcmp(record->name, refresh->name) == 0) { refresh->index = index; }
+    if (strcmp(record->name, refresh->name) == 0) refresh->index = index;
     return true;
 }
 
@@ -236,7 +236,7 @@ static Brood__Command *report_again(const struct state *state, const char *name,
     Brood__Command *command = report(
         state, name, child != NULL ? child->reported_state : BROOD__CHILD_STATE__RUNNING, false);
     *status = command->report->report->children[0];
-    if (child != NULL) { (*status)->incarnation = child->incarnation; }
+    if (child != NULL) (*status)->incarnation = child->incarnation;
     return command;
 }
 
@@ -292,9 +292,8 @@ GByteArray *bytes_of(const struct state *state)
 
 void run_child(struct state *state, const char *name, const char *node)
 {
-    if (state_node(state, node) == NULL) {
+    if (state_node(state, node) == NULL)
         ck_assert_int_eq(apply_code(state, register_node(node, node, "boot")), FAULT_NONE);
-    }
     ck_assert_int_eq(apply_code(state, put_child(name, "/bin/true")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, assign(state, name, node)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, report(state, name, BROOD__CHILD_STATE__RUNNING, false)),

@@ -114,7 +114,7 @@ START_TEST(what_must_exist_is_looked_for_when_the_command_is_applied)
         command->put_child->condition->has_present = true;
         command->put_child->condition->present = true;
         ck_assert_int_eq(apply_code(state, command), round == 0 ? FAULT_PRECONDITION : FAULT_NONE);
-        if (round == 0) { run_child(state, "web", "n1"); }
+        if (round == 0) run_child(state, "web", "n1");
     }
     ck_assert_uint_eq(state_child(state, "web")->generation, 2);
 }
@@ -295,9 +295,8 @@ START_TEST(a_clock_that_jumps_makes_no_key_forgotten)
     apply_result_clear(&first);
     apply_result_clear(&again);
     /* An hour that passes in steps is an hour. */
-    for (uint64_t minute = 1; minute <= 61; minute++) {
+    for (uint64_t minute = 1; minute <= 61; minute++)
         apply_code(state, put_with_key("a", "k5", 5 * hour_ms + minute * 60000));
-    }
     apply_code(state, put_with_key("z", "k6", 5 * hour_ms + 62 * 60000));
     again = apply(state, put_with_key("web", "k1", 5 * hour_ms + 62 * 60000));
     ck_assert_ptr_nonnull(state_child(state, "web"));

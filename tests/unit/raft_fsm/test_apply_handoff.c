@@ -56,9 +56,8 @@ static unsigned count_events(const char *type)
 {
     unsigned count = 0;
     const struct events *events = state_events(state);
-    for (uint64_t at = events_first_position(events); at < events_end_position(events); at++) {
+    for (uint64_t at = events_first_position(events); at < events_end_position(events); at++)
         count += strcmp(events_at(events, at)->type, type) == 0;
-    }
     return count;
 }
 

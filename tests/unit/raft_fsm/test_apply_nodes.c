@@ -265,7 +265,7 @@ static bool has_event(const char *type, const char *name)
     const struct events *events = state_events(state);
     for (uint64_t at = 0; at < events_end_position(events); at++) {
         const struct event *event = events_at(events, at);
-        if (strcmp(event->type, type) == 0 && strcmp(event->name, name) == 0) { return true; }
+        if (strcmp(event->type, type) == 0 && strcmp(event->name, name) == 0) return true;
     }
     return false;
 }

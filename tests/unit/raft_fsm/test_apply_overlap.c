@@ -74,7 +74,7 @@ static Brood__Command *conflict_answer(uint64_t epoch, const char *text, bool en
     command->report->report->session = state_node(state, "n1")->session;
     status->epoch = epoch;
     status->ended = ended;
-    if (ended) { return command; }
+    if (ended) return command;
     status->conflict = g_new(Brood__HandoffAnswer, 1);
     brood__handoff_answer__init(status->conflict);
     status->conflict->has_kind = status->conflict->has_index = true;

@@ -182,9 +182,8 @@ END_TEST
 START_TEST(there_are_not_too_many)
 {
     struct state *state = first_state();
-    for (uint64_t id = 2; id <= 9; id++) {
+    for (uint64_t id = 2; id <= 9; id++)
         apply_code(state, add(id, TOKEN));
-    }
     ck_assert_int_eq(apply_code(state, add(10, TOKEN)), FAULT_LIMIT);
     state_free(state);
 }

@@ -63,20 +63,16 @@ START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
         /* it fills, is emptied, and fills again */
         bool put = (random >> 28) < (step / 5000 % 2 == 0 ? 12 : 2);
         struct child *child = child_of(state, number);
-        if (put) {
-            child_index_put(index, child_ref(child));
-        } else {
-            child_index_remove(index, child->name);
-        }
+        if (put) child_index_put(index, child_ref(child));
+        else child_index_remove(index, child->name);
         count += (size_t)put - (size_t)there[number];
         there[number] = put;
         ck_assert_uint_eq(child_index_count(index), count);
         if (step % 500 == 0) {
             struct walk all = {.count = 0}, rest = {.last = child->name};
             size_t after = 0;
-            for (unsigned i = number + 1; i < NAMES; i++) {
+            for (unsigned i = number + 1; i < NAMES; i++)
                 after += there[i];
-            }
             child_index_each(index, NULL, walk_child, &all);
             child_index_each(index, child->name, walk_child, &rest);
             ck_assert_uint_eq(all.count, count);
@@ -94,9 +90,8 @@ START_TEST(a_copy_keeps_what_the_original_gives_up)
     struct state *state = state_of_many(300);
     struct child_index *index = child_index_new();
     struct walk copied = {.count = 0}, left = {.count = 0};
-    for (unsigned i = 0; i < 300; i++) {
+    for (unsigned i = 0; i < 300; i++)
         child_index_put(index, child_of(state, i));
-    }
     struct child_index *copy = child_index_copy(index);
     for (unsigned i = 0; i < 300; i += 2) {
         struct child *child = child_of(state, i);
@@ -138,11 +133,9 @@ static void change_much(struct state *state, unsigned round)
         char name[32], program[32];
         snprintf(name, sizeof name, "c%05u", (round * 131 + i * 7) % 1500);
         snprintf(program, sizeof program, "/bin/program-%u", round);
-        if (i % 5 == 0) {
+        if (i % 5 == 0)
             quickly(state, child_request(name, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
-        } else {
-            quickly(state, put_child(name, program));
-        }
+        else quickly(state, put_child(name, program));
     }
 }
 

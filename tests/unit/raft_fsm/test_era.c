@@ -41,7 +41,7 @@ static void settle(void)
 static Brood__LiveChild **one_child(const char *name, uint64_t epoch)
 {
     Brood__LiveChild **children = g_new0(Brood__LiveChild *, 1);
-    if (name == NULL) { return children; }
+    if (name == NULL) return children;
     children[0] = g_new(Brood__LiveChild, 1);
     brood__live_child__init(children[0]);
     children[0]->name = g_strdup(name);

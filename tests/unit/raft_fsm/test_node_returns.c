@@ -34,7 +34,8 @@ static void leave(const char *name)
 START_TEST(a_drain_outlives_a_clean_restart_of_the_agent)
 {
     join("n1");
-    ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__DRAIN)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__DRAIN)),
+                     FAULT_NONE);
     leave("n1");
     ck_assert_str_eq(state_node_state_name(state, state_node(state, "n1")), "left");
     join("n1");

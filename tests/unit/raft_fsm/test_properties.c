@@ -14,7 +14,7 @@ static Brood__Command *random_conflict(GRand *random, const struct state *state,
         state, name, (Brood__HandoffAnswer__Kind)g_rand_int_range(random, 0, 4), "\"old\"");
     const struct child *child = state_child(state, name);
     Brood__ChildStatus *status = command->report->report->children[0];
-    if (child == NULL || child->overlap_count == 0) { return command; }
+    if (child == NULL || child->overlap_count == 0) return command;
     const struct node *node = state_node(state, child->overlaps[0].node);
     g_free(command->report->node);
     command->report->node = g_strdup(child->overlaps[0].node);
@@ -34,9 +34,8 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
     case 1: {
         g_snprintf(program, sizeof program, "/bin/%d", g_rand_int_range(random, 0, 3));
         Brood__Command *command = put_child(name, program);
-        if (g_rand_int_range(random, 0, 3) < 2) {
+        if (g_rand_int_range(random, 0, 3) < 2)
             command->put_child->spec->supervisor = g_strdup("shop");
-        }
         if (g_rand_int_range(random, 0, 4) == 0) {
             command->put_child->spec->has_restart = true;
             command->put_child->spec->restart =
@@ -57,9 +56,8 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
             command->put_child->spec->has_channel = true;
             command->put_child->spec->channel = true;
         }
-        if (g_rand_int_range(random, 0, 5) == 0) {
+        if (g_rand_int_range(random, 0, 5) == 0)
             command->idempotency_key = g_strdup_printf("k%d", g_rand_int_range(random, 0, 9));
-        }
         return command;
     }
     case 7:
@@ -146,7 +144,7 @@ static void add_live(Brood__Command *command, const struct state *state, const c
 {
     const struct child *child = state_child(state, name);
     Brood__AgentRegistration *registration = command->register_node->registration;
-    if (child == NULL) { return; }
+    if (child == NULL) return;
     registration->n_children = 1;
     registration->children = g_new0(Brood__LiveChild *, 1);
     registration->children[0] = g_new(Brood__LiveChild, 1);
@@ -166,7 +164,7 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
         const char *ids[] = {"one", "two"}, *boots[] = {"first", "second", "third"};
         Brood__Command *command = register_node(node, ids[g_rand_int_range(random, 0, 2)],
                                                 boots[g_rand_int_range(random, 0, 3)]);
-        if (g_rand_boolean(random)) { add_live(command, state, child); }
+        if (g_rand_boolean(random)) add_live(command, state, child);
         return command;
     }
     if (dice < 4) {
@@ -179,10 +177,9 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
         return g_rand_int_range(random, 0, 6) == 0 ? delete_supervisor("shop")
                                                    : random_supervisor(random);
     }
-    if (dice == 5) { return random_name_command(random, state, child); }
-    if (dice == 6 && g_rand_int_range(random, 0, 4) == 0) {
+    if (dice == 5) return random_name_command(random, state, child);
+    if (dice == 6 && g_rand_int_range(random, 0, 4) == 0)
         return rebalance_command(state, g_rand_boolean(random));
-    }
     return random_child_command(random, state, child);
 }
 
@@ -225,7 +222,7 @@ START_TEST(random_commands_keep_every_promise_of_the_state)
             char name[8];
             g_snprintf(name, sizeof name, "c%d", i);
             const struct child *child = state_child(first, name);
-            if (child == NULL || child->epoch == 0) { continue; }
+            if (child == NULL || child->epoch == 0) continue;
             ck_assert_msg(child->epoch >= epochs[i], "seed %u, step %d: an epoch fell", seed, step);
             epochs[i] = child->epoch;
         }

@@ -102,9 +102,8 @@ START_TEST(a_file_that_was_cut_or_changed_is_refused_and_says_so)
     state_free(state);
     size_t line = strcspn((const char *)bytes->data, "\n") + 1;
     expect_refusal(bytes->data, 0, "it is empty");
-    for (guint cut = 1; cut < bytes->len; cut++) {
+    for (guint cut = 1; cut < bytes->len; cut++)
         expect_refusal(bytes->data, cut, cut < line ? "no snapshot" : "it was cut after");
-    }
     for (guint at = 0; at < bytes->len; at++) {
         g_autofree uint8_t *wrong = g_memdup2(bytes->data, bytes->len);
         wrong[at] ^= 0x55;

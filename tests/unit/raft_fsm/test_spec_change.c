@@ -86,13 +86,12 @@ static void bring_into(enum situation situation)
     ck_assert_int_eq(apply_code(state, put_job("/bin/true")), FAULT_NONE);
     run_on("web", "n1");
     Brood__ChildState end = BROOD__CHILD_STATE__STOPPED;
-    if (situation == RUNS) { return; }
-    if (situation == STOPS || situation == STOPPED) {
+    if (situation == RUNS) return;
+    if (situation == STOPS || situation == STOPPED)
         apply_code(state, child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
-    }
-    if (situation == STOPS) { return; }
-    if (situation == COMPLETED) { end = BROOD__CHILD_STATE__COMPLETED; }
-    if (situation == FAILED) { end = BROOD__CHILD_STATE__FAILED; }
+    if (situation == STOPS) return;
+    if (situation == COMPLETED) end = BROOD__CHILD_STATE__COMPLETED;
+    if (situation == FAILED) end = BROOD__CHILD_STATE__FAILED;
     apply_code(state,
                situation == WAITS ? report_spent(state, "web") : report(state, "web", end, true));
 }
@@ -103,8 +102,8 @@ static Brood__Command *change_by(enum change change)
 {
     Brood__Command *command = put_job(change == COMMAND ? "/bin/false" : "/bin/true");
     Brood__ChildSpec *spec = command->put_child->spec;
-    if (change == DESCRIPTION) { spec->description = g_strdup("another word"); }
-    if (change == PLACE) { require(spec, "zone == b"); }
+    if (change == DESCRIPTION) spec->description = g_strdup("another word");
+    if (change == PLACE) require(spec, "zone == b");
     if (change == BACKOFF) {
         spec->backoff = g_new(Brood__Backoff, 1);
         brood__backoff__init(spec->backoff);
@@ -236,9 +235,7 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
     apply_result_clear(&result);
     const struct child *web = state_child(state, "web");
     ck_assert_int_eq(web->want_down, changes[_i].moves);
-    if (!changes[_i].moves) {
-        ck_assert_ptr_nonnull(strstr(web->reason, "'brood move web' moves it"));
-    }
+    if (!changes[_i].moves) ck_assert_ptr_nonnull(strstr(web->reason, "'brood move web' moves it"));
 }
 END_TEST
 
@@ -271,13 +268,11 @@ START_TEST(siblings_stand_in_the_order_of_the_manifest_however_old_they_are)
     for (size_t i = 0; i < G_N_ELEMENTS(orders); i++) {
         Brood__Command *puts[3];
         size_t count = 0;
-        for (; count < 3 && orders[i][count] != NULL; count++) {
+        for (; count < 3 && orders[i][count] != NULL; count++)
             puts[count] = put_child(orders[i][count], "/bin/true");
-        }
         ck_assert_int_eq(apply_code(state, manifest_of(puts, count)), FAULT_NONE);
-        for (size_t j = 0; j < count; j++) {
-            if (state_child(state, orders[i][j])->node == NULL) { run_on(orders[i][j], "n1"); }
-        }
+        for (size_t j = 0; j < count; j++)
+            if (state_child(state, orders[i][j])->node == NULL) run_on(orders[i][j], "n1");
     }
     ck_assert_int_eq(apply_code(state, report_spent(state, "c")), FAULT_NONE);
     ck_assert(!state_child(state, "b")->want_down && state_child(state, "a")->want_down);

@@ -365,9 +365,8 @@ START_TEST(what_is_too_large_is_refused)
     g_clear_error(&error);
     start = example;
     char *many[LIMIT_EXEC_STRINGS + 2] = {NULL};
-    for (size_t i = 0; i <= LIMIT_EXEC_STRINGS; i++) {
+    for (size_t i = 0; i <= LIMIT_EXEC_STRINGS; i++)
         many[i] = variables[0];
-    }
     start.variables = many;
     ck_assert(!warden_link_start(test.link, &start, &error));
     g_clear_error(&error);
@@ -388,9 +387,8 @@ static ssize_t hear(void *message, size_t size)
 
 START_TEST(what_a_full_socket_does_not_take_is_sent_later_in_order)
 {
-    for (int i = 1; i <= 5000; i++) {
+    for (int i = 1; i <= 5000; i++)
         ck_assert(warden_link_signal(test.link, &example.message.identity, i, NULL));
-    }
     struct warden_signal message;
     for (int i = 1; i <= 5000; i++) {
         ck_assert_int_eq(hear(&message, sizeof message), sizeof message);
@@ -409,16 +407,13 @@ START_TEST(a_lease_does_not_wait_for_a_thousand_starts)
 {
     static char bytes[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
     unsigned before = 0, after = 0;
-    for (int i = 0; i < 1000; i++) {
+    for (int i = 0; i < 1000; i++)
         ck_assert(warden_link_start(test.link, &example, NULL));
-    }
     ck_assert(warden_link_lease(test.link, 1, 2, NULL));
-    while (hear(bytes, sizeof bytes) > 0 && ((struct warden_header *)bytes)->kind != WARDEN_LEASE) {
+    while (hear(bytes, sizeof bytes) > 0 && ((struct warden_header *)bytes)->kind != WARDEN_LEASE)
         before += 1;
-    }
-    while (hear(bytes, sizeof bytes) > 0) {
+    while (hear(bytes, sizeof bytes) > 0)
         after += 1;
-    }
     ck_assert_uint_eq(before + after, 1000);
     ck_assert_uint_le(before, 30);
 }

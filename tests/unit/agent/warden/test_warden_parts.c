@@ -114,13 +114,11 @@ START_TEST(no_bytes_make_the_check_read_beyond_them)
         size_t size = round % 3 == 0 ? next_noise() % 600 : sizeof start + next_noise() % 12;
         start.header.size = (uint32_t)size;
         uint8_t *message = malloc(size + 1);
-        for (size_t i = 0; i < size; i++) {
+        for (size_t i = 0; i < size; i++)
             message[i] = next_noise() % 3 == 0 ? 0 : 'x';
-        }
         memcpy(message, &start, size < sizeof start ? size : sizeof start);
-        for (uint32_t changes = next_noise() % 3; changes > 0 && size > 0; changes--) {
+        for (uint32_t changes = next_noise() % 3; changes > 0 && size > 0; changes--)
             message[next_noise() % size] = (uint8_t)next_noise();
-        }
         message = realloc(message, size > 0 ? size : 1);
         if (request_check(message, size, &strings) == NULL) good++;
         free(message);

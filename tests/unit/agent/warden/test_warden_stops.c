@@ -80,10 +80,9 @@ static pid_t start_sleeper(void)
 {
     signal(SIGTERM, SIG_DFL); /* libcheck handles it */
     pid_t pid = fork();
-    if (pid == 0) {
+    if (pid == 0)
         for (;;)
             pause();
-    }
     setpgid(pid, pid);
     return pid;
 }
