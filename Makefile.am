@@ -21,7 +21,7 @@ check_SCRIPTS =
 TESTS =
 BUILT_SOURCES =
 CLEANFILES =
-EXTRA_DIST = autogen.sh findings quickstart runtests README.md CONTRIBUTING.md build-aux/packages.sh build-aux/libraft build-aux/needs .clang-format .ci/run
+EXTRA_DIST = autogen.sh findings quickstart runtests README.md CONTRIBUTING.md build-aux/packages.sh build-aux/libraft build-aux/needs build-aux/format .clang-format .git-blame-ignore-revs .ci/run
 dist_noinst_SCRIPTS =
 
 # From left to right: a folder uses only what stands above it here.

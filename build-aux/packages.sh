@@ -4,7 +4,7 @@
 # To build and to run the examples.
 packages_build="libc6-dev ca-certificates $(build-aux/needs debian | tr '\n' ' ')"
 # For the tests besides.
-packages_test="check man-db clang binutils openssl xz-utils shellcheck iproute2 nftables"
+packages_test="check man-db clang clang-format-19 binutils openssl xz-utils shellcheck iproute2 nftables"
 # For the dashboard's test; it is skipped where they cannot be had.
 packages_web="chromium chromium-driver"
 # For the test of a fresh machine.
