@@ -1,7 +1,9 @@
 # One makefile for the whole tree; each folder adds its part in a local.mk of its own.
 ACLOCAL_AMFLAGS = -I build-aux/m4
-# libraft's header is found in every folder, whatever stands in the usual place; tests/check_arrows says who may use it.
-AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) $(RAFT_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
+# The same flags for every file, so that each is compiled once; tests/check_arrows says who may use what.
+LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(UV_CFLAGS) $(CURL_CFLAGS) \
+	$(MHD_CFLAGS) $(GNUTLS_CFLAGS) $(YAML_CFLAGS) $(CHECK_CFLAGS)
+AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
 	-DGLIB_VERSION_MIN_REQUIRED=GLIB_VERSION_2_70 -DGLIB_VERSION_MAX_ALLOWED=GLIB_VERSION_2_70 \
 	-DBROOD_LIBEXECDIR='"$(pkglibexecdir)"'
 AM_CFLAGS = -std=gnu11 $(WARNING_FLAGS) $(SANITIZER_FLAGS)
@@ -25,6 +27,7 @@ EXTRA_DIST = autogen.sh findings quickstart runtests README.md CONTRIBUTING.md b
 dist_noinst_SCRIPTS =
 
 # From left to right: a folder uses only what stands above it here.
+include base/local.mk
 include model/local.mk
 include raft_fsm/local.mk
 include client/local.mk
@@ -32,6 +35,7 @@ include agent/local.mk
 include controlplane/local.mk
 include web/local.mk
 include http/local.mk
+include server/local.mk
 include cli/local.mk
 include libbrood/local.mk
 include tests/local.mk

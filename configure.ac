@@ -6,7 +6,7 @@ AC_CONFIG_HEADERS([config.h])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-dist-gzip dist-xz tar-ustar -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
 
-# libraft is linked statically, and is the same release everywhere: controlplane/raft_guard reads and writes its public structs, against
+# libraft is linked statically, and is the same release everywhere: controlplane/consensus/raft_guard reads and writes its public structs, against
 # the faults of this one (docs/decisions/0002-libraft-guarded.md, 0008-libraft-linked-statically.md).
 AC_ARG_WITH([libraft],
     [AS_HELP_STRING([--with-libraft=DIR],

@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_ACCOUNT_H
 #define BROOD_AGENT_ACCOUNT_H
 
-#include "agent/start_failure.h"
+#include "agent/decide/start_failure.h"
 #include "agent/warden/protocol.h"
 #include <glib.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 #include "agent/agent_internal.h"
+#include "agent/decide/assignment_events.h"
 #include "agent/log.h"
-#include "agent/plan.h"
 #include "agent/stop_signal.h"
 #include "client/endpoints.h"
 #include <errno.h>

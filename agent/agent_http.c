@@ -1,6 +1,6 @@
 #include "agent/agent_http.h"
 #include "agent/log.h"
-#include "agent/log_request.h"
+#include "agent/logs/log_request.h"
 #include "agent/message_request.h"
 #include "model/spec.h"
 #include <arpa/inet.h>

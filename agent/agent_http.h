@@ -12,7 +12,7 @@
 #define BROOD_AGENT_AGENT_HTTP_H
 
 #include "agent/channel.h"
-#include "agent/logs.h"
+#include "agent/logs/logs.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <uv.h>

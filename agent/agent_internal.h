@@ -6,15 +6,15 @@
 #include "agent/agent.h"
 #include "agent/agent_http.h"
 #include "agent/channel.h"
-#include "agent/checks.h"
-#include "agent/deadline.h"
+#include "agent/checks/checks.h"
+#include "agent/decide/reports.h"
+#include "agent/decide/supervisor.h"
 #include "agent/launch.h"
-#include "agent/logs.h"
-#include "agent/reports.h"
+#include "agent/logs/logs.h"
 #include "agent/session.h"
 #include "agent/store.h"
-#include "agent/supervisor.h"
 #include "agent/warden_link.h"
+#include "base/deadline.h"
 
 struct agent {
     uv_loop_t loop;
@@ -61,7 +61,7 @@ void agent_close(struct agent *agent);
  */
 void agent_outlive_warden(struct agent *agent);
 
-/* agent_children.c: feeds the supervisor and carries its effects out. */
+/* effects.c: feeds the supervisor and carries its effects out. */
 void agent_feed(struct agent *agent, const struct supervisor_event *event);
 void agent_report_all(struct agent *agent);
 /* Nothing lives of it, and it will not be started again here. After a recovery from an older copy

@@ -1,6 +1,6 @@
 #include "agent/channel.h"
-#include "agent/deadline.h"
 #include "agent/log.h"
+#include "base/deadline.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <linux/sockios.h>

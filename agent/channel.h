@@ -11,7 +11,7 @@
 #ifndef BROOD_AGENT_CHANNEL_H
 #define BROOD_AGENT_CHANNEL_H
 
-#include "agent/channel_line.h"
+#include "agent/decide/channel_line.h"
 #include <uv.h>
 
 #define CHANNEL_QUEUE_BYTES (256u * 1024)        /* that wait for one child */

@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_EXCHANGE_H
 #define BROOD_AGENT_EXCHANGE_H
 
-#include "agent/deadline.h"
+#include "base/deadline.h"
 #include "client/client.h"
 #include "client/endpoints.h"
 #include "model/fault.h"

@@ -4,7 +4,7 @@
  * inode of its file. A copy of the directory, on this machine or another one, or one that came out
  * of a backup, finds that it is somewhere else: it becomes another agent, and forgets what it holds
  * of the first one's children. A machine that was cloned as a whole cannot see that by itself; the
- * servers can (see raft_fsm/apply_nodes.c), with the help of `instance` and `former`: each start
+ * servers can (see raft_fsm/commands/nodes.c), with the help of `instance` and `former`: each start
  * has an id of its own, and tells those before it. */
 #ifndef BROOD_AGENT_IDENTITY_H
 #define BROOD_AGENT_IDENTITY_H

@@ -1,9 +1,9 @@
 #include "agent/launch.h"
 #include "agent/account.h"
-#include "agent/check_policy.h"
-#include "agent/environment.h"
+#include "agent/decide/check_policy.h"
+#include "agent/decide/environment.h"
+#include "agent/decide/restart_policy.h"
 #include "agent/port_owner.h"
-#include "agent/restart_policy.h"
 #include "model/spec.h"
 #include <errno.h>
 #include <string.h>

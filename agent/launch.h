@@ -4,7 +4,7 @@
 #define BROOD_AGENT_LAUNCH_H
 
 #include "agent/account.h"
-#include "agent/start_failure.h"
+#include "agent/decide/start_failure.h"
 #include "agent/warden_link.h"
 #include "model/brood.pb-c.h"
 #include <glib.h>

@@ -1,5 +1,5 @@
 #include "agent/log.h"
-#include "agent/deadline.h"
+#include "base/deadline.h"
 #include "model/json.h"
 #include <errno.h>
 #include <fcntl.h>

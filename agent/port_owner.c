@@ -1,5 +1,5 @@
 #include "agent/port_owner.h"
-#include "agent/listener.h"
+#include "agent/checks/listener.h"
 #include <arpa/inet.h>
 #include <errno.h>
 #include <glib.h>

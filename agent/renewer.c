@@ -1,7 +1,7 @@
 #include "agent/renewer.h"
+#include "agent/decide/pulse.h"
 #include "agent/exchange.h"
 #include "agent/loop_thread.h"
-#include "agent/pulse.h"
 #include "agent/stuck.h"
 #include "agent/waits.h"
 #include "agent/warden_link.h"

@@ -8,7 +8,7 @@
 #ifndef BROOD_AGENT_RENEWER_H
 #define BROOD_AGENT_RENEWER_H
 
-#include "agent/lease.h"
+#include "agent/decide/lease.h"
 #include "model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>

@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_SESSION_H
 #define BROOD_AGENT_SESSION_H
 
-#include "agent/lease.h"
-#include "agent/reports.h"
+#include "agent/decide/lease.h"
+#include "agent/decide/reports.h"
 #include "model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>

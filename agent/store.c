@@ -1,6 +1,6 @@
 #include "agent/store.h"
+#include "agent/decide/end_mark.h"
 #include "agent/disk_thread.h"
-#include "agent/end_mark.h"
 #include "agent/record_file.h"
 #include "agent/waits.h"
 #include <errno.h>

@@ -1,5 +1,5 @@
 #include "agent/waits.h"
-#include "agent/deadline.h"
+#include "base/deadline.h"
 #include <glib.h>
 
 #define WAITS_MAX 64

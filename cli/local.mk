@@ -2,29 +2,39 @@
 noinst_LIBRARIES += cli/libcli.a
 cli_libcli_a_SOURCES = \
 	cli/api.c cli/api.h \
+	cli/api_command.c \
+	cli/apply_command.c \
+	cli/children_command.c \
+	cli/cluster_command.c \
 	cli/command.c cli/command.h \
 	cli/config_file.c cli/config_file.h \
 	cli/dev_unit.c cli/dev_unit.h \
+	cli/drain_command.c \
 	cli/earlier_logs.c cli/earlier_logs.h \
+	cli/events_command.c \
 	cli/exit_code.c cli/exit_code.h \
+	cli/export_command.c \
+	cli/groups_command.c \
 	cli/human.c cli/human.h \
 	cli/job.c cli/job.h \
+	cli/list_command.c \
 	cli/log_follower.c cli/log_follower.h \
+	cli/logs_command.c \
 	cli/manifest_file.c cli/manifest_file.h \
 	cli/members.c cli/members.h \
+	cli/message_command.c \
+	cli/names_command.c \
 	cli/pages.c cli/pages.h \
+	cli/rebalance_command.c \
+	cli/run_command.c \
 	cli/show.c cli/show.h \
 	cli/spec_options.c cli/spec_options.h \
 	cli/status.c cli/status.h \
+	cli/status_command.c \
 	cli/table.c cli/table.h \
 	cli/wait.c cli/wait.h \
-	cli/yaml.c cli/yaml.h cli/yaml_write.c cli/yaml_write.h \
-	cli/export_command.c \
-	cli/api_command.c cli/apply_command.c cli/children_command.c cli/cluster_command.c \
-	cli/drain_command.c \
-	cli/events_command.c cli/logs_command.c cli/groups_command.c cli/list_command.c cli/message_command.c cli/names_command.c cli/rebalance_command.c cli/run_command.c cli/status_command.c
-CLI_CFLAGS = $(MODEL_CFLAGS) $(CLIENT_CFLAGS) $(YAML_CFLAGS)
-cli_libcli_a_CPPFLAGS = $(AM_CPPFLAGS) $(CLI_CFLAGS)
+	cli/yaml.c cli/yaml.h \
+	cli/yaml_write.c cli/yaml_write.h
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
 
 bin_PROGRAMS += brood
@@ -38,8 +48,7 @@ brood_SOURCES = cli/main.c \
 	cli/server_recover_command.c \
 	cli/snapshot_command.c \
 	cli/snapshot_restore_command.c
-brood_CPPFLAGS = $(AM_CPPFLAGS) $(CLI_CFLAGS) $(UV_CFLAGS)
-brood_LDADD = $(CLI_LIBS) $(HTTP_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
+brood_LDADD = $(CLI_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
 # The program says itself what its man pages have, and what a shell may complete.
 manualdir = $(mandir)/man1

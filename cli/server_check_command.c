@@ -1,6 +1,6 @@
 /* server_check_command.c — `brood server check`: what a stopped server's directory holds. */
 #include "cli/command.h"
-#include "controlplane/raft_check.h"
+#include "controlplane/consensus/raft_inspect.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -3,15 +3,15 @@
 
 #include "cli/command.h"
 #include "cli/config_file.h"
-#include "controlplane/config.h"
-#include "controlplane/peer_credentials.h"
-#include "controlplane/raft_directory.h"
-#include "controlplane/server.h"
-#include "http/departure.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/peers/peer_credentials.h"
 #include "http/http_server.h"
-#include "http/join.h"
-#include "http/rejoin.h"
 #include "libbrood/brood.h"
+#include "server/config.h"
+#include "server/first_start.h"
+#include "server/readmission.h"
+#include "server/removal_watch.h"
+#include "server/server.h"
 #include <errno.h>
 #include <glib/gstdio.h>
 #include <signal.h>

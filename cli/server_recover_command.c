@@ -1,11 +1,11 @@
 /* server_recover_command.c — `brood server recover`: when most servers of a cluster are lost for
  * good. Works on the files of a server that does not run. */
 #include "cli/command.h"
-#include "controlplane/config.h"
-#include "controlplane/raft_directory.h"
-#include "controlplane/raft_files.h"
-#include "controlplane/raft_node_alone.h"
-#include "http/join_document.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_files.h"
+#include "controlplane/consensus/raft_node_alone.h"
+#include "server/config.h"
+#include "server/identity_file.h"
 #include <glib.h>
 #include <stdio.h>
 #include <string.h>

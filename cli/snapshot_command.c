@@ -1,7 +1,7 @@
 /* snapshot_command.c — `brood snapshot save` and `inspect`: the cluster's state in a file. */
+#include "base/new_file.h"
 #include "cli/api.h"
 #include "cli/command.h"
-#include "controlplane/new_file.h"
 #include "model/json.h"
 #include "raft_fsm/snapshot_file.h"
 #include <signal.h>

@@ -1,11 +1,11 @@
 /* snapshot_restore_command.c — `brood snapshot restore`: a cluster of one from a saved snapshot. */
 #include "cli/command.h"
-#include "controlplane/config.h"
-#include "controlplane/raft_directory.h"
-#include "controlplane/raft_node_restore.h"
-#include "http/join.h"
-#include "http/join_document.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_node_restore.h"
 #include "raft_fsm/snapshot_file.h"
+#include "server/config.h"
+#include "server/first_start.h"
+#include "server/identity_file.h"
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

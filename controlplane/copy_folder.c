@@ -1,7 +1,7 @@
 #include "controlplane/copy_folder.h"
-#include "controlplane/disk_reserve.h"
-#include "controlplane/fail_errno.h"
-#include "controlplane/new_file.h"
+#include "base/fail_errno.h"
+#include "base/new_file.h"
+#include "controlplane/decide/disk_reserve.h"
 
 #include <errno.h>
 #include <glib/gstdio.h>

@@ -1,5 +1,5 @@
 #include "controlplane/disk_watch.h"
-#include "controlplane/raft_directory.h"
+#include "controlplane/consensus/raft_directory.h"
 
 #include <glib.h>
 #include <sys/statvfs.h>

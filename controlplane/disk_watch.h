@@ -3,7 +3,7 @@
 #ifndef BROOD_CONTROLPLANE_DISK_WATCH_H
 #define BROOD_CONTROLPLANE_DISK_WATCH_H
 
-#include "controlplane/disk_reserve.h"
+#include "controlplane/decide/disk_reserve.h"
 #include <uv.h>
 
 struct disk_state {

@@ -1,11 +1,11 @@
 #include "controlplane/leader_loop.h"
-#include "controlplane/bad_nodes.h"
-#include "controlplane/era_watch.h"
+#include "controlplane/decide/bad_nodes.h"
+#include "controlplane/decide/era_watch.h"
+#include "controlplane/decide/name_leases.h"
+#include "controlplane/decide/rebalance.h"
+#include "controlplane/decide/reconciler.h"
 #include "controlplane/membership_loop.h"
-#include "controlplane/name_leases.h"
 #include "controlplane/operations_loop.h"
-#include "controlplane/rebalance.h"
-#include "controlplane/reconciler.h"
 #include <stdio.h>
 #include <sys/random.h>
 #include <time.h>

@@ -3,8 +3,8 @@
 #ifndef BROOD_CONTROLPLANE_LEADER_LOOP_H
 #define BROOD_CONTROLPLANE_LEADER_LOOP_H
 
+#include "controlplane/consensus/raft_node.h"
 #include "controlplane/operations.h"
-#include "controlplane/raft_node.h"
 #include <uv.h>
 
 /* What the first leader of a cluster writes into the state. */

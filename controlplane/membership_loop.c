@@ -1,5 +1,5 @@
 #include "controlplane/membership_loop.h"
-#include "controlplane/membership.h"
+#include "controlplane/decide/membership.h"
 #include "model/limits.h"
 
 #define PEERS_MAX 16

@@ -3,7 +3,7 @@
 #ifndef BROOD_CONTROLPLANE_MEMBERSHIP_LOOP_H
 #define BROOD_CONTROLPLANE_MEMBERSHIP_LOOP_H
 
-#include "controlplane/raft_node.h"
+#include "controlplane/consensus/raft_node.h"
 #include "model/brood.pb-c.h"
 #include "model/fault.h"
 

@@ -6,11 +6,11 @@
 #ifndef BROOD_CONTROLPLANE_OPERATIONS_H
 #define BROOD_CONTROLPLANE_OPERATIONS_H
 
+#include "controlplane/decide/leases.h"
 #include "controlplane/disk_watch.h"
-#include "controlplane/leases.h"
-#include "controlplane/raft_guard_switch.h"
+#include "controlplane/guard_switch.h"
 #include "model/brood.pb-c.h"
-#include "raft_fsm/apply.h"
+#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/state.h"
 #include <stdbool.h>
 #include <stdint.h>

@@ -3,9 +3,9 @@
 #ifndef BROOD_CONTROLPLANE_OPERATIONS_LOOP_H
 #define BROOD_CONTROLPLANE_OPERATIONS_LOOP_H
 
-#include "controlplane/leases.h"
+#include "controlplane/consensus/raft_node.h"
+#include "controlplane/decide/leases.h"
 #include "controlplane/operations.h"
-#include "controlplane/raft_node.h"
 #include <uv.h>
 
 /* What the leader's loop wants to know of what happens. */

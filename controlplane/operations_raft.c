@@ -1,7 +1,7 @@
 /* operations_raft.c — what Raft says: answers to those who wait, and what other threads are shown
  * of it. Loop thread. */
 #include "controlplane/operations_internal.h"
-#include "controlplane/peer_stream.h"
+#include "controlplane/peers/peer_stream.h"
 #include <string.h>
 
 static void answer_renewal(struct operations *operations, struct operation *operation)

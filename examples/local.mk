@@ -9,7 +9,7 @@ EXTRA_DIST += examples/hello.json.in examples/hello-node.json.in
 examplesexecdir = $(pkglibexecdir)/examples
 examplesexec_PROGRAMS = examples/hello
 examples_hello_SOURCES = examples/hello.c
-examples_hello_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/libbrood $(CJSON_CFLAGS)
+examples_hello_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/libbrood
 examples_hello_LDADD = $(LIBBROOD_LIBS)
 
 # Their specs name the programs by their places: in examples/ of the build directory as it is, in examples/installed as it will be.

@@ -4,8 +4,8 @@
 #define BROOD_HTTP_HTTP_THREAD_H
 
 #include "client/client.h"
+#include "controlplane/decide/waiters.h"
 #include "controlplane/operations.h"
-#include "controlplane/waiters.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"

@@ -1,11 +1,11 @@
 /* metrics.c — what the threads count, and /metrics in Prometheus' text form. */
 #include "http/metrics.h"
 
-#include "http/alarms.h"
-#include "http/child_metrics.h"
-#include "http/handlers.h"
+#include "http/api/alarms.h"
+#include "http/api/child_metrics.h"
+#include "http/api/handlers.h"
+#include "http/api/render.h"
 #include "http/http_thread.h"
-#include "http/render.h"
 #include "http/response.h"
 
 #include <string.h>

@@ -1,10 +1,10 @@
 #include "http/request.h"
 
+#include "http/api/delivery.h"
 #include "http/connections.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/sending.h"
 #include "http/writing.h"
 #include "model/json.h"
 #include "model/limits.h"

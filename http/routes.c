@@ -1,6 +1,6 @@
 #include "http/routes.h"
 
-#include "http/handlers.h"
+#include "http/api/handlers.h"
 #include "model/limits.h"
 
 #include <glib.h>

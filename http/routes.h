@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_ROUTES_H
 #define BROOD_HTTP_ROUTES_H
 
-#include "controlplane/waiters.h"
+#include "controlplane/decide/waiters.h"
 #include "http/target.h"
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,10 +1,10 @@
 #include "http/writing.h"
 
-#include "http/children.h"
+#include "http/api/children.h"
+#include "http/api/render.h"
 #include "http/connections.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
-#include "http/render.h"
 #include "http/response.h"
 #include "model/limits.h"
 

@@ -2,7 +2,6 @@
 LIBBROOD_SOURCES = libbrood/brood.c libbrood/brood.h libbrood/notify.c
 lib_LIBRARIES += libbrood/libbrood.a
 libbrood_libbrood_a_SOURCES = $(LIBBROOD_SOURCES)
-libbrood_libbrood_a_CPPFLAGS = $(AM_CPPFLAGS) $(CJSON_CFLAGS)
 include_HEADERS += libbrood/brood.h
 pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA = libbrood/brood.pc
@@ -14,7 +13,6 @@ LIBBROOD_SO = libbrood.so.1
 sharedexecdir = $(libdir)
 sharedexec_PROGRAMS = libbrood/libbrood.so.1
 libbrood_libbrood_so_1_SOURCES = $(LIBBROOD_SOURCES)
-libbrood_libbrood_so_1_CPPFLAGS = $(AM_CPPFLAGS) $(CJSON_CFLAGS)
 libbrood_libbrood_so_1_CFLAGS = $(AM_CFLAGS) -fPIC
 libbrood_libbrood_so_1_LDFLAGS = $(AM_LDFLAGS) -shared -Wl,-soname,$(LIBBROOD_SO) \
 	-Wl,--version-script=$(srcdir)/libbrood/libbrood.map

@@ -1,12 +1,28 @@
 # model: the schema, its JSON, its validation. Pure.
 noinst_LIBRARIES += model/libmodel.a
-model_libmodel_a_SOURCES = model/limits.h model/arena.c model/arena.h model/fault.c model/fault.h model/json.h model/json_path.c model/json_path.h \
-	model/json_internal.h model/json_parse.c model/json_decode.c model/json_encode.c model/json_time.c model/json_text.c model/json_text.h model/nearest.c model/nearest.h \
-	model/spec.h model/spec.c model/spec_form.c model/spec_watch.c model/spec_watch.h model/whole.c model/whole.h model/manifest.c model/constraint.c model/name_spec.c model/signals.c
+model_libmodel_a_SOURCES = \
+	model/arena.c model/arena.h \
+	model/constraint.c \
+	model/fault.c model/fault.h \
+	model/json.h \
+	model/json_decode.c \
+	model/json_encode.c \
+	model/json_internal.h \
+	model/json_parse.c \
+	model/json_path.c model/json_path.h \
+	model/json_text.c model/json_text.h \
+	model/json_time.c \
+	model/limits.h \
+	model/manifest.c \
+	model/message_check.c model/message_check.h \
+	model/name_spec.c \
+	model/nearest.c model/nearest.h \
+	model/signals.c \
+	model/spec.c model/spec.h \
+	model/spec_form.c \
+	model/spec_health.c model/spec_health.h
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
-model_libmodel_a_CPPFLAGS = $(AM_CPPFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(GLIB_CFLAGS)
-MODEL_CFLAGS = $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(GLIB_CFLAGS)
-MODEL_LIBS = model/libmodel.a $(PROTOBUF_C_LIBS) $(CJSON_LIBS) $(GLIB_LIBS) -lm
+MODEL_LIBS = model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) -lm
 
 BUILT_SOURCES += model/brood.pb-c.c model/brood.pb-c.h
 CLEANFILES += model/brood.pb-c.c model/brood.pb-c.h

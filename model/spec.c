@@ -3,7 +3,7 @@
 #include "model/spec.h"
 #include "model/json_path.h"
 #include "model/limits.h"
-#include "model/spec_watch.h"
+#include "model/spec_health.h"
 #include <glib.h>
 #include <string.h>
 

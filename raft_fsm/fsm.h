@@ -3,7 +3,7 @@
 #ifndef BROOD_RAFT_FSM_FSM_H
 #define BROOD_RAFT_FSM_FSM_H
 
-#include "raft_fsm/apply.h"
+#include "raft_fsm/commands/apply.h"
 #include <raft.h>
 
 /* How the owner guards the state against readers in other threads, and learns what was applied. All

@@ -17,7 +17,7 @@ struct child *child_copy(const struct child *child); /* without the rendered cac
  * yet. */
 void child_take_status(struct child *child, const Brood__ChildStatus *status);
 /* The state that waits for its next process; NULL: none. Copies `text`. The record must not be
- * stored yet. (apply_handoff.c) */
+ * stored yet. (commands/handoff.c) */
 void child_set_handoff_state(struct child *child, const char *text, uint64_t index);
 /* The record must not be stored yet. Of a node that has one already it is replaced. */
 void child_add_overlap(struct child *child, const char *node, uint64_t epoch);

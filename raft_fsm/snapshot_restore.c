@@ -1,6 +1,6 @@
 #include "model/arena.h"
 #include "model/json.h"
-#include "raft_fsm/apply.h"
+#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/snapshot.h"
 #include "raft_fsm/state_internal.h"

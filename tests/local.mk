@@ -1,5 +1,4 @@
 # Unit tests mirror the tree; each folder's are one program, linked with that folder and what stands to its left alone.
-CHECK_PROGRAM_CFLAGS = $(CHECK_CFLAGS)
 # The limits are there for what hangs; a sanitizer on a busy machine is merely slow.
 # What is freed is overwritten: who still uses it fails at once, and not once in a while.
 AM_TESTS_ENVIRONMENT = CK_DEFAULT_TIMEOUT=60 CK_TIMEOUT_MULTIPLIER=4 MALLOC_PERTURB_=170; export CK_DEFAULT_TIMEOUT CK_TIMEOUT_MULTIPLIER MALLOC_PERTURB_;

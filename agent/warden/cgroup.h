@@ -1,6 +1,6 @@
 /* cgroup.h — one cgroup (v2) for each start of a child, below one base that belongs to this
  * warden alone. Without a writable cgroup v2 tree everything here is `weak`: there is no base, and
- * a child is only its session (see child.c). */
+ * a child is only its session (see process.c). */
 #ifndef BROOD_AGENT_WARDEN_CGROUP_H
 #define BROOD_AGENT_WARDEN_CGROUP_H
 

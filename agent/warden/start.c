@@ -1,12 +1,12 @@
 #include "agent/warden/start.h"
 #include "agent/warden/cgroup.h"
-#include "agent/warden/child.h"
 #include "agent/warden/launch.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/notify.h"
+#include "agent/warden/process.h"
 #include "agent/warden/stop.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -1,12 +1,12 @@
 #include "agent/warden/stop.h"
 #include "agent/warden/cgroup.h"
-#include "agent/warden/child.h"
-#include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
+#include "agent/warden/lease_clock.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/members.h"
+#include "agent/warden/process.h"
 #include <errno.h>
 #include <signal.h>
 #include <sys/syscall.h>

@@ -7,32 +7,31 @@
  * memory allocated, no network, no disk after its start. It starts the worker (the agent) with a
  * socket as descriptor 3 and starts it again when it dies; over that socket (protocol.h) the agent
  * asks for children. Each child begins its life inside a fresh cgroup (start.c, launch.c), gets
- * SIGKILL when the warden dies, and counts as ended when that cgroup is empty (child.c). The warden
- * keeps the read ends of the children's output, and the sockets of their notices (notify.c), and
- * hands copies of them to every new agent, so that nothing is lost while there is none for a moment
- * (output.c). It holds
- * the end of the node's lease (stop.c, fence.c): what may not outlive the lease is stopped and
- * killed in time, whether an agent lives, hangs or is dead; only a WARDEN_LEASE moves that end.
- * What the agent must hear is marked in the table (table.c) until the socket has taken it (link.c).
- * A warden that finds cgroups of a former one kills what is in them before it starts anything
- * (cgroup.c); and should none come, a guardian has killed them (guardian.c). SIGTERM is a clean
- * leave: the worker is asked to stop all children and to say WARDEN_SHUTDOWN. What it has not seen
- * to after 15 seconds, or when it dies, the warden asks to end by itself; each child has its time.
- * SIGUSR1 starts the worker anew, from the program that is installed by then, and touches no
- * child. */
+ * SIGKILL when the warden dies, and counts as ended when that cgroup is empty (process.c). The
+ * warden keeps the read ends of the children's output, and the sockets of their notices (notify.c),
+ * and hands copies of them to every new agent, so that nothing is lost while there is none for a
+ * moment (output.c). It holds the end of the node's lease (stop.c, lease_clock.c): what may not
+ * outlive the lease is stopped and killed in time, whether an agent lives, hangs or is dead; only a
+ * WARDEN_LEASE moves that end. What the agent must hear is marked in the table (table.c) until the
+ * socket has taken it (link.c). A warden that finds cgroups of a former one kills what is in them
+ * before it starts anything (cgroup.c); and should none come, a guardian has killed them
+ * (guardian.c). SIGTERM is a clean leave: the worker is asked to stop all children and to say
+ * WARDEN_SHUTDOWN. What it has not seen to after 15 seconds, or when it dies, the warden asks to
+ * end by itself; each child has its time. SIGUSR1 starts the worker anew, from the program that is
+ * installed by then, and touches no child. */
 #include "agent/warden/cgroup.h"
-#include "agent/warden/child.h"
-#include "agent/warden/fence.h"
+#include "agent/warden/dispatch.h"
 #include "agent/warden/files.h"
 #include "agent/warden/guardian.h"
+#include "agent/warden/lease_clock.h"
 #include "agent/warden/lease_link.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/memory.h"
-#include "agent/warden/obey.h"
 #include "agent/warden/output.h"
+#include "agent/warden/process.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
 #include "agent/warden/watchdog.h"

@@ -4,7 +4,7 @@
  *
  * An input is a row of events: one byte says which, two how long the message is that follows. */
 #include "agent/warden/cgroup.h"
-#include "agent/warden/child.h"
+#include "agent/warden/dispatch.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/launch.h"
 #include "agent/warden/limits.h"
@@ -12,8 +12,8 @@
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/members.h"
-#include "agent/warden/obey.h"
 #include "agent/warden/output.h"
+#include "agent/warden/process.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
 #include "tests/fuzz/fuzz.h"

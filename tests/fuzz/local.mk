@@ -6,15 +6,13 @@ EXTRA_DIST += tests/fuzz/corpus tests/fuzz/peer_port
 check_PROGRAMS += tests/fuzz/fuzz_json
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_json_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_CORPUS=\"json\"
-tests_fuzz_fuzz_json_CFLAGS = $(AM_CFLAGS) $(MODEL_CFLAGS)
 tests_fuzz_fuzz_json_LDADD = $(MODEL_LIBS)
 tests_fuzz_fuzz_json_DEPENDENCIES = model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_peer
 tests_fuzz_fuzz_peer_SOURCES = tests/fuzz/fuzz_peer.c $(FUZZ_DRIVER)
-tests_fuzz_fuzz_peer_CFLAGS = $(AM_CFLAGS) $(MODEL_CFLAGS)
-tests_fuzz_fuzz_peer_LDADD = controlplane/libcontrolplane_core.a $(MODEL_LIBS)
-tests_fuzz_fuzz_peer_DEPENDENCIES = controlplane/libcontrolplane_core.a model/libmodel.a
+tests_fuzz_fuzz_peer_LDADD = controlplane/libcontrolplane.a $(MODEL_LIBS)
+tests_fuzz_fuzz_peer_DEPENDENCIES = controlplane/libcontrolplane.a model/libmodel.a
 
 FUZZ_STATE = tests/fuzz/fuzz_state.c tests/fuzz/fuzz_state.h tests/unit/raft_fsm/build.c
 # These two make their seeds with the builders of the state machine's unit tests.
@@ -22,12 +20,10 @@ if HAVE_CHECK
 check_PROGRAMS += tests/fuzz/fuzz_log tests/fuzz/fuzz_snapshot
 tests_fuzz_fuzz_log_SOURCES = tests/fuzz/fuzz_log.c $(FUZZ_STATE) $(FUZZ_DRIVER)
 tests_fuzz_fuzz_log_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_log_CFLAGS = $(AM_CFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
 tests_fuzz_fuzz_log_LDADD = $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 tests_fuzz_fuzz_log_DEPENDENCIES = raft_fsm/libraft_fsm.a model/libmodel.a
 tests_fuzz_fuzz_snapshot_SOURCES = tests/fuzz/fuzz_snapshot.c $(FUZZ_STATE) $(FUZZ_DRIVER)
 tests_fuzz_fuzz_snapshot_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_snapshot_CFLAGS = $(AM_CFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
 tests_fuzz_fuzz_snapshot_LDADD = $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 tests_fuzz_fuzz_snapshot_DEPENDENCIES = raft_fsm/libraft_fsm.a model/libmodel.a
 endif
@@ -35,15 +31,13 @@ endif
 # The warden's own files but for those that ask the kernel for processes and cgroups.
 check_PROGRAMS += tests/fuzz/fuzz_warden
 tests_fuzz_fuzz_warden_SOURCES = tests/fuzz/fuzz_warden.c $(FUZZ_DRIVER) \
-	agent/warden/child.c agent/warden/fence.c agent/warden/link.c agent/warden/notify.c agent/warden/loop.c agent/warden/obey.c \
+	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/notify.c agent/warden/loop.c agent/warden/dispatch.c \
 	agent/warden/request.c agent/warden/start.c agent/warden/stop.c agent/warden/table.c libbrood/notify.c
 tests_fuzz_fuzz_warden_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_warden_CFLAGS = $(AM_CFLAGS) $(GLIB_CFLAGS)
 tests_fuzz_fuzz_warden_LDADD = $(GLIB_LIBS)
 
 check_PROGRAMS += tests/fuzz/fuzz_channel
 tests_fuzz_fuzz_channel_SOURCES = tests/fuzz/fuzz_channel.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_channel_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_channel_CFLAGS = $(AM_CFLAGS) $(AGENT_CFLAGS)
-tests_fuzz_fuzz_channel_LDADD = agent/libagent.a agent/libagent_core.a $(MODEL_LIBS) $(UV_LIBS)
-tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a agent/libagent_core.a model/libmodel.a
+tests_fuzz_fuzz_channel_LDADD = agent/libagent.a $(MODEL_LIBS) $(UV_LIBS)
+tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a model/libmodel.a

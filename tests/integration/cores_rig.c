@@ -1,5 +1,5 @@
 #include "tests/integration/cores_rig.h"
-#include "controlplane/agent_answers.h"
+#include "controlplane/decide/agent_answers.h"
 #include "model/json.h"
 #include "model/spec.h"
 #include <signal.h>

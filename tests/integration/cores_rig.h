@@ -7,8 +7,8 @@
 #ifndef BROOD_TESTS_INTEGRATION_CORES_RIG_H
 #define BROOD_TESTS_INTEGRATION_CORES_RIG_H
 
-#include "agent/supervisor.h"
-#include "controlplane/reconciler.h"
+#include "agent/decide/supervisor.h"
+#include "controlplane/decide/reconciler.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #define RIG_NODES_MAX 4

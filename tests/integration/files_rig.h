@@ -7,7 +7,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_FILES_RIG_H
 #define BROOD_TESTS_INTEGRATION_FILES_RIG_H
 
-#include "controlplane/raft_guard.h"
+#include "controlplane/consensus/raft_guard.h"
 
 #include <check.h>
 #include <raft/uv.h>

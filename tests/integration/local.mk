@@ -6,7 +6,6 @@ tests_integration_test_warden_SOURCES = tests/integration/test_warden.c \
 	tests/integration/test_warden_notify.c tests/integration/test_warden_output.c tests/integration/test_warden_stop.c \
 	tests/integration/test_warden.h tests/integration/warden_rig.c tests/integration/warden_rig.h \
 	tests/unit/cases.c tests/unit/cases.h
-tests_integration_test_warden_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_integration_test_warden_LDADD = $(CHECK_LIBS)
 EXTRA_tests_integration_test_warden_DEPENDENCIES = brood-warden tests/integration/brood-warden-bare
 
@@ -21,15 +20,13 @@ tests_integration_test_supervision_SOURCES = tests/integration/test_restarts.c \
 	tests/integration/test_strategies.c tests/integration/test_supervision.h \
 	tests/integration/cores_rig.c tests/integration/cores_rig.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_integration_test_supervision_CPPFLAGS = $(AM_CPPFLAGS) $(AGENT_CFLAGS) $(CHECK_CFLAGS)
-tests_integration_test_supervision_LDADD = $(AGENT_CORE_LIBS) controlplane/libcontrolplane_core.a \
+tests_integration_test_supervision_LDADD = $(AGENT_LIBS) controlplane/libcontrolplane.a \
 	$(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 
 PEER_FILES = tests/integration/peer_files.c tests/integration/peer_files.h
 SCRATCH = tests/integration/scratch.c tests/integration/scratch.h tests/unit/ports.c tests/unit/ports.h
 RAFT_RIG = tests/integration/raft_rig.h tests/integration/raft_rig_member.c tests/integration/raft_rig_cluster.c \
 	$(PEER_FILES) $(SCRATCH)
-RAFT_NODE_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(UV_CFLAGS) $(GNUTLS_CFLAGS) $(CHECK_CFLAGS)
 # Real raft nodes with real files: one, three, and three with strangers at their ports.
 check_PROGRAMS += tests/integration/test_raft_node_alone tests/integration/test_raft_node \
 	tests/integration/test_raft_node_strangers
@@ -58,12 +55,10 @@ tests_integration_test_peer_stream_SOURCES = tests/integration/test_peer_stream.
 	tests/integration/test_peer_stream_renewal.c tests/integration/test_peer_stream_strangers.c \
 	tests/integration/test_peer_stream_tls.c \
 	tests/integration/peer_rig.c tests/integration/peer_rig.h tests/unit/ports.c tests/unit/ports.h $(PEER_FILES)
-tests_integration_test_peer_stream_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(UV_CFLAGS) $(GNUTLS_CFLAGS) $(CHECK_CFLAGS)
 tests_integration_test_peer_stream_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/integration/test_fixture
 tests_integration_test_fixture_SOURCES = tests/integration/test_fixture.c
-tests_integration_test_fixture_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(UV_CFLAGS) $(CHECK_CFLAGS)
 tests_integration_test_fixture_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
 # A whole control plane of one server in one process, called by many threads.
@@ -71,6 +66,5 @@ check_PROGRAMS += tests/integration/test_operations
 tests_integration_test_operations_SOURCES = tests/integration/test_operations.c tests/integration/test_operations_ends.c \
 	tests/integration/operations_rig.c tests/integration/operations_rig.h tests/unit/ports.c tests/unit/ports.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_integration_test_operations_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(UV_CFLAGS) $(CHECK_CFLAGS)
-tests_integration_test_operations_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS) -lpthread
+tests_integration_test_operations_LDADD = $(SERVER_LIBS) $(CHECK_LIBS) -lpthread
 endif

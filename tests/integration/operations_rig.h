@@ -4,7 +4,7 @@
 #define BROOD_TESTS_OPERATIONS_RIG_H
 
 #include "controlplane/operations.h"
-#include "controlplane/server.h"
+#include "server/server.h"
 #include <check.h>
 #include <pthread.h>
 #include <semaphore.h>

@@ -2,7 +2,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_PEER_FILES_H
 #define BROOD_TESTS_INTEGRATION_PEER_FILES_H
 
-#include "controlplane/peer_options.h"
+#include "controlplane/peers/peer_options.h"
 #include <glib.h>
 
 /* An authority whose key is in memory alone; its certificate in DIRECTORY/NAME.pem. */

@@ -2,7 +2,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_PEER_RIG_H
 #define BROOD_TESTS_INTEGRATION_PEER_RIG_H
 
-#include "controlplane/peer_stream.h"
+#include "controlplane/peers/peer_stream.h"
 #include "tests/integration/peer_files.h"
 #include "tests/patience.h"
 

@@ -7,7 +7,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_RAFT_RIG_H
 #define BROOD_TESTS_INTEGRATION_RAFT_RIG_H
 
-#include "controlplane/raft_node.h"
+#include "controlplane/consensus/raft_node.h"
 
 #include <check.h>
 #include <stdbool.h>

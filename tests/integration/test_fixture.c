@@ -1,7 +1,7 @@
 /* test_fixture.c — our state machine under the guarded libraft, on libraft's fixture: one process,
  * virtual time, faults by seed. What was acknowledged must be in every state, and all states must
  * be alike to the last byte. */
-#include "controlplane/raft_guard.h"
+#include "controlplane/consensus/raft_guard.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot.h"
 

@@ -1,6 +1,6 @@
 /* test_peer_stream_strangers.c — who knocks, and is no server of this cluster. */
-#include "controlplane/peer_hello.h"
-#include "controlplane/peer_proof.h"
+#include "controlplane/peers/peer_hello.h"
+#include "controlplane/peers/peer_proof.h"
 #include "tests/integration/peer_rig.h"
 
 #include <arpa/inet.h>

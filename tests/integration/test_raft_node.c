@@ -1,5 +1,5 @@
 /* test_raft_node.c — three servers: killed, starved of their disk, and started again. */
-#include "controlplane/raft_directory.h"
+#include "controlplane/consensus/raft_directory.h"
 #include "tests/integration/raft_rig.h"
 
 #include <signal.h>

@@ -1,7 +1,7 @@
 /* test_raft_node_alone.c — one raft node, in the test's own process. */
-#include "controlplane/aio_release.h"
-#include "controlplane/raft_check.h"
-#include "controlplane/raft_directory.h"
+#include "controlplane/consensus/aio_release.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_inspect.h"
 #include "raft_fsm/snapshot.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/integration/scratch.h"

@@ -1,9 +1,9 @@
 /* test_raft_node_damage.c — every kind of damage to the files of a server alone is found, none is
  * changed for it, and what may pass is not taken for damage; a lost quorum. */
-#include "controlplane/raft_directory.h"
-#include "controlplane/raft_files.h"
-#include "controlplane/raft_node_alone.h"
-#include "controlplane/raft_node_restore.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_files.h"
+#include "controlplane/consensus/raft_node_alone.h"
+#include "controlplane/consensus/raft_node_restore.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/integration/scratch.h"
 #include "tests/unit/ports.h"

@@ -1,6 +1,6 @@
 /* test_raft_node_strangers.c — three servers that work, while strangers talk to their Raft ports.
  */
-#include "controlplane/peer_hello.h"
+#include "controlplane/peers/peer_hello.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/patience.h"
 

@@ -7,7 +7,6 @@ HISTORY_FILES = tests/linearizability/history.c tests/linearizability/history.h 
 
 noinst_PROGRAMS += tests/linearizability/check_history
 tests_linearizability_check_history_SOURCES = tests/linearizability/check_history.c $(HISTORY_FILES)
-tests_linearizability_check_history_CPPFLAGS = $(AM_CPPFLAGS) $(GLIB_CFLAGS)
 tests_linearizability_check_history_LDADD = $(GLIB_LIBS)
 
 EXTRA_DIST += tests/linearizability/run tests/linearizability/clients.py tests/linearizability/cluster.py \
@@ -16,6 +15,5 @@ EXTRA_DIST += tests/linearizability/run tests/linearizability/clients.py tests/l
 if HAVE_CHECK
 check_PROGRAMS += tests/linearizability/test_checker
 tests_linearizability_test_checker_SOURCES = tests/linearizability/test_checker.c $(HISTORY_FILES)
-tests_linearizability_test_checker_CPPFLAGS = $(AM_CPPFLAGS) $(GLIB_CFLAGS) $(CHECK_CFLAGS)
 tests_linearizability_test_checker_LDADD = $(GLIB_LIBS) $(CHECK_LIBS)
 endif

@@ -1,6 +1,6 @@
 #include "tests/simulation/checks.h"
 #include "agent/session_internal.h"
-#include "raft_fsm/apply.h"
+#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/snapshot.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/fake_channel.h"

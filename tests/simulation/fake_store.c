@@ -1,5 +1,5 @@
 /* fake_store.c — agent/store.h over a simulated disk. */
-#include "agent/end_mark.h"
+#include "agent/decide/end_mark.h"
 #include "agent/store.h"
 #include "model/limits.h"
 #include "tests/simulation/node.h"

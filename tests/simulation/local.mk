@@ -7,7 +7,7 @@ check_DATA = $(SIMULATION)
 CLEANFILES += $(SIMULATION)
 tests_simulation_warden_core_so_SOURCES = tests/simulation/warden_core.c tests/simulation/warden_kernel.h \
 	tests/simulation/warden_syscalls.h \
-	agent/warden/child.c agent/warden/fence.c agent/warden/link.c agent/warden/notify.c agent/warden/request.c \
+	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/notify.c agent/warden/request.c \
 	agent/warden/start.c agent/warden/stop.c agent/warden/table.c
 tests_simulation_warden_core_so_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tests/simulation/warden_syscalls.h
 tests_simulation_warden_core_so_CFLAGS = $(AM_CFLAGS) -fPIC
@@ -30,12 +30,11 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
-tests_simulation_simulate_CPPFLAGS = $(AM_CPPFLAGS) $(AGENT_CFLAGS) $(UV_CFLAGS)
 tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=state_apply_entry
-tests_simulation_simulate_LDADD = agent/libagent.a agent/libagent_core.a client/libclient_core.a $(CONTROLPLANE_LIBS) -ldl
-tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a agent/libagent_core.a \
-	client/libclient_core.a controlplane/libcontrolplane.a controlplane/libcontrolplane_core.a \
-	raft_fsm/libraft_fsm.a model/libmodel.a
+tests_simulation_simulate_LDADD = agent/libagent.a client/libclient.a $(CONTROLPLANE_LIBS) -ldl
+tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a \
+	client/libclient.a controlplane/libcontrolplane.a \
+	raft_fsm/libraft_fsm.a model/libmodel.a base/libbase.a
 dist_check_SCRIPTS = tests/simulation/check
 TESTS += tests/simulation/check
 EXTRA_DIST += tests/simulation/mutants tests/simulation/scenarios

@@ -1,6 +1,6 @@
 #include "tests/simulation/raft_disk.h"
-#include "controlplane/peer_stream.h"
-#include "controlplane/raft_files.h"
+#include "controlplane/consensus/raft_files.h"
+#include "controlplane/peers/peer_stream.h"
 #include <string.h>
 
 static struct raft_host hosts[RAFT_HOSTS_MAX + 1];

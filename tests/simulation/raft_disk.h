@@ -5,7 +5,7 @@
 #ifndef BROOD_SIMULATION_RAFT_DISK_H
 #define BROOD_SIMULATION_RAFT_DISK_H
 
-#include "controlplane/raft_directory.h"
+#include "controlplane/consensus/raft_directory.h"
 #include "tests/simulation/world.h"
 #include <raft.h>
 

@@ -1,5 +1,5 @@
 #include "tests/simulation/recovery.h"
-#include "raft_fsm/apply.h"
+#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/era.h"
 #include "tests/simulation/server.h"
 

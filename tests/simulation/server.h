@@ -1,4 +1,4 @@
-/* server.h — a server of the control plane, as controlplane/server.c puts it together: operations,
+/* server.h — a server of the control plane, as server/server.c puts it together: operations,
  * leader_loop, raft_node with its guard, libraft, the state machine, all of them the product's own;
  * in http's place server_requests.c. */
 #ifndef BROOD_SIMULATION_SERVER_H

@@ -1,7 +1,7 @@
-/* server_requests.c — what a server does with requests: as http/agents.c, http/reading.c and
+/* server_requests.c — what a server does with requests: as http/api/agents.c, http/reading.c and
  * http/writing.c, which live in threads of their own and cannot be simulated. What is said to
- * agents comes from controlplane/agent_answers.c, as there. */
-#include "controlplane/agent_answers.h"
+ * agents comes from controlplane/decide/agent_answers.c, as there. */
+#include "controlplane/decide/agent_answers.h"
 #include "model/json.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
@@ -124,7 +124,7 @@ static struct pending *pending_new(struct server *server, struct request *reques
 
 /* ---- what agents ask */
 
-/* As in http/agents.c. */
+/* As in http/api/agents.c. */
 static bool heard_since_boot(const struct server *server, const char *name, int64_t uptime_ms)
 {
     const struct node *node = state_node(operations_state(server->operations), name);

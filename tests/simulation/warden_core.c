@@ -1,16 +1,16 @@
 /* warden_core.c — joins the warden's own files to a simulated kernel: in the place of its main
  * loop, of cgroup.c, launch.c, limits.c, loop.c, log.c and output.c. */
 #include "agent/warden/cgroup.h"
-#include "agent/warden/child.h"
-#include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/launch.h"
+#include "agent/warden/lease_clock.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/members.h"
 #include "agent/warden/output.h"
+#include "agent/warden/process.h"
 #include "agent/warden/request.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"

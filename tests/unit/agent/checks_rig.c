@@ -1,5 +1,5 @@
 #include "tests/unit/agent/checks_rig.h"
-#include "agent/deadline.h"
+#include "base/deadline.h"
 #include <check.h>
 #include <glib.h>
 #include <stdlib.h>

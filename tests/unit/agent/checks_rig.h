@@ -3,7 +3,7 @@
 #ifndef BROOD_TESTS_UNIT_AGENT_CHECKS_RIG_H
 #define BROOD_TESTS_UNIT_AGENT_CHECKS_RIG_H
 
-#include "agent/checks.h"
+#include "agent/checks/checks.h"
 #include "tests/patience.h"
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 #include "agent/agent_http.h"
-#include "agent/deadline.h"
+#include "base/deadline.h"
 #include "client/client.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/suites.h"

@@ -1,4 +1,4 @@
-#include "agent/check_policy.h"
+#include "agent/decide/check_policy.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-#include "agent/environment.h"
-#include "agent/start_failure.h"
+#include "agent/decide/environment.h"
+#include "agent/decide/start_failure.h"
 #include "tests/unit/agent/suites.h"
 #include <errno.h>
 #include <string.h>

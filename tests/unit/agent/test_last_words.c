@@ -1,5 +1,5 @@
 /* What a process said at its end, picked out of what runtimes and daemons really print. */
-#include "agent/last_words.h"
+#include "agent/decide/last_words.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-#include "agent/lease.h"
-#include "agent/pulse.h"
+#include "agent/decide/lease.h"
+#include "agent/decide/pulse.h"
 #include "tests/unit/agent/suites.h"
 
 static struct lease configured(void)

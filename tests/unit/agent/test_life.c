@@ -1,4 +1,4 @@
-#include "agent/supervisor_life.h"
+#include "agent/decide/supervisor_life.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 

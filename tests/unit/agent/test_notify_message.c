@@ -1,4 +1,4 @@
-#include "agent/notify_message.h"
+#include "agent/decide/notify_message.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* What is said of an end: its class, and words that help. */
-#include "agent/exit_reason.h"
-#include "agent/http_answer.h"
+#include "agent/decide/exit_reason.h"
+#include "agent/decide/http_answer.h"
+#include "agent/decide/limits_in_force.h"
 #include "agent/interpreter.h"
-#include "agent/limits_in_force.h"
 #include "agent/port_owner.h"
 #include "agent/refused_limit.h"
 #include "tests/unit/agent/suites.h"

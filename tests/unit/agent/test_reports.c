@@ -1,4 +1,4 @@
-#include "agent/reports.h"
+#include "agent/decide/reports.h"
 #include "model/json.h"
 #include "model/limits.h"
 #include "tests/unit/agent/suites.h"

@@ -1,4 +1,4 @@
-#include "agent/restart_policy.h"
+#include "agent/decide/restart_policy.h"
 #include "tests/unit/agent/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <signal.h>

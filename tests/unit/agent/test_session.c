@@ -1,5 +1,5 @@
-#include "agent/deadline.h"
 #include "agent/session.h"
+#include "base/deadline.h"
 #include "client/endpoints.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/fake_server.h"

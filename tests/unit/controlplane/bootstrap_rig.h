@@ -3,7 +3,7 @@
 #ifndef BROOD_TESTS_BOOTSTRAP_RIG_H
 #define BROOD_TESTS_BOOTSTRAP_RIG_H
 
-#include "controlplane/bootstrap.h"
+#include "controlplane/decide/bootstrap.h"
 #include <stdbool.h>
 #include <stdint.h>
 

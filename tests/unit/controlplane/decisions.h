@@ -3,7 +3,7 @@
 #ifndef BROOD_TESTS_UNIT_CONTROLPLANE_DECISIONS_H
 #define BROOD_TESTS_UNIT_CONTROLPLANE_DECISIONS_H
 
-#include "controlplane/reconciler.h"
+#include "controlplane/decide/reconciler.h"
 #include "tests/unit/raft_fsm/build.h"
 
 extern struct state *state;

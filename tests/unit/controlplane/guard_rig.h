@@ -6,7 +6,7 @@
 #ifndef BROOD_TESTS_UNIT_CONTROLPLANE_GUARD_RIG_H
 #define BROOD_TESTS_UNIT_CONTROLPLANE_GUARD_RIG_H
 
-#include "controlplane/raft_guard.h"
+#include "controlplane/consensus/raft_guard.h"
 
 #include <check.h>
 #include <raft/fixture.h>

@@ -4,69 +4,56 @@ check_PROGRAMS += tests/unit/controlplane/test_decisions
 tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_decisions.c tests/unit/controlplane/test_bad_nodes.c tests/unit/controlplane/test_brake.c tests/unit/controlplane/test_name_leases.c tests/unit/controlplane/test_rebalance.c tests/unit/controlplane/test_waiting.c tests/unit/controlplane/decisions.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_unit_controlplane_test_decisions_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane_core.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_tried
 tests_unit_controlplane_test_tried_SOURCES = tests/unit/controlplane/test_tried.c \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_unit_controlplane_test_tried_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_controlplane_test_tried_LDADD = controlplane/libcontrolplane_core.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_tried_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_leases
 tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c
-tests_unit_controlplane_test_leases_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane_core.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_raft_guard
 # The guard as a test may take it out: built anew, instead of what is in the archive.
-GUARD_REMOVABLE = controlplane/raft_guard.c controlplane/raft_guard_disk.c controlplane/raft_guard_send.c \
+GUARD_REMOVABLE = controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard_disk.c controlplane/consensus/raft_guard_send.c \
 	tests/unit/controlplane/guard_switch.c
-PEER_REMOVABLE = controlplane/peer_connection.c controlplane/peer_handshake.c controlplane/peer_pump.c
+PEER_REMOVABLE = controlplane/peers/peer_connection.c controlplane/peers/peer_handshake.c controlplane/peers/peer_pump.c
 tests_unit_controlplane_test_raft_guard_SOURCES = tests/unit/controlplane/test_raft_guard.c \
 	tests/unit/controlplane/test_raft_guard_terms.c tests/unit/controlplane/test_raft_guard_disk.c \
 	tests/unit/controlplane/test_raft_guard_followers.c tests/unit/controlplane/test_raft_guard_members.c \
 	tests/unit/controlplane/guard_rig.c tests/unit/controlplane/guard_rig.h $(GUARD_REMOVABLE)
-tests_unit_controlplane_test_raft_guard_CPPFLAGS = $(AM_CPPFLAGS) -DBROOD_GUARD_REMOVABLE $(MODEL_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_controlplane_test_raft_guard_CPPFLAGS = $(AM_CPPFLAGS) -DBROOD_GUARD_REMOVABLE
 tests_unit_controlplane_test_raft_guard_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_loop_watch
 tests_unit_controlplane_test_loop_watch_SOURCES = tests/unit/controlplane/test_loop_watch.c
-tests_unit_controlplane_test_loop_watch_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(UV_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_controlplane_test_loop_watch_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_aio_release
 tests_unit_controlplane_test_aio_release_SOURCES = tests/unit/controlplane/test_aio_release.c
-tests_unit_controlplane_test_aio_release_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_controlplane_test_aio_release_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_config tests/unit/controlplane/test_bootstrap
 tests_unit_controlplane_test_config_SOURCES = tests/unit/controlplane/test_config.c
-tests_unit_controlplane_test_config_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_controlplane_test_config_LDADD = controlplane/libcontrolplane_core.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_config_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 tests_unit_controlplane_test_bootstrap_SOURCES = tests/unit/controlplane/test_bootstrap.c \
 	tests/unit/controlplane/bootstrap_rig.c tests/unit/controlplane/bootstrap_rig.h
-tests_unit_controlplane_test_bootstrap_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_controlplane_test_bootstrap_LDADD = controlplane/libcontrolplane_core.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_bootstrap_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_disk
 tests_unit_controlplane_test_disk_SOURCES = tests/unit/controlplane/test_disk.c
-tests_unit_controlplane_test_disk_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_controlplane_test_disk_LDADD = controlplane/libcontrolplane_core.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_disk_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_peer
 tests_unit_controlplane_test_peer_SOURCES = tests/unit/controlplane/test_peer.c
-tests_unit_controlplane_test_peer_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_controlplane_test_peer_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_peer_credentials
 tests_unit_controlplane_test_peer_credentials_SOURCES = tests/unit/controlplane/test_peer_credentials.c
-tests_unit_controlplane_test_peer_credentials_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_controlplane_test_peer_credentials_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_membership
 tests_unit_controlplane_test_membership_SOURCES = tests/unit/controlplane/test_membership.c
-tests_unit_controlplane_test_membership_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_controlplane_test_membership_LDADD = controlplane/libcontrolplane_core.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_membership_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_copy_folder
 tests_unit_controlplane_test_copy_folder_SOURCES = tests/unit/controlplane/test_copy_folder.c
-tests_unit_controlplane_test_copy_folder_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_controlplane_test_copy_folder_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_snapshot_copies
 tests_unit_controlplane_test_snapshot_copies_SOURCES = tests/unit/controlplane/test_snapshot_copies.c
-tests_unit_controlplane_test_snapshot_copies_CPPFLAGS = $(AM_CPPFLAGS) $(MODEL_CFLAGS) $(UV_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_controlplane_test_snapshot_copies_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 endif

@@ -1,4 +1,4 @@
-#include "controlplane/aio_release.h"
+#include "controlplane/consensus/aio_release.h"
 
 #include <check.h>
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* Which nodes are set aside, and for what they are not. */
-#include "controlplane/bad_nodes.h"
-#include "controlplane/scheduler.h"
+#include "controlplane/decide/bad_nodes.h"
+#include "controlplane/decide/scheduler.h"
 #include "raft_fsm/penalties.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 /* The flags of `brood server`: what follows from what, and that every refusal names its flag. */
-#include "controlplane/config.h"
 #include "model/limits.h"
+#include "server/config.h"
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* What the leader decides: places, work, and what it holds back. Time is a number here, and the
  * state is made by real commands. */
-#include "controlplane/leases.h"
-#include "controlplane/reconciler.h"
-#include "controlplane/scheduler.h"
+#include "controlplane/decide/leases.h"
+#include "controlplane/decide/reconciler.h"
+#include "controlplane/decide/scheduler.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* What is still taken when the disk fills, and what the bytes of libraft's files say. */
-#include "controlplane/disk_reserve.h"
-#include "controlplane/raft_segment.h"
+#include "controlplane/consensus/raft_segment.h"
+#include "controlplane/decide/disk_reserve.h"
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

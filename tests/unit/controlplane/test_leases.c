@@ -1,5 +1,5 @@
 /* Whether a lease runs, is silent or is over. Time is a number here. */
-#include "controlplane/leases.h"
+#include "controlplane/decide/leases.h"
 #include <check.h>
 #include <stdlib.h>
 

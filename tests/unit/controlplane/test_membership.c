@@ -1,5 +1,5 @@
 /* Which servers Raft is to know: the steps of a join and a removal, and what is refused. */
-#include "controlplane/membership.h"
+#include "controlplane/decide/membership.h"
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* When a registered name goes. Time is a number here. */
-#include "controlplane/name_leases.h"
+#include "controlplane/decide/name_leases.h"
 #include "tests/unit/controlplane/decisions.h"
 
 static struct name_leases *leases;

@@ -1,9 +1,9 @@
 /* What two servers say before libraft sees a byte: every wrong byte is refused, and of Raft's own
  * messages no length is believed. */
-#include "controlplane/peer_address.h"
-#include "controlplane/peer_frame.h"
-#include "controlplane/peer_hello.h"
-#include "controlplane/peer_proof.h"
+#include "base/address.h"
+#include "controlplane/peers/peer_frame.h"
+#include "controlplane/peers/peer_hello.h"
+#include "controlplane/peers/peer_proof.h"
 
 #include <check.h>
 #include <glib.h>
@@ -14,17 +14,17 @@
 
 START_TEST(an_address_is_a_host_and_a_port)
 {
-    char host[PEER_HOST_SIZE], port[PEER_PORT_SIZE];
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     static const char *const wrong[] = {"",        "a",    "a:",    ":1",     "a:0",
                                         "a:65536", "a:1x", "::1:1", "[::1:1", "[]:1",
                                         "a:-1",    "a: 1", "[a]1:", "1.2.3",  "a:000001"};
-    ck_assert(peer_address_split("s-1.example.com:4701", host, port));
+    ck_assert(address_split("s-1.example.com:4701", host, port));
     ck_assert_str_eq(host, "s-1.example.com");
     ck_assert_str_eq(port, "4701");
-    ck_assert(peer_address_split("[2001:db8::1]:65535", host, port));
+    ck_assert(address_split("[2001:db8::1]:65535", host, port));
     ck_assert_str_eq(host, "2001:db8::1");
     for (size_t i = 0; i < G_N_ELEMENTS(wrong); i++)
-        ck_assert_msg(!peer_address_split(wrong[i], host, port), "%s", wrong[i]);
+        ck_assert_msg(!address_split(wrong[i], host, port), "%s", wrong[i]);
 }
 END_TEST
 
@@ -36,9 +36,9 @@ START_TEST(loopback_is_told_from_what_only_looks_so)
                                           "localhost.com:1", "[::]:1",
                                           "0.0.0.0:1",       "127.0.0.1"};
     for (size_t i = 0; i < G_N_ELEMENTS(inside); i++)
-        ck_assert_msg(peer_address_is_loopback(inside[i]), "%s", inside[i]);
+        ck_assert_msg(address_is_loopback(inside[i]), "%s", inside[i]);
     for (size_t i = 0; i < G_N_ELEMENTS(outside); i++)
-        ck_assert_msg(!peer_address_is_loopback(outside[i]), "%s", outside[i]);
+        ck_assert_msg(!address_is_loopback(outside[i]), "%s", outside[i]);
 }
 END_TEST
 

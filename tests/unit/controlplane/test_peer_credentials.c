@@ -1,7 +1,7 @@
 /* test_peer_credentials.c — the files by which servers know each other, and what is told of them.
  */
 #include "controlplane/operations.h"
-#include "controlplane/peer_credentials.h"
+#include "controlplane/peers/peer_credentials.h"
 
 #include <check.h>
 #include <glib/gstdio.h>

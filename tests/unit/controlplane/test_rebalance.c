@@ -1,6 +1,6 @@
 /* Which children are moved to even the nodes out. */
-#include "controlplane/rebalance.h"
-#include "controlplane/scheduler.h"
+#include "controlplane/decide/rebalance.h"
+#include "controlplane/decide/scheduler.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* A child that a node could not start is placed elsewhere, however much the node would be liked. */
-#include "controlplane/scheduler.h"
+#include "controlplane/decide/scheduler.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <stdlib.h>
 #include <string.h>

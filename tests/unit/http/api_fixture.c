@@ -1,8 +1,8 @@
 #include "tests/unit/http/api_fixture.h"
 
-#include "controlplane/server.h"
 #include "http/http_server.h"
 #include "raft_fsm/era.h"
+#include "server/server.h"
 #include "tests/patience.h"
 #include "tests/unit/ports.h"
 

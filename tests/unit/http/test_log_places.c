@@ -1,4 +1,4 @@
-#include "http/log_places.h"
+#include "http/api/log_places.h"
 #include "tests/unit/http/suites.h"
 #include "tests/unit/raft_fsm/build.h"
 

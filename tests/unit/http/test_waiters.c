@@ -1,4 +1,4 @@
-#include "controlplane/waiters.h"
+#include "controlplane/decide/waiters.h"
 #include "tests/unit/http/suites.h"
 
 #include <string.h>

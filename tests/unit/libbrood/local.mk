@@ -2,6 +2,5 @@
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/libbrood/test_libbrood
 tests_unit_libbrood_test_libbrood_SOURCES = tests/unit/libbrood/test_libbrood.c
-tests_unit_libbrood_test_libbrood_CFLAGS = $(AM_CFLAGS) $(CJSON_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_libbrood_test_libbrood_LDADD = $(LIBBROOD_LIBS) $(CHECK_LIBS)
 endif

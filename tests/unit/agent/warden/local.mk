@@ -3,21 +3,18 @@ if HAVE_CHECK
 check_PROGRAMS += tests/unit/agent/warden/test_warden_parts
 tests_unit_agent_warden_test_warden_parts_SOURCES = \
 	tests/unit/agent/warden/test_warden_parts.c \
-	agent/warden/become.c agent/warden/exec.c agent/warden/fence.c agent/warden/launch.c agent/warden/request.c agent/warden/table.c
-tests_unit_agent_warden_test_warden_parts_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+	agent/warden/become.c agent/warden/exec.c agent/warden/lease_clock.c agent/warden/launch.c agent/warden/request.c agent/warden/table.c
 tests_unit_agent_warden_test_warden_parts_LDADD = $(CHECK_LIBS)
 
 # Its stops, without processes.
 check_PROGRAMS += tests/unit/agent/warden/test_warden_stops
 tests_unit_agent_warden_test_warden_stops_SOURCES = \
 	tests/unit/agent/warden/test_warden_stops.c \
-	agent/warden/fence.c agent/warden/stop.c agent/warden/table.c
-tests_unit_agent_warden_test_warden_stops_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+	agent/warden/lease_clock.c agent/warden/stop.c agent/warden/table.c
 tests_unit_agent_warden_test_warden_stops_LDADD = $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/agent/warden/test_warden_link
 tests_unit_agent_warden_test_warden_link_SOURCES = \
 	tests/unit/agent/warden/test_warden_link.c agent/warden_link.c agent/warden/request.c
-tests_unit_agent_warden_test_warden_link_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS) $(UV_CFLAGS) $(GLIB_CFLAGS)
 tests_unit_agent_warden_test_warden_link_LDADD = $(CHECK_LIBS) $(UV_LIBS) $(GLIB_LIBS)
 endif

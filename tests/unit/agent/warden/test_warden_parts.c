@@ -1,6 +1,6 @@
 /* The warden's arithmetic, its table, and its checks of what an agent sends. */
-#include "agent/warden/fence.h"
 #include "agent/warden/launch.h"
+#include "agent/warden/lease_clock.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/request.h"

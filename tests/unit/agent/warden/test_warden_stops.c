@@ -1,11 +1,11 @@
 /* How the warden stops children, where there are no cgroups; what it asks of others is noted. */
 #include "agent/warden/cgroup.h"
-#include "agent/warden/child.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/members.h"
+#include "agent/warden/process.h"
 #include "agent/warden/stop.h"
 #include <check.h>
 #include <signal.h>

@@ -1,0 +1,257 @@
+#include "agent/checks/check_command.h"
+#include "agent/checks/check_run.h"
+#include "agent/decide/last_words.h"
+#include "agent/log.h"
+#include "base/deadline.h"
+#include "model/spec.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <glib.h>
+#include <signal.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define KILLED_MS 1000           /* what was killed has ended by then, or hangs in the kernel */
+#define OWN_CGROUP "brood-check" /* below the child's */
+#define READS_MAX 16             /* of what was written before its end; a pipe holds no more */
+
+/* Killed, and not yet ended: pid_t. Nobody waits for them, for that may last for ever. */
+static GArray *unreaped;
+
+enum stage { RUNNING, IN_GRACE, KILLED };
+
+struct check_command {
+    uv_poll_t end; /* of pidfd: readable once it has ended */
+    uv_poll_t output;
+    uv_timer_t limit;
+    unsigned open_handles;
+    enum stage stage;
+    pid_t pid; /* 0: it has ended, or was let go of */
+    int pidfd, output_fd;
+    uint64_t limit_ms, end_ms;
+    bool over;
+    char *program, *cgroup; /* its own; NULL: there are none */
+    struct last_words words;
+    void (*answered)(bool good, const char *why, void *data);
+    void *data;
+};
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct check_command *command = handle->data;
+    if (--command->open_handles > 0) return;
+    if (command->pidfd >= 0) close(command->pidfd);
+    if (command->output_fd >= 0) close(command->output_fd);
+    g_free(command->program);
+    g_free(command->cgroup);
+    g_free(command);
+}
+
+static void close_handles(struct check_command *command)
+{
+    command->over = true;
+    if (command->end.data != NULL) uv_close((uv_handle_t *)&command->end, on_closed);
+    if (command->output.data != NULL) uv_close((uv_handle_t *)&command->output, on_closed);
+    uv_close((uv_handle_t *)&command->limit, on_closed);
+}
+
+/* ---------------------------------------------------------------- its end */
+
+/* It is not there yet where its first process has only begun, which is killed by itself. */
+static void kill_cgroup(const struct check_command *command)
+{
+    if (command->cgroup == NULL) return;
+    g_autofree char *path = g_build_filename(command->cgroup, "cgroup.kill", NULL);
+    int file = open(path, O_WRONLY | O_CLOEXEC);
+    if (file < 0) return;
+    if (write(file, "1", 1) != 1 && errno != ENODEV)
+        log_warning("write %s: %s", path, g_strerror(errno));
+    close(file);
+}
+
+/* A guard ends the command, and what that has left, before itself. */
+static void kill_all(const struct check_command *command)
+{
+    kill_cgroup(command);
+    kill(command->pid, command->cgroup != NULL ? SIGKILL : SIGTERM);
+}
+
+static void reap(void)
+{
+    for (guint i = unreaped != NULL ? unreaped->len : 0; i > 0; i--)
+        if (waitpid(g_array_index(unreaped, pid_t, i - 1), NULL, WNOHANG) != 0)
+            g_array_remove_index_fast(unreaped, i - 1);
+}
+
+/* It was killed: it is reaped when the next one begins, or is let go of. */
+static void let_go(struct check_command *command)
+{
+    if (unreaped == NULL) unreaped = g_array_new(FALSE, FALSE, sizeof(pid_t));
+    g_array_append_val(unreaped, command->pid);
+    command->pid = 0;
+    reap();
+}
+
+/* False: there is nothing more, for now or for ever. */
+static bool read_output(struct check_command *command)
+{
+    static char buffer[65536];
+    ssize_t size = read(command->output_fd, buffer, sizeof buffer);
+    if (size > 0) last_words_add(&command->words, buffer, (size_t)size);
+    if (size == 0) uv_poll_stop(&command->output);
+    return size > 0;
+}
+
+static void on_output(uv_poll_t *poll, int failed, int events)
+{
+    (void)failed;
+    (void)events;
+    read_output(poll->data);
+}
+
+static void finish(struct check_command *command, bool good, const char *how)
+{
+    g_autofree char *words = last_words_line(&command->words);
+    g_autofree char *why = g_strdup_printf("command '%.64s' %s%s%s", command->program, how,
+                                           words != NULL ? ": " : "", words != NULL ? words : "");
+    close_handles(command);
+    command->answered(good, good ? "" : why, command->data);
+}
+
+static void judge(struct check_command *command, int status)
+{
+    g_autofree char *how = NULL;
+    bool late = command->stage == KILLED;
+    if (late) {
+        how = g_strdup_printf("did not end within %" G_GUINT64_FORMAT " ms", command->limit_ms);
+    } else if (WIFSIGNALED(status)) {
+        const char *name = signal_to_name(WTERMSIG(status));
+        how = g_strdup_printf("was killed by %s", name != NULL ? name : "a signal");
+    } else {
+        how = g_strdup_printf("exited with %d", WEXITSTATUS(status));
+    }
+    finish(command, !late && WIFEXITED(status) && WEXITSTATUS(status) == 0, how);
+}
+
+static void on_ended(uv_poll_t *poll, int failed, int events)
+{
+    struct check_command *command = poll->data;
+    int status = 0;
+    (void)failed;
+    (void)events;
+    if (command->over) return;
+    if (waitpid(command->pid, &status, WNOHANG) != command->pid) {
+        uv_poll_stop(poll); /* somebody traces it, who gets its end first: the limit stands */
+        return;
+    }
+    command->pid = 0;
+    kill_cgroup(command);
+    /* What was killed may need a moment to go; then the next check removes it, or the child's end.
+     */
+    if (command->cgroup != NULL) rmdir(command->cgroup);
+    for (unsigned i = 0; i < READS_MAX && read_output(command); i++) {}
+    judge(command, status);
+}
+
+static void on_limit(uv_timer_t *timer)
+{
+    struct check_command *command = timer->data;
+    uint64_t grace_ms = deadline_grace_ms(timer->loop, command->end_ms, command->limit_ms);
+    switch (command->stage) {
+    case RUNNING:
+        command->stage = IN_GRACE;
+        uv_timer_start(timer, on_limit, grace_ms, 0);
+        break;
+    case IN_GRACE:
+        command->stage = KILLED;
+        kill_all(command); /* its end is heard as any other, if it comes */
+        uv_timer_start(timer, on_limit, KILLED_MS, 0);
+        break;
+    case KILLED:
+        kill(command->pid, SIGKILL);
+        let_go(command);
+        judge(command, 0);
+        break;
+    }
+}
+
+/* ---------------------------------------------------------------- its beginning */
+
+static void on_not_run(uv_timer_t *timer)
+{
+    finish(timer->data, false, "could not be run");
+}
+
+static bool watch(struct check_command *command, uv_poll_t *poll, int fd, uv_poll_cb heard)
+{
+    if (fd < 0 || uv_poll_init(command->limit.loop, poll, fd) != 0) return false;
+    command->open_handles += 1;
+    poll->data = command;
+    uv_poll_start(poll, UV_READABLE, heard);
+    return true;
+}
+
+/* No signal may reach a handler of ours in the new process: it would speak for this one. */
+static pid_t fork_quietly(const struct check_run *run)
+{
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    pid_t pid = fork();
+    if (pid == 0) check_run(run);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return pid;
+}
+
+static bool start(struct check_command *command, const struct launch_order *order)
+{
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) return false;
+    command->output_fd = ends[0];
+    struct check_run run = {
+        .order = order, .cgroup = command->cgroup, .output = ends[1], .agent = getpid()};
+    pid_t pid = -1;
+    if (watch(command, &command->output, ends[0], on_output)) pid = fork_quietly(&run);
+    close(ends[1]);
+    if (pid < 0) return false;
+    command->pid = pid;
+    command->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
+    if (watch(command, &command->end, command->pidfd, on_ended)) return true;
+    kill_all(command);
+    let_go(command);
+    return false;
+}
+
+struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
+                                          const char *cgroup, uint64_t limit_ms,
+                                          void (*answered)(bool good, const char *why, void *data),
+                                          void *data)
+{
+    struct check_command *command = g_new0(struct check_command, 1);
+    reap();
+    command->program = g_strdup(order->arguments[0]);
+    command->cgroup = cgroup != NULL ? g_build_filename(cgroup, OWN_CGROUP, NULL) : NULL;
+    command->limit_ms = limit_ms;
+    command->answered = answered;
+    command->data = data;
+    command->pidfd = command->output_fd = -1;
+    uv_timer_init(loop, &command->limit);
+    command->limit.data = command;
+    command->open_handles = 1;
+    bool started = start(command, order);
+    uv_update_time(loop);
+    command->end_ms = uv_now(loop) + limit_ms;
+    uv_timer_start(&command->limit, started ? on_limit : on_not_run, started ? limit_ms : 0, 0);
+    return command;
+}
+
+void check_command_cancel(struct check_command *command)
+{
+    if (command == NULL || command->over) return;
+    if (command->pid > 0) {
+        kill_all(command);
+        let_go(command);
+    }
+    close_handles(command);
+}

@@ -1,0 +1,23 @@
+/* check_command.h — runs a command that checks a child as the child itself would: its environment,
+ * user, directory and limits, for a limited time. What it has started ends with it. Loop thread
+ * only. */
+#ifndef BROOD_AGENT_CHECKS_CHECK_COMMAND_H
+#define BROOD_AGENT_CHECKS_CHECK_COMMAND_H
+
+#include "agent/warden_link.h"
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+struct check_command;
+/* `order` is borrowed for the call. `cgroup`: the directory of the child's; NULL: there are none.
+ * `answered` is called once, from the loop, soon after `limit_ms` at the latest; `why` is "" when
+ * it exited with 0, and else ends with the last line that it wrote. */
+struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
+                                          const char *cgroup, uint64_t limit_ms,
+                                          void (*answered)(bool good, const char *why, void *data),
+                                          void *data);
+/* Kills it; `answered` is not called any more. NULL is taken. */
+void check_command_cancel(struct check_command *command);
+
+#endif

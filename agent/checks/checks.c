@@ -1,0 +1,413 @@
+#include "agent/checks/checks.h"
+#include "agent/checks/check_command.h"
+#include "agent/checks/check_order.h"
+#include "agent/checks/notify.h"
+#include "agent/checks/probe.h"
+#include "agent/decide/check_policy.h"
+#include "agent/decide/restart_policy.h"
+#include "agent/log.h"
+#include "base/deadline.h"
+#include "model/spec.h"
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Then renewals and all else have their turn. Commands take milliseconds each to be started: where
+ * more are due than can be, each is run less often, and nothing else waits. */
+#define TURN_MS 20
+/* A timer that is due at once libuv runs again before it looks at any socket. */
+#define PAUSE_MS 2
+
+struct child_checks {
+    uv_loop_t *loop;
+    struct launch *launch;
+    struct account_lookups *accounts; /* its own: starts do not wait for those of checks */
+    struct child_checks_hooks hooks;
+    struct deadline timer;
+    GHashTable *subjects; /* name → struct subject, owned */
+    GTree *due;           /* those that have a deadline, soonest first */
+    struct port_owners *owners;
+    char *address; /* the node's own */
+    char *cgroup;  /* NULL: there are none */
+};
+
+/* One process of a child. */
+struct subject {
+    struct child_checks *checks;
+    uint64_t epoch;
+    uint32_t incarnation;
+    uint64_t deadline_ms; /* UINT64_MAX: none */
+    struct check policy;
+    struct notify *notify;
+    struct probe *probe;
+    struct check_command *command;
+    struct check_order *order; /* NULL: no command was run yet */
+    bool order_is_old;         /* its spec may have another command now */
+    bool owns_port;            /* it was seen that the child itself answers */
+    struct belonging belonging;
+    char name[WARDEN_NAME_SIZE];
+};
+
+static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
+{
+    const struct subject *one = a, *other = b;
+    (void)data;
+    if (one->deadline_ms != other->deadline_ms)
+        return one->deadline_ms < other->deadline_ms ? -1 : 1;
+    return strcmp(one->name, other->name);
+}
+
+static void set_deadline(struct subject *subject, uint64_t deadline_ms)
+{
+    struct child_checks *checks = subject->checks;
+    if (subject->deadline_ms == deadline_ms) return;
+    if (subject->deadline_ms != UINT64_MAX) g_tree_remove(checks->due, subject);
+    subject->deadline_ms = deadline_ms;
+    if (deadline_ms != UINT64_MAX) g_tree_insert(checks->due, subject, subject);
+}
+
+static void rest(struct child_checks *checks)
+{
+    GTreeNode *first = g_tree_node_first(checks->due);
+    const struct subject *next = first != NULL ? g_tree_node_value(first) : NULL;
+    deadline_set(&checks->timer, next != NULL ? next->deadline_ms : UINT64_MAX);
+}
+
+static void forget_order(struct subject *subject)
+{
+    check_order_free(g_steal_pointer(&subject->order));
+    subject->order_is_old = false;
+}
+
+static void cancel_probe(struct subject *subject)
+{
+    probe_cancel(g_steal_pointer(&subject->probe));
+    check_command_cancel(g_steal_pointer(&subject->command));
+    if (subject->order != NULL && check_order_get(subject->order) == NULL) forget_order(subject);
+}
+
+static void subject_free(void *data)
+{
+    struct subject *subject = data;
+    set_deadline(subject, UINT64_MAX);
+    cancel_probe(subject);
+    forget_order(subject);
+    notify_close(subject->notify);
+    g_free(subject);
+}
+
+/* ---------------------------------------------------------------- what was found out */
+
+/* Feeding may end this very subject: nobody uses it afterwards without having found it again. */
+static struct subject *find_again(struct child_checks *checks,
+                                  const struct warden_identity *identity)
+{
+    struct subject *subject = g_hash_table_lookup(checks->subjects, identity->name);
+    bool same = subject != NULL && subject->epoch == identity->epoch &&
+                subject->incarnation == identity->incarnation;
+    return same ? subject : NULL;
+}
+
+static struct warden_identity identity_of(const struct subject *subject)
+{
+    struct warden_identity identity = {.epoch = subject->epoch,
+                                       .incarnation = subject->incarnation};
+    g_strlcpy(identity.name, subject->name, sizeof identity.name);
+    return identity;
+}
+
+static void feed(struct child_checks *checks, const struct warden_identity *identity,
+                 struct supervisor_event event)
+{
+    event.name = identity->name;
+    event.epoch = identity->epoch;
+    event.incarnation = identity->incarnation;
+    checks->hooks.feed(&event, checks->hooks.data);
+}
+
+static void begin_probe(struct subject *subject);
+
+/* Carries out a verdict; the subject may be gone afterwards. */
+static void carry_out(struct subject *subject, const struct check_decision *decision)
+{
+    struct child_checks *checks = subject->checks;
+    struct warden_identity identity = identity_of(subject);
+    char text[NOTIFY_TEXT_SIZE + 1];
+    switch (decision->verdict) {
+    case CHECK_WAIT: break;
+    case CHECK_PROBE: begin_probe(subject); break;
+    case CHECK_PASSED:
+        log_info("ready name=%s epoch=%" PRIu64 " incarnation=%u", identity.name, identity.epoch,
+                 identity.incarnation);
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_READY});
+        break;
+    case CHECK_FAILED:
+        log_warning("check failed name=%s epoch=%" PRIu64 " incarnation=%u why=%s", identity.name,
+                    identity.epoch, identity.incarnation, decision->reason);
+        cancel_probe(subject);
+        feed(checks, &identity,
+             (struct supervisor_event){
+                 .kind = EVENT_UNHEALTHY,
+                 .failure = start_failure_of(decision->failure, true, "%s", decision->reason),
+             });
+        break;
+    case CHECK_TELL:
+        g_strlcpy(text, subject->policy.told, sizeof text);
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_STATUS_TEXT, .text = text});
+        break;
+    }
+}
+
+/* Does what is due of one process, and sees when to look again. */
+static void settle(struct child_checks *checks, const struct warden_identity *identity)
+{
+    struct subject *subject = find_again(checks, identity);
+    while (subject != NULL) {
+        struct check_decision decision = check_due(&subject->policy, clock_boot_ms());
+        if (decision.verdict == CHECK_WAIT) {
+            set_deadline(subject, check_deadline_ms(&subject->policy));
+            break;
+        }
+        carry_out(subject, &decision);
+        subject = find_again(checks, identity);
+    }
+    rest(checks);
+}
+
+static void take(struct subject *subject, const struct check_decision *decision)
+{
+    struct child_checks *checks = subject->checks;
+    struct warden_identity identity = identity_of(subject);
+    carry_out(subject, decision);
+    settle(checks, &identity);
+}
+
+static void on_answered(bool good, const char *why, void *data)
+{
+    struct subject *subject = data;
+    subject->probe = NULL;
+    subject->command = NULL;
+    subject->owns_port = good;
+    struct check_decision decision = check_answered(&subject->policy, good, why, clock_boot_ms());
+    take(subject, &decision);
+}
+
+static void on_said(const struct notify_message *message, void *data)
+{
+    struct subject *subject = data;
+    if (message->extend_ms > 0 && subject->policy.phase == CHECK_QUIET) {
+        struct warden_identity identity = identity_of(subject);
+        feed(subject->checks, &identity,
+             (struct supervisor_event){.kind = EVENT_EXTEND,
+                                       .limit_ms = (int64_t)message->extend_ms});
+    }
+    struct check_decision decision = check_noticed(&subject->policy, message, clock_boot_ms());
+    take(subject, &decision);
+}
+
+static void on_deadline(void *data)
+{
+    struct child_checks *checks = data;
+    uint64_t end_ms = clock_boot_ms() + TURN_MS;
+    while (clock_boot_ms() < end_ms) {
+        GTreeNode *first = g_tree_node_first(checks->due);
+        struct subject *subject = first != NULL ? g_tree_node_value(first) : NULL;
+        if (subject == NULL || subject->deadline_ms > clock_boot_ms()) break;
+        struct warden_identity identity = identity_of(subject);
+        set_deadline(subject, UINT64_MAX);
+        /* What was said in time but not heard yet counts. */
+        if (subject->notify != NULL) notify_drain(subject->notify);
+        settle(checks, &identity);
+    }
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms < end_ms) rest(checks);
+    else deadline_set(&checks->timer, now_ms + PAUSE_MS);
+}
+
+/* ---------------------------------------------------------------- probes */
+
+static struct belonging belonging_of(const struct subject *subject,
+                                     const struct supervisor_watched *watched)
+{
+    const Brood__ChildSpec *spec = watched->assignment->spec;
+    return (struct belonging){
+        .cgroup = subject->checks->cgroup,
+        .name = subject->name,
+        .epoch = subject->epoch,
+        .incarnation = subject->incarnation,
+        .fenced = spec->partition == BROOD__PARTITION_POLICY__FENCE,
+        .pid = watched->status->pid,
+    };
+}
+
+static uint32_t port_of(const struct supervisor_watched *watched, const char *port)
+{
+    for (size_t i = 0; port != NULL && i < watched->status->n_ports; i++)
+        if (strcmp(watched->status->ports[i]->key, port) == 0)
+            return watched->status->ports[i]->value;
+    return port != NULL ? spec_port_number(port) : 0;
+}
+
+static void run_command(const struct launch_order *order, const char *failure, void *data)
+{
+    struct subject *subject = data;
+    if (order == NULL) {
+        g_autofree char *why = g_strdup(failure);
+        forget_order(subject); /* it may be had the next time */
+        on_answered(false, why, subject);
+        return;
+    }
+    g_autofree char *cgroup = belonging_cgroup(&subject->belonging);
+    subject->command = check_command_begin(subject->checks->loop, order, cgroup,
+                                           subject->policy.probe_limit_ms, on_answered, subject);
+}
+
+static void begin_command(struct subject *subject, const struct supervisor_watched *watched,
+                          char **command, size_t count)
+{
+    struct child_checks *checks = subject->checks;
+    if (subject->order_is_old) forget_order(subject);
+    if (subject->order == NULL) {
+        subject->order =
+            check_order_begin(checks->loop, checks->launch, checks->accounts, watched->assignment,
+                              watched->status, command, count, run_command, subject);
+    } else {
+        run_command(check_order_get(subject->order), NULL, subject);
+    }
+}
+
+static void begin_probe(struct subject *subject)
+{
+    struct child_checks *checks = subject->checks;
+    struct supervisor_watched watched = checks->hooks.watched(subject->name, checks->hooks.data);
+    if (watched.watch == WATCH_NOTHING || watched.incarnation != subject->incarnation) return;
+    cancel_probe(subject);
+    subject->belonging = belonging_of(subject, &watched);
+    const Brood__Ready *ready = watched.assignment->spec->ready;
+    const Brood__Health *health = watched.assignment->spec->health;
+    bool readiness = subject->policy.phase == CHECK_READINESS;
+    if (subject->policy.means == CHECK_COMMAND) {
+        begin_command(subject, &watched, readiness ? ready->command : health->command,
+                      readiness ? ready->n_command : health->n_command);
+        return;
+    }
+    const char *path = readiness ? ready->path : health->path;
+    struct probe_question question = {
+        .address = checks->address,
+        .port = port_of(&watched, readiness ? ready->port : health->port),
+        .path = subject->policy.means == CHECK_HTTP ? path : NULL,
+        .host = readiness ? ready->host : health->host,
+        .child = subject->owns_port ? NULL : &subject->belonging,
+        .owners = checks->owners,
+        .limit_ms = subject->policy.probe_limit_ms,
+    };
+    subject->probe = probe_begin(checks->loop, &question, on_answered, subject);
+}
+
+/* ---------------------------------------------------------------- who is looked after */
+
+static struct subject *meet(struct child_checks *checks, const char *name,
+                            const struct supervisor_watched *watched)
+{
+    struct subject *subject = g_new0(struct subject, 1);
+    subject->checks = checks;
+    subject->epoch = watched->epoch;
+    subject->incarnation = watched->incarnation;
+    subject->deadline_ms = UINT64_MAX;
+    g_strlcpy(subject->name, name, sizeof subject->name);
+    check_open(&subject->policy, watched->status->status_text);
+    g_hash_table_insert(checks->subjects, subject->name, subject);
+    return subject;
+}
+
+static enum check_phase phase_of(enum supervisor_watch watch)
+{
+    switch (watch) {
+    case WATCH_READINESS: return CHECK_READINESS;
+    case WATCH_HEALTH: return CHECK_HEALTH;
+    case WATCH_NOTHING:
+    case WATCH_QUIETLY: break;
+    }
+    return CHECK_QUIET;
+}
+
+void child_checks_look(struct child_checks *checks, const char *name)
+{
+    struct supervisor_watched watched = checks->hooks.watched(name, checks->hooks.data);
+    struct subject *subject = g_hash_table_lookup(checks->subjects, name);
+    bool same = subject != NULL && subject->epoch == watched.epoch &&
+                subject->incarnation == watched.incarnation;
+    if (subject != NULL && (watched.watch == WATCH_NOTHING || !same)) {
+        g_hash_table_remove(checks->subjects, name);
+        subject = NULL;
+    }
+    if (watched.watch != WATCH_NOTHING) {
+        if (subject == NULL) subject = meet(checks, name, &watched);
+        uint64_t seed = restart_seed(name, watched.epoch, watched.incarnation);
+        check_enter(&subject->policy, phase_of(watched.watch), watched.assignment->spec,
+                    watched.started_ms, seed, clock_boot_ms());
+        if (watched.watch == WATCH_QUIETLY || subject->policy.next_ms != UINT64_MAX)
+            cancel_probe(subject);
+        subject->order_is_old = true;
+        set_deadline(subject, check_deadline_ms(&subject->policy));
+    }
+    rest(checks);
+}
+
+void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
+                         int socket)
+{
+    struct subject *subject = find_again(checks, identity);
+    struct supervisor_watched watched = checks->hooks.watched(identity->name, checks->hooks.data);
+    if (subject == NULL || subject->notify != NULL || watched.watch == WATCH_NOTHING) {
+        close(socket);
+        return;
+    }
+    struct belonging belonging = belonging_of(subject, &watched);
+    subject->notify = notify_open(checks->loop, socket, &belonging, on_said, subject);
+}
+
+void child_checks_set_address(struct child_checks *checks, const char *address)
+{
+    g_free(checks->address);
+    checks->address = g_strdup(address);
+}
+
+void child_checks_set_cgroup(struct child_checks *checks, const char *path)
+{
+    g_free(checks->cgroup);
+    checks->cgroup = g_strdup(path);
+}
+
+struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
+                                       const struct child_checks_hooks *hooks)
+{
+    struct child_checks *checks = g_new0(struct child_checks, 1);
+    checks->loop = loop;
+    checks->launch = launch;
+    checks->accounts = account_lookups_open(loop);
+    checks->hooks = *hooks;
+    deadline_open(&checks->timer, loop, on_deadline, checks);
+    checks->subjects = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, subject_free);
+    checks->owners = port_owners_new();
+    checks->due = g_tree_new_full(compare_due, NULL, NULL, NULL);
+    return checks;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct deadline *timer = handle->data;
+    g_free(timer->data);
+}
+
+void child_checks_close(struct child_checks *checks)
+{
+    if (checks == NULL) return;
+    g_hash_table_destroy(checks->subjects);
+    account_lookups_close(checks->accounts);
+    g_tree_destroy(checks->due);
+    port_owners_free(checks->owners);
+    g_free(checks->address);
+    g_free(checks->cgroup);
+    uv_close((uv_handle_t *)&checks->timer.timer, on_closed);
+}

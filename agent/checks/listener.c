@@ -1,0 +1,148 @@
+#include "agent/checks/listener.h"
+#include <errno.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define ANSWER_BYTES 32768
+
+struct socket {
+    bool is_ip4;
+    struct in6_addr address; /* of IPv4: ::ffff:127.0.0.1 */
+    unsigned long inode;
+};
+
+static struct in6_addr map_ip4(const void *address)
+{
+    struct in6_addr mapped = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
+    memcpy(&mapped.s6_addr[12], address, 4);
+    return mapped;
+}
+
+static bool ask(int diag, int family, unsigned port)
+{
+    struct {
+        struct nlmsghdr header;
+        struct inet_diag_req_v2 body;
+    } request = {
+        .header = {.nlmsg_len = sizeof request,
+                   .nlmsg_type = SOCK_DIAG_BY_FAMILY,
+                   .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP},
+        .body = {.sdiag_family = (uint8_t)family,
+                 .sdiag_protocol = IPPROTO_TCP,
+                 .idiag_states = 1u << TCP_LISTEN,
+                 .id.idiag_sport = htons((uint16_t)port)},
+    };
+    return send(diag, &request, sizeof request, 0) == sizeof request;
+}
+
+/* False: that was all. */
+static bool take_answer(int diag, GArray *sockets)
+{
+    _Alignas(struct nlmsghdr) char bytes[ANSWER_BYTES];
+    ssize_t got = recv(diag, bytes, sizeof bytes, 0);
+    size_t left = got > 0 ? (size_t)got : 0;
+    for (struct nlmsghdr *header = (struct nlmsghdr *)bytes; NLMSG_OK(header, left);
+         header = NLMSG_NEXT(header, left)) {
+        if (header->nlmsg_type != SOCK_DIAG_BY_FAMILY) return false;
+        const struct inet_diag_msg *found = NLMSG_DATA(header);
+        struct socket socket = {.is_ip4 = found->idiag_family == AF_INET,
+                                .inode = found->idiag_inode};
+        if (socket.is_ip4) socket.address = map_ip4(found->id.idiag_src);
+        else memcpy(&socket.address, found->id.idiag_src, sizeof socket.address);
+        g_array_append_val(sockets, socket);
+    }
+    return got > 0;
+}
+
+/* All that listen at the port. The kernel is asked for these alone: /proc/net/tcp, which has every
+ * connection as well, takes milliseconds. */
+static GArray *find_sockets(unsigned port)
+{
+    static const int families[] = {AF_INET, AF_INET6};
+    GArray *sockets = g_array_new(FALSE, FALSE, sizeof(struct socket));
+    int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+    for (size_t i = 0; diag >= 0 && i < G_N_ELEMENTS(families); i++) {
+        bool more = ask(diag, families[i], port);
+        while (more)
+            more = take_answer(diag, sockets);
+    }
+    if (diag >= 0) close(diag);
+    return sockets;
+}
+
+unsigned long listener_socket(unsigned port)
+{
+    g_autoptr(GArray) sockets = find_sockets(port);
+    return sockets->len > 0 ? g_array_index(sockets, struct socket, 0).inode : 0;
+}
+
+/* Those that may take a connection to the address: one that has it for itself comes before those of
+ * all addresses. */
+static GArray *find_inodes(const struct sockaddr_storage *address)
+{
+    const struct sockaddr_in *four = (const struct sockaddr_in *)address;
+    const struct sockaddr_in6 *six = (const struct sockaddr_in6 *)address;
+    bool is_ip4 = address->ss_family == AF_INET;
+    struct in6_addr own = is_ip4 ? map_ip4(&four->sin_addr) : six->sin6_addr;
+    const struct in6_addr any_ip4 = map_ip4(&(struct in_addr){INADDR_ANY});
+    g_autoptr(GArray) sockets = find_sockets(ntohs(is_ip4 ? four->sin_port : six->sin6_port));
+    g_autoptr(GArray) exact = g_array_new(FALSE, FALSE, sizeof(unsigned long));
+    g_autoptr(GArray) any = g_array_new(FALSE, FALSE, sizeof(unsigned long));
+    for (guint i = 0; i < sockets->len; i++) {
+        const struct socket *socket = &g_array_index(sockets, struct socket, i);
+        if (IN6_ARE_ADDR_EQUAL(&socket->address, &own)) g_array_append_val(exact, socket->inode);
+        if (IN6_IS_ADDR_UNSPECIFIED(&socket->address) ||
+            (is_ip4 && IN6_ARE_ADDR_EQUAL(&socket->address, &any_ip4)))
+            g_array_append_val(any, socket->inode);
+    }
+    return exact->len > 0 ? g_steal_pointer(&exact) : g_steal_pointer(&any);
+}
+
+static bool has_inode(const GArray *inodes, unsigned long inode)
+{
+    for (guint i = 0; i < inodes->len; i++)
+        if (g_array_index(inodes, unsigned long, i) == inode) return true;
+    return false;
+}
+
+static enum listener look_at(pid_t pid, const GArray *inodes)
+{
+    g_autofree char *path = g_strdup_printf("/proc/%d/fd", (int)pid);
+    errno = 0;
+    g_autoptr(GDir) descriptors = g_dir_open(path, 0, NULL);
+    const char *descriptor;
+    if (descriptors == NULL) return errno == ENOENT ? LISTENER_FOREIGN : LISTENER_UNKNOWN;
+    while ((descriptor = g_dir_read_name(descriptors)) != NULL) {
+        char target[64];
+        unsigned long inode;
+        g_autofree char *link = g_build_filename(path, descriptor, NULL);
+        ssize_t size = readlink(link, target, sizeof target - 1);
+        if (size < 0 && errno == EACCES) return LISTENER_UNKNOWN;
+        if (size <= 0) continue;
+        target[size] = '\0';
+        if (sscanf(target, "socket:[%lu]", &inode) == 1 && has_inode(inodes, inode))
+            return LISTENER_OWN;
+    }
+    return LISTENER_FOREIGN;
+}
+
+enum listener listener_of(const struct sockaddr_storage *address, const struct belonging *belonging,
+                          unsigned long *inode)
+{
+    g_autoptr(GArray) inodes = find_inodes(address);
+    if (inodes->len == 0) return LISTENER_UNKNOWN;
+    *inode = g_array_index(inodes, unsigned long, 0);
+    g_autoptr(GArray) pids = belonging_pids(belonging);
+    enum listener found = LISTENER_FOREIGN;
+    for (guint i = 0; i < pids->len && found != LISTENER_OWN; i++) {
+        enum listener one = look_at(g_array_index(pids, pid_t, i), inodes);
+        if (one != LISTENER_FOREIGN) found = one;
+    }
+    return found;
+}

@@ -1,0 +1,121 @@
+#include "agent/checks/notify.h"
+#include "agent/log.h"
+#include <errno.h>
+#include <glib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define DATAGRAMS_PER_TURN 16 /* one that talks without end delays no other child */
+
+struct notify {
+    uv_poll_t poll;
+    int socket;
+    struct belonging belonging;
+    bool closing, stranger_told;
+    void (*said)(const struct notify_message *message, void *data);
+    void *data;
+};
+
+/* Looks at the next datagram, which stays where it is: its size, or -1. `sender` is 0 when the
+ * kernel does not say who it is. */
+static ssize_t peek(const struct notify *notify, char *bytes, size_t size, pid_t *sender)
+{
+    union {
+        struct cmsghdr header;
+        char space[CMSG_SPACE(sizeof(struct ucred))]; /* no room for descriptors: they are closed */
+    } control;
+    struct iovec part = {.iov_base = bytes, .iov_len = size};
+    struct msghdr message = {.msg_iov = &part,
+                             .msg_iovlen = 1,
+                             .msg_control = &control,
+                             .msg_controllen = sizeof control};
+    ssize_t got = recvmsg(notify->socket, &message, MSG_DONTWAIT | MSG_PEEK | MSG_CMSG_CLOEXEC);
+    *sender = 0;
+    if (got < 0) return -1;
+    struct cmsghdr *first = CMSG_FIRSTHDR(&message);
+    if (first != NULL && first->cmsg_level == SOL_SOCKET && first->cmsg_type == SCM_CREDENTIALS &&
+        first->cmsg_len >= CMSG_LEN(sizeof(struct ucred))) {
+        struct ucred credentials;
+        memcpy(&credentials, CMSG_DATA(first), sizeof credentials);
+        *sender = credentials.pid;
+    }
+    return got;
+}
+
+static void drop(const struct notify *notify)
+{
+    char byte;
+    while (recv(notify->socket, &byte, sizeof byte, MSG_DONTWAIT) < 0 && errno == EINTR) {}
+}
+
+/* False: nothing waits. */
+static bool hear_one(struct notify *notify)
+{
+    char bytes[NOTIFY_MESSAGE_SIZE_MAX];
+    pid_t sender;
+    ssize_t size = peek(notify, bytes, sizeof bytes, &sender);
+    if (size < 0) return errno == EINTR;
+    if (belonging_has(&notify->belonging, sender)) {
+        struct notify_message message;
+        notify_message_parse(&message, bytes, (size_t)size);
+        notify->said(&message, notify->data);
+    } else if (!notify->stranger_told) {
+        notify->stranger_told = true;
+        log_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
+                    "one of this child's",
+                    notify->belonging.name, (int)sender);
+    }
+    if (!notify->closing) drop(notify);
+    return !notify->closing;
+}
+
+void notify_drain(struct notify *notify)
+{
+    for (unsigned i = 0; i < DATAGRAMS_PER_TURN && hear_one(notify); i++) {}
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    struct notify *notify = poll->data;
+    (void)events;
+    if (status < 0) {
+        log_warning("notify name=%s: %s", notify->belonging.name, uv_strerror(status));
+        uv_poll_stop(poll);
+        return;
+    }
+    notify_drain(notify);
+}
+
+struct notify *notify_open(uv_loop_t *loop, int socket, const struct belonging *belonging,
+                           void (*said)(const struct notify_message *message, void *data),
+                           void *data)
+{
+    struct notify *notify = g_new0(struct notify, 1);
+    notify->socket = socket;
+    notify->belonging = *belonging;
+    notify->said = said;
+    notify->data = data;
+    notify->poll.data = notify;
+    int status = uv_poll_init(loop, &notify->poll, socket);
+    if (status == 0) status = uv_poll_start(&notify->poll, UV_READABLE, on_readable);
+    if (status == 0) return notify;
+    log_warning("notify name=%s: %s", belonging->name, uv_strerror(status));
+    close(socket);
+    g_free(notify);
+    return NULL;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct notify *notify = handle->data;
+    close(notify->socket);
+    g_free(notify);
+}
+
+void notify_close(struct notify *notify)
+{
+    if (notify == NULL) return;
+    notify->closing = true;
+    uv_close((uv_handle_t *)&notify->poll, on_closed);
+}

@@ -1,0 +1,286 @@
+#include "agent/checks/probe.h"
+#include "agent/checks/listener.h"
+#include "agent/decide/http_answer.h"
+#include "base/deadline.h"
+#include <string.h>
+
+#define WORDS_MS 200 /* that the page of a bad answer may come after its status */
+/* Who is hung up on before all of an answer was taken complains of it, at each check. */
+#define REST_MS 1000
+#define REST_BYTES (256u * 1024)
+
+struct probe {
+    uv_tcp_t tcp;
+    uv_timer_t limit;
+    uv_connect_t connect;
+    uv_write_t write;
+    unsigned open_handles, attempt;
+    uint32_t port;
+    char *address;
+    uint64_t limit_ms, end_ms;
+    char *path, *request;
+    struct http_answer answer;
+    unsigned status;       /* 0: not known yet */
+    size_t size;           /* of all that has come */
+    int refusal;           /* of the first address */
+    unsigned long foreign; /* the socket of another program that took the connection; 0: none did */
+    bool connected, lenient;
+    bool told; /* `answered` was called, or is not to be; the rest may still be read */
+    bool over; /* the handles are being closed */
+    bool checks_owner;
+    struct belonging child;
+    struct port_owners *owners;
+    void (*answered)(bool good, const char *why, void *data);
+    void *data;
+};
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct probe *probe = handle->data;
+    if (--probe->open_handles > 0) return;
+    g_free(probe->address);
+    g_free(probe->path);
+    g_free(probe->request);
+    g_free(probe);
+}
+
+static void close_handles(struct probe *probe)
+{
+    if (probe->over) return;
+    probe->over = true;
+    if (!uv_is_closing((uv_handle_t *)&probe->tcp)) uv_close((uv_handle_t *)&probe->tcp, on_closed);
+    uv_close((uv_handle_t *)&probe->limit, on_closed);
+}
+
+void probe_cancel(struct probe *probe)
+{
+    if (probe == NULL) return;
+    probe->told = true;
+    close_handles(probe);
+}
+
+static void tell(struct probe *probe, bool good, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+static void tell(struct probe *probe, bool good, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *how = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    g_autofree char *why = NULL;
+    if (probe->path != NULL) why = g_strdup_printf("GET :%u%s: %s", probe->port, probe->path, how);
+    else why = g_strdup_printf("port %u: %s", probe->port, how);
+    probe->told = true;
+    probe->answered(good, good ? "" : why, probe->data);
+}
+
+static void on_limit(uv_timer_t *timer);
+
+static void fail(struct probe *probe, const char *how)
+{
+    close_handles(probe);
+    if (!probe->told) tell(probe, false, "%s", how);
+}
+
+/* Its status is known. What follows is read, and thrown away. */
+static void judge(struct probe *probe)
+{
+    g_autofree char *words = http_answer_words(&probe->answer);
+    bool good = probe->status >= 200 && probe->status < 400;
+    uv_timer_start(&probe->limit, on_limit, REST_MS, 0);
+    tell(probe, good, "status %u%s%s", probe->status, words != NULL ? ": " : "",
+         words != NULL ? words : "");
+}
+
+static void on_limit(uv_timer_t *timer)
+{
+    struct probe *probe = timer->data;
+    uint64_t more_ms = deadline_grace_ms(timer->loop, probe->end_ms, probe->limit_ms);
+    if (probe->told) {
+        close_handles(probe);
+    } else if (probe->status != 0) {
+        judge(probe);
+    } else if (!probe->lenient) {
+        probe->lenient = true;
+        uv_timer_start(timer, on_limit, more_ms, 0);
+    } else {
+        close_handles(probe);
+        tell(probe, false, "no %s within %" G_GUINT64_FORMAT " ms",
+             probe->connected ? "answer" : "connection", probe->limit_ms);
+    }
+}
+
+static void on_room(uv_handle_t *handle, size_t size, uv_buf_t *buffer)
+{
+    static char bytes[65536];
+    (void)handle;
+    (void)size;
+    *buffer = uv_buf_init(bytes, sizeof bytes);
+}
+
+static void take_answer(struct probe *probe, const char *bytes, size_t size)
+{
+    http_answer_add(&probe->answer, bytes, size);
+    if (probe->status == 0) {
+        if (!http_answer_has_status(&probe->answer, &probe->status)) return;
+        if (probe->status == 0) {
+            fail(probe, "its answer is not HTTP");
+            return;
+        }
+        uv_timer_start(&probe->limit, on_limit, WORDS_MS, 0);
+    }
+    if (probe->status < 400 || http_answer_is_full(&probe->answer)) judge(probe);
+}
+
+static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
+{
+    struct probe *probe = stream->data;
+    if (probe->over || size == 0) return;
+    if (size < 0) {
+        if (!probe->told && probe->status != 0) judge(probe);
+        fail(probe, size == UV_EOF ? "it hung up" : uv_strerror((int)size));
+        return;
+    }
+    probe->size += (size_t)size;
+    if (!probe->told) take_answer(probe, buffer->base, (size_t)size);
+    else if (probe->size > REST_BYTES) close_handles(probe);
+}
+
+static void on_written(uv_write_t *write, int status)
+{
+    struct probe *probe = write->data;
+    if (status < 0 && status != UV_ECANCELED) fail(probe, uv_strerror(status));
+}
+
+static void attempt(struct probe *probe);
+
+static void on_attempt_closed(uv_handle_t *handle)
+{
+    struct probe *probe = handle->data;
+    if (probe->over) {
+        on_closed(handle);
+    } else {
+        probe->attempt += 1;
+        attempt(probe);
+    }
+}
+
+static void ask(struct probe *probe)
+{
+    uv_buf_t request = uv_buf_init(probe->request, (unsigned)strlen(probe->request));
+    uv_stream_t *stream = (uv_stream_t *)&probe->tcp;
+    int failed = uv_write(&probe->write, stream, &request, 1, on_written);
+    if (failed == 0) failed = uv_read_start(stream, on_room, on_read);
+    if (failed != 0) fail(probe, uv_strerror(failed));
+}
+
+/* What the first address says is what is told: that is where the child should be. */
+static void fail_attempt(struct probe *probe, int failed)
+{
+    if (probe->attempt == 0) probe->refusal = failed;
+    uv_close((uv_handle_t *)&probe->tcp, on_attempt_closed);
+}
+
+/* Did another program take the connection? */
+static bool is_foreign(struct probe *probe)
+{
+    struct sockaddr_storage address;
+    int size = sizeof address;
+    unsigned long inode = 0;
+    if (!probe->checks_owner ||
+        uv_tcp_getpeername(&probe->tcp, (struct sockaddr *)&address, &size) != 0 ||
+        listener_of(&address, &probe->child, &inode) != LISTENER_FOREIGN)
+        return false;
+    if (probe->foreign == 0) probe->foreign = inode;
+    return true;
+}
+
+static void on_connected(uv_connect_t *connect, int failed)
+{
+    struct probe *probe = connect->data;
+    if (probe->over || failed == UV_ECANCELED) return;
+    if (failed != 0 || is_foreign(probe)) {
+        fail_attempt(probe, failed);
+        return;
+    }
+    probe->connected = true;
+    if (probe->path != NULL) {
+        ask(probe);
+        return;
+    }
+    close_handles(probe);
+    tell(probe, true, "well");
+}
+
+/* False: there are no more. */
+static bool address_of(const struct probe *probe, struct sockaddr_storage *address)
+{
+    int port = (int)probe->port;
+    struct sockaddr_in *four = (struct sockaddr_in *)address;
+    struct sockaddr_in6 *six = (struct sockaddr_in6 *)address;
+    switch (probe->attempt) {
+    case 0: return uv_ip4_addr("127.0.0.1", port, four) == 0;
+    case 1: return uv_ip6_addr("::1", port, six) == 0;
+    case 2:
+        return probe->address != NULL && (uv_ip4_addr(probe->address, port, four) == 0 ||
+                                          uv_ip6_addr(probe->address, port, six) == 0);
+    default: return false;
+    }
+}
+
+static void give_up(struct probe *probe)
+{
+    close_handles(probe);
+    if (probe->foreign == 0) {
+        tell(probe, false, "%s", uv_strerror(probe->refusal));
+        return;
+    }
+    g_autofree char *who = port_owners_describe_socket(probe->owners, probe->foreign);
+    tell(probe, false, "%s listens there, not this child", who);
+}
+
+static void attempt(struct probe *probe)
+{
+    struct sockaddr_storage address;
+    uv_tcp_init(probe->limit.loop, &probe->tcp);
+    probe->tcp.data = probe;
+    if (!address_of(probe, &address)) {
+        give_up(probe);
+        return;
+    }
+    int failed = uv_tcp_connect(&probe->connect, &probe->tcp, (const struct sockaddr *)&address,
+                                on_connected);
+    if (failed != 0) fail_attempt(probe, failed);
+}
+
+static char *request_of(const struct probe_question *question)
+{
+    g_autofree char *local = g_strdup_printf("localhost:%u", question->port);
+    return g_strdup_printf("GET %s HTTP/1.1\r\nHost: %s\r\n"
+                           "User-Agent: brood\r\nAccept: */*\r\nConnection: close\r\n\r\n",
+                           question->path, question->host != NULL ? question->host : local);
+}
+
+struct probe *probe_begin(uv_loop_t *loop, const struct probe_question *question,
+                          void (*answered)(bool good, const char *why, void *data), void *data)
+{
+    struct probe *probe = g_new0(struct probe, 1);
+    probe->port = question->port;
+    probe->limit_ms = question->limit_ms;
+    probe->address = g_strdup(question->address);
+    probe->path = g_strdup(question->path);
+    if (question->path != NULL) probe->request = request_of(question);
+    probe->checks_owner = question->child != NULL;
+    if (question->child != NULL) probe->child = *question->child;
+    probe->owners = question->owners;
+    probe->answered = answered;
+    probe->data = data;
+    uv_timer_init(loop, &probe->limit);
+    probe->open_handles = 2;
+    probe->limit.data = probe->connect.data = probe->write.data = probe;
+    uv_update_time(loop);
+    probe->end_ms = uv_now(loop) + probe->limit_ms;
+    uv_timer_start(&probe->limit, on_limit, probe->limit_ms, 0);
+    attempt(probe);
+    return probe;
+}

@@ -1,0 +1,91 @@
+#include "agent/decide/assignment_events.h"
+
+void plan_open(struct plan *plan)
+{
+    plan->events = g_array_new(FALSE, FALSE, sizeof(struct supervisor_event));
+    plan->names = g_ptr_array_new_with_free_func(g_free);
+}
+
+void plan_close(struct plan *plan)
+{
+    g_array_free(plan->events, TRUE);
+    g_ptr_array_free(plan->names, TRUE);
+}
+
+static void add_disown(struct plan *plan, const char *name, uint64_t epoch)
+{
+    char *copy = g_strdup(name); /* the supervisor's own goes with the child */
+    g_ptr_array_add(plan->names, copy);
+    struct supervisor_event event = {.kind = EVENT_DISOWN, .name = copy, .epoch = epoch};
+    g_array_append_val(plan->events, event);
+}
+
+struct missing {
+    struct plan *plan;
+    GHashTable *wanted; /* name → Brood__Assignment */
+};
+
+static void disown_missing(const struct supervisor_child_view *view, void *data)
+{
+    const struct missing *missing = data;
+    const Brood__Assignment *assignment = g_hash_table_lookup(missing->wanted, view->name);
+    /* What is being killed already is only of interest for what waits for its place. */
+    uint64_t epoch = view->disowned ? view->next_epoch : view->epoch;
+    if (epoch == 0 || (assignment != NULL && assignment->epoch == epoch)) return;
+    if (view->conflict && assignment == NULL) return;
+    add_disown(missing->plan, view->name, epoch);
+}
+
+static bool is_usable(const Brood__Assignment *assignment)
+{
+    return assignment->spec != NULL && assignment->spec->name != NULL;
+}
+
+static void disown_what_is_missing(struct plan *plan, const struct supervisor *supervisor,
+                                   const Brood__Assignments *answer)
+{
+    g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < answer->n_assignments; i++) {
+        Brood__Assignment *assignment = answer->assignments[i];
+        if (is_usable(assignment)) g_hash_table_insert(wanted, assignment->spec->name, assignment);
+    }
+    struct missing missing = {.plan = plan, .wanted = wanted};
+    supervisor_each(supervisor, disown_missing, &missing);
+}
+
+static void add_wanted(struct plan *plan, const Brood__Assignments *answer,
+                       Brood__Assignment__Want want)
+{
+    for (size_t i = 0; i < answer->n_assignments; i++) {
+        const Brood__Assignment *assignment = answer->assignments[i];
+        if (!is_usable(assignment) || assignment->want != want) continue;
+        struct supervisor_event event = {
+            .kind = EVENT_WANT,
+            .name = assignment->spec->name,
+            .epoch = assignment->epoch,
+            .assignment = assignment,
+        };
+        g_array_append_val(plan->events, event);
+    }
+}
+
+void plan_from_assignments(struct plan *plan, const struct supervisor *supervisor,
+                           const Brood__Assignments *answer, bool whole)
+{
+    if (whole) disown_what_is_missing(plan, supervisor, answer);
+    add_wanted(plan, answer, BROOD__ASSIGNMENT__WANT__DOWN);
+    add_wanted(plan, answer, BROOD__ASSIGNMENT__WANT__UP);
+}
+
+void plan_from_registration(struct plan *plan, const Brood__AgentRegistered *answer)
+{
+    for (size_t i = 0; i < answer->n_conflict; i++) {
+        struct supervisor_event event = {.kind = EVENT_CONFLICT,
+                                         .name = answer->conflict[i]->name,
+                                         .epoch = answer->conflict[i]->epoch};
+        if (event.name != NULL) g_array_append_val(plan->events, event);
+    }
+    for (size_t i = 0; i < answer->n_kill; i++)
+        if (answer->kill[i]->name != NULL)
+            add_disown(plan, answer->kill[i]->name, answer->kill[i]->epoch);
+}

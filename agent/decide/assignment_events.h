@@ -1,0 +1,24 @@
+/* assignment_events.h — what the control plane wants vs. what the supervisor knows → events for it.
+ * Pure. */
+#ifndef BROOD_AGENT_DECIDE_ASSIGNMENT_EVENTS_H
+#define BROOD_AGENT_DECIDE_ASSIGNMENT_EVENTS_H
+
+#include "agent/decide/supervisor.h"
+
+/* Events in the order in which to feed them: what is to go before what is to come, so that ports
+ * and places are free. Each borrows from the answer, or from the plan itself. */
+struct plan {
+    GArray *events; /* struct supervisor_event */
+    GPtrArray *names;
+};
+void plan_open(struct plan *plan);
+void plan_close(struct plan *plan);
+
+/* `whole`: the answer holds all assignments of the node, so that what is not in it (or is there
+ * with another epoch) is disowned. */
+void plan_from_assignments(struct plan *plan, const struct supervisor *supervisor,
+                           const Brood__Assignments *answer, bool whole);
+/* A registration's answer: what belongs elsewhere by now is disowned. */
+void plan_from_registration(struct plan *plan, const Brood__AgentRegistered *answer);
+
+#endif

@@ -1,0 +1,266 @@
+#include "agent/decide/check_policy.h"
+#include <glib.h>
+#include <inttypes.h>
+#include <string.h>
+
+#define NEVER UINT64_MAX
+#define FIRST_WAIT_MS 20 /* between probes of a child that is not ready yet, longer each time */
+#define LAST_WAIT_MS 1000
+#define READINESS_PROBE_MS 2000
+#define READINESS_COMMAND_MS 10000 /* those in Java or Erlang need seconds to say anything */
+/* Who looks so late was halted himself, perhaps with the whole machine: it is nobody's failure. */
+#define LATE_MS 1000
+#define GRACE_MS 2000
+#define STOPPING_MS 90000 /* that a process which says STOPPING=1 is left alone */
+
+static const struct check_decision nothing = {.verdict = CHECK_WAIT};
+
+/* ---------------------------------------------------------------- what is to be checked */
+
+struct details {
+    enum check_means means;
+    uint64_t interval_ms, probe_limit_ms, patience_ms, start_period_ms;
+    uint32_t failures_max;
+};
+
+static struct details readiness_of(const Brood__ChildSpec *spec)
+{
+    struct details details = {.means = CHECK_NOTHING};
+    if (spec->ready == NULL) return details;
+    details.patience_ms = (uint64_t)spec->ready->timeout_ms;
+    details.probe_limit_ms = READINESS_PROBE_MS;
+    switch (spec->ready->type) {
+    case BROOD__READY__TYPE__NOTIFY: details.means = CHECK_NOTICES; break;
+    case BROOD__READY__TYPE__HTTP: details.means = CHECK_HTTP; break;
+    case BROOD__READY__TYPE__TCP: details.means = CHECK_TCP; break;
+    case BROOD__READY__TYPE__COMMAND:
+        details.means = CHECK_COMMAND;
+        details.probe_limit_ms = READINESS_COMMAND_MS;
+        break;
+    case BROOD__READY__TYPE__EXEC:
+    default: break;
+    }
+    return details;
+}
+
+static struct details health_of(const Brood__ChildSpec *spec)
+{
+    const Brood__Health *health = spec->health;
+    struct details details = {.means = CHECK_NOTHING};
+    if (health == NULL) return details;
+    details.interval_ms = (uint64_t)health->interval_ms;
+    details.probe_limit_ms = (uint64_t)health->timeout_ms;
+    details.failures_max = health->failures;
+    details.start_period_ms = (uint64_t)health->start_period_ms;
+    switch (health->type) {
+    case BROOD__HEALTH__TYPE__HTTP: details.means = CHECK_HTTP; break;
+    case BROOD__HEALTH__TYPE__TCP: details.means = CHECK_TCP; break;
+    case BROOD__HEALTH__TYPE__EXEC: details.means = CHECK_COMMAND; break;
+    case BROOD__HEALTH__TYPE__NOTIFY:
+        details.means = CHECK_NOTICES;
+        details.patience_ms = details.interval_ms * details.failures_max;
+        break;
+    default: break;
+    }
+    return details;
+}
+
+uint64_t check_watchdog_usec(const Brood__ChildSpec *spec)
+{
+    struct details details = health_of(spec);
+    return details.means == CHECK_NOTICES ? details.patience_ms * 1000 : 0;
+}
+
+static bool is_probed(const struct check *check)
+{
+    return check->means == CHECK_HTTP || check->means == CHECK_TCP || check->means == CHECK_COMMAND;
+}
+
+static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t now_ms)
+{
+    if (check->means == CHECK_NOTHING) return;
+    check->limit_ms = MAX(started_ms + check->patience_ms, now_ms + 1);
+    /* An agent that is new has to hear first what was said while there was none. */
+    if (started_ms + LATE_MS < now_ms) check->limit_ms = MAX(check->limit_ms, now_ms + GRACE_MS);
+    check->wait_ms = FIRST_WAIT_MS;
+    if (is_probed(check)) check->next_ms = now_ms;
+}
+
+static void begin_health(struct check *check, uint64_t started_ms, uint64_t seed, uint64_t now_ms)
+{
+    uint64_t half = check->interval_ms / 2;
+    check->start_end_ms = started_ms + check->start_period_ms;
+    if (is_probed(check)) check->next_ms = now_ms + half + (half > 0 ? seed % half : 0);
+    if (check->means == CHECK_NOTICES) check->limit_ms = now_ms + check->patience_ms;
+}
+
+void check_open(struct check *check, const char *told)
+{
+    *check = (struct check){.next_ms = NEVER, .limit_ms = NEVER, .text_due_ms = NEVER};
+    g_strlcpy(check->told, told != NULL ? told : "", sizeof check->told);
+    g_strlcpy(check->text, check->told, sizeof check->text);
+}
+
+void check_enter(struct check *check, enum check_phase phase, const Brood__ChildSpec *spec,
+                 uint64_t started_ms, uint64_t seed, uint64_t now_ms)
+{
+    struct details details = {.means = CHECK_NOTHING};
+    if (phase == CHECK_READINESS) details = readiness_of(spec);
+    if (phase == CHECK_HEALTH) details = health_of(spec);
+    bool same = phase == check->phase && details.means == check->means &&
+                details.interval_ms == check->interval_ms &&
+                details.patience_ms == check->patience_ms &&
+                details.start_period_ms == check->start_period_ms;
+    check->probe_limit_ms = details.probe_limit_ms;
+    check->failures_max = details.failures_max;
+    if (same) return;
+    check->phase = phase;
+    check->means = details.means;
+    check->interval_ms = details.interval_ms;
+    check->patience_ms = details.patience_ms;
+    check->start_period_ms = details.start_period_ms;
+    check->next_ms = check->limit_ms = NEVER;
+    check->failed = 0;
+    check->last[0] = '\0';
+    if (phase == CHECK_READINESS) begin_readiness(check, started_ms, now_ms);
+    if (phase == CHECK_HEALTH) begin_health(check, started_ms, seed, now_ms);
+}
+
+/* ---------------------------------------------------------------- judgements */
+
+static struct check_decision fail(struct check *check, Brood__ChildStatus__Failure failure)
+{
+    check->next_ms = check->limit_ms = NEVER;
+    return (struct check_decision){.verdict = CHECK_FAILED, .failure = failure};
+}
+
+static struct check_decision fail_start(struct check *check)
+{
+    struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
+    const char *last = check->last[0] != '\0' ? check->last : "it has not answered";
+    if (check->means == CHECK_NOTICES) last = "no READY=1 came to its NOTIFY_SOCKET";
+    g_snprintf(decision.reason, sizeof decision.reason, "not ready within %" PRIu64 " ms: %s",
+               check->patience_ms, last);
+    return decision;
+}
+
+static struct check_decision fail_health(struct check *check)
+{
+    struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
+    if (check->failed > 1) {
+        g_snprintf(decision.reason, sizeof decision.reason,
+                   "its health check failed %u times in a row; last: %s", check->failed,
+                   check->last);
+    } else {
+        g_snprintf(decision.reason, sizeof decision.reason, "its health check failed: %s",
+                   check->last);
+    }
+    return decision;
+}
+
+static struct check_decision fail_watchdog(struct check *check, bool triggered)
+{
+    struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
+    if (triggered) {
+        g_strlcpy(decision.reason, "it asked to be started again: WATCHDOG=trigger",
+                  sizeof decision.reason);
+    } else {
+        g_snprintf(decision.reason, sizeof decision.reason,
+                   "watchdog: no WATCHDOG=1 came for %" PRIu64 " ms", check->patience_ms);
+    }
+    return decision;
+}
+
+static bool is_text_due(const struct check *check, uint64_t now_ms)
+{
+    return check->text_due_ms <= now_ms;
+}
+
+struct check_decision check_due(struct check *check, uint64_t now_ms)
+{
+    if (is_text_due(check, now_ms)) {
+        check->text_due_ms = NEVER;
+        check->text_paid_ms = MAX(check->text_paid_ms, now_ms) + CHECK_TEXT_STEP_MS;
+        g_strlcpy(check->told, check->text, sizeof check->told);
+        return (struct check_decision){.verdict = CHECK_TELL};
+    }
+    if (check->limit_ms <= now_ms && now_ms - check->limit_ms >= LATE_MS) {
+        bool watchdog = check->phase == CHECK_HEALTH;
+        check->limit_ms = now_ms + (watchdog ? check->patience_ms : GRACE_MS);
+    }
+    if (check->limit_ms <= now_ms)
+        return check->phase == CHECK_READINESS ? fail_start(check) : fail_watchdog(check, false);
+    if (check->next_ms <= now_ms) {
+        check->next_ms = NEVER;
+        check->begun_ms = now_ms;
+        return (struct check_decision){.verdict = CHECK_PROBE};
+    }
+    return nothing;
+}
+
+struct check_decision check_answered(struct check *check, bool good, const char *why,
+                                     uint64_t now_ms)
+{
+    if (check->phase == CHECK_QUIET || !is_probed(check)) return nothing;
+    if (good && check->phase == CHECK_READINESS) {
+        check->next_ms = check->limit_ms = NEVER;
+        return (struct check_decision){.verdict = CHECK_PASSED};
+    }
+    if (check->phase == CHECK_HEALTH && now_ms < check->leaving_ms) {
+        check->next_ms = check->leaving_ms;
+        return nothing;
+    }
+    if (good) check->start_end_ms = 0;
+    bool counts = !good && now_ms >= check->start_end_ms;
+    check->failed = counts ? check->failed + 1 : 0;
+    g_strlcpy(check->last, good ? "" : why, sizeof check->last);
+    if (check->phase == CHECK_READINESS) {
+        check->next_ms = now_ms + check->wait_ms;
+        check->wait_ms = MIN(check->wait_ms + check->wait_ms / 2, (uint64_t)LAST_WAIT_MS);
+        return nothing;
+    }
+    if (counts && check->failed >= check->failures_max) return fail_health(check);
+    check->next_ms = MAX(check->begun_ms + check->interval_ms, now_ms + 1);
+    return nothing;
+}
+
+static void note_text(struct check *check, const char *text, uint64_t now_ms)
+{
+    g_strlcpy(check->text, text, sizeof check->text);
+    const uint64_t burst_ms = (uint64_t)(CHECK_TEXT_BURST - 1) * CHECK_TEXT_STEP_MS;
+    uint64_t allowed_ms = check->text_paid_ms > burst_ms ? check->text_paid_ms - burst_ms : 0;
+    bool is_new = strcmp(check->text, check->told) != 0;
+    check->text_due_ms = is_new ? MAX(now_ms, allowed_ms) : NEVER;
+}
+
+struct check_decision check_noticed(struct check *check, const struct notify_message *message,
+                                    uint64_t now_ms)
+{
+    if (message->has_text) note_text(check, message->text, now_ms);
+    if (check->phase == CHECK_QUIET) return nothing;
+    if (check->phase == CHECK_READINESS) {
+        if (message->extend_ms > 0)
+            check->limit_ms = MAX(check->limit_ms, now_ms + message->extend_ms);
+        if (!message->ready || check->means != CHECK_NOTICES) return nothing;
+        check->limit_ms = NEVER;
+        /* It is told that it is ready, and this with it. */
+        if (check->text_due_ms != NEVER) check->text_due_ms = now_ms;
+        return (struct check_decision){.verdict = CHECK_PASSED};
+    }
+    if (message->stopping) {
+        check->leaving_ms = now_ms + STOPPING_MS;
+        if (check->next_ms != NEVER) check->next_ms = check->leaving_ms;
+        if (check->means == CHECK_NOTICES)
+            check->limit_ms = now_ms + MAX(check->patience_ms, (uint64_t)STOPPING_MS);
+        return nothing;
+    }
+    if (check->means != CHECK_NOTICES) return nothing;
+    if (message->trigger) return fail_watchdog(check, true);
+    if (message->alive) check->limit_ms = MAX(check->limit_ms, now_ms + check->patience_ms);
+    return nothing;
+}
+
+uint64_t check_deadline_ms(const struct check *check)
+{
+    return MIN(check->text_due_ms, MIN(check->next_ms, check->limit_ms));
+}

@@ -1,0 +1,121 @@
+#include "agent/decide/environment.h"
+#include "agent/warden/protocol.h"
+#include <stdbool.h>
+#include <string.h>
+
+#define PREFIX "BROOD_"
+#define PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+/* The value of `name` (of `length` bytes) among "NAME=value" strings, or NULL. */
+static const char *find_value(char *const *variables, size_t count, const char *name, size_t length)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strncmp(variables[i], name, length) == 0 && variables[i][length] == '=')
+            return variables[i] + length + 1;
+    return NULL;
+}
+
+static char *substitute(const char *text, char *const *variables, size_t count)
+{
+    GString *result = g_string_new(NULL);
+    const char *at = text;
+    for (const char *open = strstr(at, "${" PREFIX); open != NULL; open = strstr(at, "${" PREFIX)) {
+        const char *name = open + 2;
+        const char *close = strchr(name, '}');
+        if (close == NULL) break;
+        const char *value = find_value(variables, count, name, (size_t)(close - name));
+        if (value != NULL) {
+            g_string_append_len(result, at, open - at);
+            g_string_append(result, value);
+        } else {
+            g_string_append_len(result, at, close + 1 - at);
+        }
+        at = close + 1;
+    }
+    g_string_append(result, at);
+    return g_string_free(result, FALSE);
+}
+
+static void add(GPtrArray *variables, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static void add(GPtrArray *variables, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_ptr_array_add(variables, g_strdup_vprintf(format, arguments));
+    va_end(arguments);
+}
+
+static void add_port(GPtrArray *variables, const Brood__PortEntry *port)
+{
+    g_autofree char *label = g_ascii_strup(port->key, -1);
+    for (char *at = label; *at != '\0'; at++)
+        if (!g_ascii_isalnum(*at)) *at = '_';
+    add(variables, PREFIX "PORT_%s=%u", label, port->value);
+}
+
+/* The spec's own: not under a name of ours, and the last one of a name wins. */
+static void add_own(GPtrArray *variables, guint given, const Brood__StringEntry *own)
+{
+    if (g_str_has_prefix(own->key, PREFIX) || own->key[0] == '\0' || strchr(own->key, '=') != NULL)
+        return;
+    g_autofree char *value = substitute(own->value, (char *const *)variables->pdata, given);
+    g_autofree char *name = g_strconcat(own->key, "=", NULL);
+    for (guint i = 0; i < variables->len; i++) {
+        if (g_str_has_prefix(g_ptr_array_index(variables, i), name)) {
+            g_ptr_array_remove_index(variables, i);
+            break;
+        }
+    }
+    add(variables, "%s%s", name, value);
+}
+
+static bool is_of_notify(const char *name)
+{
+    return strcmp(name, "NOTIFY_SOCKET") == 0 || strcmp(name, "WATCHDOG_USEC") == 0;
+}
+
+char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts)
+{
+    GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);
+    uint64_t fence = facts->epoch * 65536 + facts->incarnation;
+    add(variables, PREFIX "NAME=%s", spec->name);
+    add(variables, PREFIX "FENCE=%" G_GUINT64_FORMAT, fence);
+    add(variables, PREFIX "EPOCH=%" G_GUINT64_FORMAT, facts->epoch);
+    add(variables, PREFIX "INCARNATION=%u", facts->incarnation);
+    add(variables, PREFIX "GENERATION=%" G_GUINT64_FORMAT, facts->generation);
+    add(variables, PREFIX "NODE=%s", facts->node);
+    add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
+    add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
+    if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
+    for (size_t i = 0; i < facts->port_count; i++)
+        add_port(variables, facts->ports[i]);
+    guint given = variables->len;
+    add(variables, "%s", PATH);
+    add(variables, "LANG=C.UTF-8"); /* without one much software takes text for ASCII */
+    add(variables, "HOME=%s", facts->home);
+    add(variables, "LOGNAME=%s", facts->user);
+    add(variables, "USER=%s", facts->user);
+    add(variables, "SHELL=%s", facts->shell);
+    if (facts->notify_socket != NULL) add(variables, "NOTIFY_SOCKET=%s", facts->notify_socket);
+    if (facts->watchdog_usec > 0)
+        add(variables, "WATCHDOG_USEC=%" G_GUINT64_FORMAT, facts->watchdog_usec);
+    for (size_t i = 0; i < spec->n_env; i++) {
+        if (facts->notify_socket != NULL && is_of_notify(spec->env[i]->key)) continue;
+        add_own(variables, given, spec->env[i]);
+    }
+    g_ptr_array_add(variables, NULL);
+    g_ptr_array_set_free_func(variables, NULL);
+    return (char **)g_ptr_array_free(variables, FALSE);
+}
+
+char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables)
+{
+    size_t count = 0;
+    while (variables[count] != NULL)
+        count++;
+    char **arguments = g_new0(char *, spec->n_command + 1);
+    for (size_t i = 0; i < spec->n_command; i++)
+        arguments[i] = substitute(spec->command[i], variables, count);
+    return arguments;
+}

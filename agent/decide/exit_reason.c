@@ -1,0 +1,85 @@
+#include "agent/decide/exit_reason.h"
+#include "model/spec.h"
+#include <glib.h>
+#include <signal.h>
+#include <string.h>
+
+#define CODE_OF_SIGKILL 137 /* a shell's, whose program was killed */
+
+static char *size_text(uint64_t bytes)
+{
+    static const char *const units[] = {"bytes", "KiB", "MiB", "GiB", "TiB"};
+    size_t unit = 0;
+    while (unit + 1 < G_N_ELEMENTS(units) && bytes >= 1024 && bytes % 1024 == 0) {
+        bytes /= 1024;
+        unit++;
+    }
+    return g_strdup_printf("%" G_GUINT64_FORMAT " %s", bytes, units[unit]);
+}
+
+static char *out_of_memory(const Brood__ChildSpec *spec, enum warden_oom oom)
+{
+    g_autofree char *limit = size_text(spec->limits != NULL ? spec->limits->memory_bytes : 0);
+    return oom == WARDEN_OOM_LIMIT
+               ? g_strdup_printf("out of memory: limit %s", limit)
+               : g_strdup_printf("out of memory: its node had none left (its own limit of %s was "
+                                 "not reached)",
+                                 limit);
+}
+
+/* What is asked for from outside says nothing about what the program wrote last. */
+static bool is_own_doing(int signal)
+{
+    return signal != SIGKILL && signal != SIGTERM && signal != SIGINT && signal != SIGHUP;
+}
+
+static char *how_it_ended(const struct child_exit *exit)
+{
+    if (exit->signal == 0) return g_strdup_printf("exit code %d", exit->code);
+    const char *name = signal_to_name(exit->signal);
+    return name != NULL ? g_strdup_printf("killed by %s", name)
+                        : g_strdup_printf("killed by signal %d", exit->signal);
+}
+
+/* "Address already in use", "could not bind", "Failed listening on port 6379" */
+static bool is_about_a_port(const char *words)
+{
+    return words != NULL &&
+           (strcasestr(words, "in use") != NULL || strcasestr(words, "bind") != NULL ||
+            strcasestr(words, "listen") != NULL);
+}
+
+char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
+                  Brood__ChildStatus__Failure *failure)
+{
+    *failure = BROOD__CHILD_STATUS__FAILURE__CRASH;
+    if (!exit->known) return g_strdup("ended while its agent was away");
+    if (exit->fenced) {
+        *failure = BROOD__CHILD_STATUS__FAILURE__FENCED;
+        return g_strdup("the node's lease ended");
+    }
+    bool was_killed = exit->signal == SIGKILL || exit->code == CODE_OF_SIGKILL;
+    if (exit->oom != WARDEN_OOM_NONE && was_killed) {
+        *failure = BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY;
+        return out_of_memory(spec, exit->oom);
+    }
+    GString *text = g_string_new(NULL);
+    g_autofree char *how = how_it_ended(exit);
+    g_string_append(text, how);
+    if (restart_exit_is_success(spec, exit)) return g_string_free(text, FALSE);
+    if (exit->taken_port != NULL) {
+        g_string_append_printf(text, " (%s)", exit->taken_port);
+        if (is_about_a_port(exit->last_words)) *failure = BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN;
+    }
+    if (exit->oom != WARDEN_OOM_NONE) {
+        g_autofree char *why = out_of_memory(spec, exit->oom);
+        g_string_append_printf(text, " (a process of it had been killed: %s)", why);
+    }
+    if (exit->last_words == NULL || exit->last_words[0] == '\0' || !is_own_doing(exit->signal))
+        return g_string_free(text, FALSE);
+    g_string_append_printf(text, ": %s", exit->last_words);
+    /* As env and bash show a carriage return at the end of a name. */
+    if (strstr(exit->last_words, "\\r'") != NULL || strstr(exit->last_words, "\\r’") != NULL)
+        g_string_append(text, " (its lines end as on Windows)");
+    return g_string_free(text, FALSE);
+}

@@ -1,0 +1,13 @@
+/* exit_reason.h — what a process's end is called: a class, and words that help whoever reads them.
+ * Pure. */
+#ifndef BROOD_AGENT_DECIDE_EXIT_REASON_H
+#define BROOD_AGENT_DECIDE_EXIT_REASON_H
+
+#include "agent/decide/restart_policy.h"
+#include "model/brood.pb-c.h"
+
+/* For g_free. Sets `failure`, also for an end that is a success: the caller knows better. */
+char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
+                  Brood__ChildStatus__Failure *failure);
+
+#endif

@@ -1,0 +1,152 @@
+#include "agent/decide/reports.h"
+#include "model/limits.h"
+#include <glib.h>
+
+struct reports {
+    GQueue queue;         /* Brood__ChildStatus, owned; the one that has waited longest first */
+    GHashTable *by_name;  /* name → the link in `queue` of its newest status */
+    GHashTable *failures; /* name → the link of one before that, which says why a check failed */
+    GPtrArray *under_way; /* Brood__ChildStatus, owned */
+};
+
+static void status_free(Brood__ChildStatus *status)
+{
+    brood__child_status__free_unpacked(status, NULL);
+}
+
+static Brood__ChildStatus *status_copy(const Brood__ChildStatus *status)
+{
+    size_t size = brood__child_status__get_packed_size(status);
+    g_autofree uint8_t *bytes = g_malloc(size + 1);
+    brood__child_status__pack(status, bytes);
+    Brood__ChildStatus *copy = brood__child_status__unpack(NULL, size, bytes);
+    g_assert(copy != NULL); /* what was packed can be unpacked */
+    return copy;
+}
+
+struct reports *reports_new(void)
+{
+    struct reports *reports = g_new0(struct reports, 1);
+    g_queue_init(&reports->queue);
+    reports->by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    reports->failures = g_hash_table_new(g_str_hash, g_str_equal);
+    reports->under_way = g_ptr_array_new_with_free_func((GDestroyNotify)status_free);
+    return reports;
+}
+
+void reports_free(struct reports *reports)
+{
+    if (reports == NULL) return;
+    reports_clear(reports);
+    g_hash_table_destroy(reports->by_name);
+    g_hash_table_destroy(reports->failures);
+    g_ptr_array_free(reports->under_way, TRUE);
+    g_free(reports);
+}
+
+/* Of a crash the last exit tells also later; of a failed check nothing else does. */
+static bool tells_failed_check(const Brood__ChildStatus *status)
+{
+    return !status->ended && (status->failure == BROOD__CHILD_STATUS__FAILURE__HEALTH ||
+                              status->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
+}
+
+/* The newest of them is enough. */
+static void keep_failure(struct reports *reports, GList *link)
+{
+    Brood__ChildStatus *status = link->data;
+    GList *older = g_hash_table_lookup(reports->failures, status->name);
+    g_hash_table_replace(reports->failures, status->name, link);
+    if (older == NULL) return;
+    status_free(older->data);
+    g_queue_delete_link(&reports->queue, older);
+}
+
+void reports_put(struct reports *reports, const Brood__ChildStatus *status)
+{
+    Brood__ChildStatus *copy = status_copy(status);
+    GList *link = g_hash_table_lookup(reports->by_name, status->name);
+    if (link != NULL && tells_failed_check(link->data)) {
+        g_hash_table_remove(reports->by_name, status->name);
+        keep_failure(reports, link);
+        link = NULL;
+    }
+    if (link == NULL) {
+        g_queue_push_tail(&reports->queue, copy);
+        g_hash_table_insert(reports->by_name, copy->name, reports->queue.tail);
+        return;
+    }
+    Brood__ChildStatus *older = link->data;
+    link->data = copy;
+    g_hash_table_replace(reports->by_name, copy->name, link); /* the key is the status's own */
+    status_free(older);
+}
+
+bool reports_ready(const struct reports *reports)
+{
+    return reports->under_way->len == 0 && reports->queue.length > 0;
+}
+
+bool reports_idle(const struct reports *reports)
+{
+    return reports->under_way->len == 0 && reports->queue.length == 0;
+}
+
+Brood__ChildStatus *const *reports_take(struct reports *reports, size_t *count)
+{
+    g_assert(reports->under_way->len == 0);
+    size_t room = LIMIT_REPORT_BYTES;
+    while (reports->under_way->len < LIMIT_REPORT_CHILDREN && reports->queue.length > 0) {
+        GList *link = reports->queue.head;
+        const Brood__ChildStatus *status = link->data;
+        size_t size = brood__child_status__get_packed_size(status);
+        if (size > room && reports->under_way->len > 0) break;
+        room -= MIN(size, room);
+        bool newest = g_hash_table_lookup(reports->by_name, status->name) == link;
+        g_hash_table_remove(newest ? reports->by_name : reports->failures, status->name);
+        g_ptr_array_add(reports->under_way, g_queue_pop_head(&reports->queue));
+    }
+    *count = reports->under_way->len;
+    return (Brood__ChildStatus *const *)reports->under_way->pdata;
+}
+
+void reports_arrived(struct reports *reports,
+                     void (*ended)(const Brood__ChildStatus *status, void *data), void *data)
+{
+    /* `ended` may put a new status: the batch must be over before. */
+    g_autoptr(GPtrArray) batch = reports->under_way;
+    reports->under_way = g_ptr_array_new_with_free_func((GDestroyNotify)status_free);
+    for (guint i = 0; i < batch->len; i++) {
+        const Brood__ChildStatus *status = g_ptr_array_index(batch, i);
+        bool told = status->conflict != NULL && status->conflict->index != 0;
+        if (status->ended || told) ended(status, data);
+    }
+}
+
+void reports_failed(struct reports *reports)
+{
+    GPtrArray *batch = reports->under_way;
+    g_ptr_array_set_free_func(batch, NULL);
+    for (guint i = batch->len; i > 0; i--) { /* from the back, so that the order stays */
+        Brood__ChildStatus *status = g_ptr_array_index(batch, i - 1);
+        bool newer = g_hash_table_contains(reports->by_name, status->name);
+        if (newer && (!tells_failed_check(status) ||
+                      g_hash_table_contains(reports->failures, status->name))) {
+            status_free(status);
+            continue;
+        }
+        g_queue_push_head(&reports->queue, status);
+        g_hash_table_insert(newer ? reports->failures : reports->by_name, status->name,
+                            reports->queue.head);
+    }
+    g_ptr_array_set_size(batch, 0);
+    g_ptr_array_set_free_func(batch, (GDestroyNotify)status_free);
+}
+
+void reports_clear(struct reports *reports)
+{
+    g_hash_table_remove_all(reports->by_name);
+    g_hash_table_remove_all(reports->failures);
+    g_queue_clear_full(&reports->queue, (GDestroyNotify)status_free);
+    g_ptr_array_set_size(reports->under_way, 0);
+}

@@ -1,0 +1,72 @@
+/* restart_policy.h — an exit + what happened before + now → start again when, done, or give up.
+ * Pure: times are CLOCK_BOOTTIME in milliseconds, given by the caller; jitter comes from a hash. */
+#ifndef BROOD_AGENT_DECIDE_RESTART_POLICY_H
+#define BROOD_AGENT_DECIDE_RESTART_POLICY_H
+
+#include "agent/warden/protocol.h"
+#include "model/brood.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* How a process ended. */
+struct child_exit {
+    bool known;             /* false: it ended while nobody was there to see how */
+    bool started;           /* false: its program was never executed */
+    bool fenced;            /* killed because the node's lease had ended */
+    int code;               /* of exit(); -1 when a signal ended it */
+    int signal;             /* that ended it, or 0 */
+    enum warden_oom oom;    /* whether a process of it was killed for want of memory */
+    const char *last_words; /* of its stderr, borrowed; NULL: none */
+    const char *taken_port; /* who has a port of its spec, after a short life; borrowed; NULL */
+    int asked;              /* the signal that asked it, or what it had left, to end; or 0 */
+    bool late;              /* it did not end within limit_ms after that, and was killed */
+    int64_t limit_ms;
+    unsigned left;          /* processes of it that lived when the main one had ended */
+    const char *left_names; /* who they were; when late, who was killed. Borrowed */
+};
+
+/* What a child's past says about its next restart. All zero is an empty past. */
+struct restart_history {
+    GArray *restarts_ms; /* uint64_t, oldest first: restarts within the window; NULL: none */
+    uint32_t streak;     /* crashes since it last ran for reset_after_ms */
+};
+void restart_history_clear(struct restart_history *history);
+
+enum restart_verdict {
+    RESTART_NOW,
+    RESTART_LATER,     /* at `at_ms` */
+    RESTART_COMPLETED, /* it ended well, and its policy leaves it so */
+    RESTART_FAILED,    /* it ended badly, and its policy leaves it so */
+    RESTART_EXHAUSTED, /* the local budget is spent: `restarts` within `within_ms` */
+};
+
+struct restart_decision {
+    enum restart_verdict verdict;
+    uint64_t at_ms;
+    uint32_t restarts;
+    int64_t within_ms;
+};
+
+/* Did it end as its spec calls well? */
+bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit);
+
+/* Has it done its work, so that its end is no failure: well, after a run of reset_after_ms? */
+bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *exit,
+                         uint64_t ran_ms);
+
+/* Decides after a process that nobody asked to stop has ended, having run for `ran_ms`. A restart
+ * is counted in `history`, unless the end was good. `seed` picks the jitter: the same seed always
+ * gives the same wait. */
+struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struct child_exit *exit,
+                                       uint64_t ran_ms, struct restart_history *history,
+                                       uint64_t seed, uint64_t now_ms);
+
+/* Does its policy ask for another start after such an end, whatever its budget says? */
+bool restart_is_wanted(const Brood__ChildSpec *spec, const struct child_exit *exit);
+
+/* A seed for one end of one process; well spread, so that children that crash together do not
+ * come back together. */
+uint64_t restart_seed(const char *name, uint64_t epoch, uint32_t incarnation);
+
+#endif

@@ -1,0 +1,111 @@
+#include "agent/decide/start_failure.h"
+#include <errno.h>
+#include <glib.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <string.h>
+
+struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool retry,
+                                      const char *format, ...)
+{
+    struct start_failure failure = {.class = class, .retry = retry};
+    va_list arguments;
+    va_start(arguments, format);
+    g_vsnprintf(failure.reason, sizeof failure.reason, format, arguments);
+    va_end(arguments);
+    return failure;
+}
+
+/* Short of something that others may give back. */
+static bool is_passing(int error_number)
+{
+    return error_number == EAGAIN || error_number == ENOMEM || error_number == EMFILE ||
+           error_number == ENFILE || error_number == EINTR || error_number == EBUSY ||
+           error_number == ETXTBSY || error_number == EIO || error_number == ENOSPC;
+}
+
+static struct start_failure from_exec(const char *command, int error_number)
+{
+    const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
+    switch (error_number) {
+    case ENOENT:
+        return start_failure_of(bad, false, "command '%s' does not exist%s", command,
+                                strchr(command, '/') == NULL ? " in any directory of PATH" : "");
+    case EACCES:
+        return start_failure_of(bad, false,
+                                "command '%s' may not be executed: it is no program, or user and "
+                                "permissions do not fit",
+                                command);
+    case ENOTDIR:
+        return start_failure_of(bad, false, "command '%s': a part of its path is not a directory",
+                                command);
+    case EISDIR: return start_failure_of(bad, false, "command '%s' is a directory", command);
+    case ENOEXEC: return start_failure_of(bad, false, "command '%s' is not a program", command);
+    case E2BIG:
+        return start_failure_of(bad, false, "command '%s': arguments and environment are too long",
+                                command);
+    default: break;
+    }
+    if (is_passing(error_number)) {
+        return start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
+                                "command '%s' could not be executed: %s", command,
+                                g_strerror(error_number));
+    }
+    return start_failure_of(bad, false, "command '%s' could not be executed: %s", command,
+                            g_strerror(error_number));
+}
+
+struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, const char *why)
+{
+    return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false, "command '%s' %s",
+                            spec->command[0], why);
+}
+
+/* The kernel does not say which of them it refuses. */
+static struct start_failure from_limits(const Brood__Limits *limits, const char *why)
+{
+    g_autoptr(GString) text = g_string_new(NULL);
+    if (limits != NULL && limits->has_memory_bytes)
+        g_string_append_printf(text, ", memory_bytes %" PRIu64, limits->memory_bytes);
+    if (limits != NULL && limits->has_cpu_millis)
+        g_string_append_printf(text, ", cpu_millis %u", limits->cpu_millis);
+    if (limits != NULL && limits->has_pids) g_string_append_printf(text, ", pids %u", limits->pids);
+    if (limits != NULL && limits->has_nofile)
+        g_string_append_printf(text, ", nofile %" PRIu64, limits->nofile);
+    return start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
+                            "its limits (%s) cannot be set: %s",
+                            text->len > 0 ? text->str + 2 : "none", why);
+}
+
+struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
+                                               int error_number)
+{
+    const Brood__ChildStatus__Failure other = BROOD__CHILD_STATUS__FAILURE__START_FAILED;
+    const char *why = g_strerror(error_number);
+    struct start_failure failure;
+    switch (step) {
+    case WARDEN_STEP_EXEC:
+        return from_exec(spec->n_command > 0 ? spec->command[0] : "", error_number);
+    case WARDEN_STEP_USER:
+        return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
+                                "cannot become user '%s': %s", spec->user != NULL ? spec->user : "",
+                                why);
+    case WARDEN_STEP_DIRECTORY:
+        return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
+                                "working directory '%s': %s", spec->cwd != NULL ? spec->cwd : "/",
+                                why);
+    case WARDEN_STEP_LIMITS: return from_limits(spec->limits, why);
+    case WARDEN_STEP_CGROUP:
+        return start_failure_of(other, true, "its control group cannot be made: %s", why);
+    case WARDEN_STEP_CLONE: return start_failure_of(other, true, "no process can be made: %s", why);
+    case WARDEN_STEP_NOTIFY:
+        return start_failure_of(other, true, "its notify socket cannot be made: %s", why);
+    case WARDEN_STEP_TABLE:
+        return start_failure_of(other, true, "this node cannot run more children");
+    case WARDEN_STEP_LEASE:
+        failure = start_failure_of(other, true, "the node's lease is over");
+        failure.lease = true;
+        return failure;
+    }
+    return start_failure_of(other, true, "it could not be started: %s", why);
+}

@@ -1,0 +1,29 @@
+/* start_failure.h — why a child could not be started, and whether trying again can help. Pure. */
+#ifndef BROOD_AGENT_DECIDE_START_FAILURE_H
+#define BROOD_AGENT_DECIDE_START_FAILURE_H
+
+#include "agent/warden/protocol.h"
+#include "model/brood.pb-c.h"
+#include <stdbool.h>
+
+#define START_FAILURE_REASON_SIZE 448
+
+struct start_failure {
+    Brood__ChildStatus__Failure class;
+    bool retry;  /* it may succeed later without a change of the spec */
+    bool lease;  /* the lease alone forbade it: not a failure, wait for the next grant */
+    bool unused; /* the warden was not even asked: the incarnation is free again */
+    char reason[START_FAILURE_REASON_SIZE]; /* in plain words */
+};
+
+/* From the step at which the warden gave up and its errno. */
+struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
+                                               int error_number);
+/* The same for exec's ENOENT where the command is there: `why` it is not found all the same. */
+struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, const char *why);
+/* From the agent's own preparations. */
+struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool retry,
+                                      const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+#endif

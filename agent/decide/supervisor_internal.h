@@ -1,0 +1,81 @@
+/* supervisor_internal.h — what the parts of the supervisor share; inside of supervisor*.c.
+ * Pure. */
+#ifndef BROOD_AGENT_DECIDE_SUPERVISOR_INTERNAL_H
+#define BROOD_AGENT_DECIDE_SUPERVISOR_INTERNAL_H
+
+#include "agent/decide/supervisor.h"
+#include "agent/decide/supervisor_child.h"
+
+/* The newest epoch that is over here. */
+struct floor {
+    uint64_t epoch;
+    uint32_t resume_after; /* not 0: it may go on after this incarnation, whose record was lost */
+};
+
+struct supervisor {
+    GTree *children;    /* name → struct child, owned */
+    GTree *deadlines;   /* those that have one, soonest first */
+    GTree *waiting;     /* name → struct child: start them when the lease allows it */
+    GHashTable *floors; /* name → struct floor */
+    GPtrArray *gone;    /* freed at the next step: effects may still name them */
+    struct lease lease;
+    size_t alive;
+    bool listed; /* the warden has told what lives; nothing is started before */
+    bool leaving;
+    int64_t leave_limit_ms;   /* how long a child may take to stop then */
+    uint64_t leave_end_ms;    /* … and until when, however much longer it says that it needs */
+    uint64_t now_ms, wall_ms; /* of the step under way */
+    struct supervisor_effects *effects;
+};
+
+/* supervisor_enter.c: the only place where a child's state changes. The event must be possible. */
+void supervisor_move(struct supervisor *supervisor, struct child *child, enum life_event event);
+void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
+                             uint64_t deadline_ms);
+void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
+                           enum supervisor_effect_kind kind, int signal, int64_t kill_after_ms);
+/* Remembers that the child's epoch is over on this node. */
+void supervisor_raise_floor(struct supervisor *supervisor, const struct child *child);
+/* When one that was started, and is not ready yet, will be by the time alone. */
+void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
+struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);
+/* The spec's patience with a stop, or the control plane's when that is shorter; -1: for ever. */
+int64_t supervisor_stop_limit_ms(const Brood__Assignment *assignment);
+/* Is there a limit of the control plane's? */
+bool supervisor_stop_is_limited(const Brood__Assignment *assignment);
+bool supervisor_is_temporary(const Brood__Assignment *assignment);
+bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
+                       const char *why);
+
+/* supervisor_questions.c: the questions that are asked before the table is. */
+enum life_event supervisor_ask_start(const struct supervisor *supervisor,
+                                     const struct child *child);
+enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
+                                   const struct child_exit *exit);
+enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
+                                           const struct start_failure *failure);
+enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
+
+/* supervisor_handoff.c: after each news of the child, whatever it was. */
+void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
+bool supervisor_step_handoff_answered(struct supervisor *supervisor,
+                                      const struct supervisor_event *event, GError **error);
+bool supervisor_step_conflict(struct supervisor *supervisor, const struct supervisor_event *event,
+                              GError **error);
+bool supervisor_step_conflict_answered(struct supervisor *supervisor,
+                                       const struct supervisor_event *event, GError **error);
+bool supervisor_step_handoff_given(struct supervisor *supervisor,
+                                   const struct supervisor_event *event, GError **error);
+
+/* supervisor_wanted.c: what the control plane says. */
+bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
+                          GError **error);
+bool supervisor_step_disown(struct supervisor *supervisor, const struct supervisor_event *event,
+                            GError **error);
+bool supervisor_step_acknowledged(struct supervisor *supervisor,
+                                  const struct supervisor_event *event, GError **error);
+void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms);
+/* A signal that came with an assignment, once, when a program is there to take it. */
+void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child);
+
+#endif

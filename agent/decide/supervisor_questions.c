@@ -1,0 +1,140 @@
+#include "agent/decide/supervisor_internal.h"
+
+#define INCARNATION_MAX 65535u /* a fence token holds the incarnation in sixteen bits */
+
+bool supervisor_is_temporary(const Brood__Assignment *assignment)
+{
+    return assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+}
+
+static bool may_start(const struct supervisor *supervisor, const struct child *child)
+{
+    bool fence = child->assignment->spec->partition == BROOD__PARTITION_POLICY__FENCE;
+    return supervisor->listed && !supervisor->leaving && !child->conflict &&
+           lease_may_start(&supervisor->lease, supervisor->now_ms, fence);
+}
+
+bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch)
+{
+    const struct child *child = g_tree_lookup(supervisor->children, name);
+    return child != NULL && child_state_is_alive(child->state) && child->live_epoch == epoch;
+}
+
+enum life_event supervisor_ask_start(const struct supervisor *supervisor, const struct child *child)
+{
+    return may_start(supervisor, child) ? LIFE_START : LIFE_WAIT;
+}
+
+static enum life_event restart_or_wait(const struct supervisor *supervisor,
+                                       const struct child *child)
+{
+    return may_start(supervisor, child) ? LIFE_END_RESTART : LIFE_END_WAIT;
+}
+
+/* Retry, or give up? `exit` is already noted. */
+static enum life_event ask_policy(struct supervisor *supervisor, struct child *child,
+                                  const struct child_exit *exit)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : supervisor->now_ms;
+    uint64_t ran_ms =
+        child->executed && ended_ms > child->started_ms ? ended_ms - child->started_ms : 0;
+    if (restart_end_is_good(spec, exit, ran_ms)) child_note_good_end(child);
+    /* Its siblings stop before it starts again: it has no budget of its own. */
+    if (child->assignment->ordered && restart_is_wanted(spec, exit)) return LIFE_END_EXHAUSTED;
+    uint64_t seed = restart_seed(child->name, child->live_epoch, child->live_incarnation);
+    struct restart_decision decision =
+        restart_decide(spec, exit, ran_ms, &child->history, seed, supervisor->now_ms);
+    child->retry_ms = decision.at_ms;
+    if (child->status->incarnation >= INCARNATION_MAX &&
+        (decision.verdict == RESTART_NOW || decision.verdict == RESTART_LATER)) {
+        child_set_why(child, "started %u times on this node", INCARNATION_MAX);
+        return LIFE_END_EXHAUSTED;
+    }
+    switch (decision.verdict) {
+    case RESTART_NOW: return restart_or_wait(supervisor, child);
+    case RESTART_LATER: return LIFE_END_RETRY;
+    case RESTART_COMPLETED: return LIFE_END_COMPLETED;
+    case RESTART_FAILED: return LIFE_END_FAILED;
+    case RESTART_EXHAUSTED: child_note_limit(child, &decision); return LIFE_END_EXHAUSTED;
+    }
+    g_assert_not_reached();
+}
+
+/* Nothing lives of what was disowned: does another epoch wait for its place? */
+static enum life_event ask_next(struct supervisor *supervisor, struct child *child)
+{
+    bool unwanted = child->unwanted;
+    child->unwanted = false;
+    if (child->next == NULL) {
+        if (unwanted) supervisor_add_effect(supervisor, child, EFFECT_REPORT_DEAD, 0, 0);
+        return LIFE_END_GONE;
+    }
+    uint32_t incarnation = child->next_incarnation;
+    supervisor_raise_floor(supervisor, child);
+    child_take_assignment(child, g_steal_pointer(&child->next), incarnation);
+    child->next_incarnation = 0;
+    if (incarnation > 0 && supervisor_is_temporary(child->assignment)) {
+        child_set_why(child, "its record was lost, and it is temporary");
+        return LIFE_END_STOPPED;
+    }
+    return child_wants_up(child) ? restart_or_wait(supervisor, child) : LIFE_END_STOPPED;
+}
+
+/* It was stopped for a failed check: however well it ended, that is a failure. */
+static enum life_event ask_after_check(struct supervisor *supervisor, struct child *child)
+{
+    child_note_failed_check(child);
+    return ask_policy(supervisor, child,
+                      &(struct child_exit){.known = true, .started = true, .code = -1});
+}
+
+enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
+                                   const struct child_exit *exit)
+{
+    if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
+    child_note_exit(child, exit, supervisor->wall_ms);
+    if (!child_wants_up(child)) return LIFE_END_STOPPED;
+    if (exit->fenced || child->conflict) return LIFE_END_FENCED;
+    if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
+        return ask_after_check(supervisor, child);
+    return ask_policy(supervisor, child, exit);
+}
+
+enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
+                                           const struct start_failure *failure)
+{
+    if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
+    if (!child_wants_up(child)) return LIFE_END_STOPPED;
+    if (failure->lease) return LIFE_END_WAIT;
+    child_note_failure(child, failure);
+    /* What has run in this epoch found all that it needs: what is missing now may come back. */
+    if (!failure->retry && !child->status->has_started_at) return LIFE_END_FAILED;
+    return ask_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
+}
+
+/* It was known to the agent before this one, and does not live. */
+enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child)
+{
+    const Brood__ChildStatus *status = child->status;
+    if (!child_wants_up(child)) return LIFE_END_STOPPED;
+    if (status->incarnation == 0) return restart_or_wait(supervisor, child);
+    if (child->had_ended)
+        return child->retry_ms > supervisor->now_ms ? LIFE_END_RETRY
+                                                    : restart_or_wait(supervisor, child);
+    child_note_exit(child, &(struct child_exit){.known = false}, supervisor->wall_ms);
+    if (status->has_started_at && supervisor->wall_ms > status->started_at) {
+        uint64_t ago_ms = MIN(supervisor->wall_ms - status->started_at, supervisor->now_ms);
+        child->executed = true;
+        child->started_ms = supervisor->now_ms - ago_ms; /* how long it ran is not known better */
+    }
+    if (!child->had_been_up) {
+        child_set_why(child, "its node was restarted");
+        if (child->assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+            return LIFE_END_FAILED;
+        return child->assignment->ordered ? LIFE_END_EXHAUSTED : restart_or_wait(supervisor, child);
+    }
+    if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
+        return ask_after_check(supervisor, child);
+    return ask_policy(supervisor, child, &(struct child_exit){.known = false});
+}

@@ -1,0 +1,175 @@
+#include "agent/logs/log_file.h"
+#include "base/deadline.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+struct log_file {
+    char *directory, *path;
+    int fd; /* -1: not open */
+    dev_t device;
+    ino_t inode;
+    uint64_t size;
+};
+
+static char *numbered_path(const struct log_file *file, unsigned number)
+{
+    return number == 0 ? g_strdup(file->path) : g_strdup_printf("%s.%u", file->path, number);
+}
+
+static void file_close(struct log_file *file)
+{
+    if (file->fd >= 0) close(file->fd);
+    file->fd = -1;
+}
+
+/* What a full disk, or the end of an agent, has cut in the middle of a line: what comes now must
+ * not go on in it. */
+static bool end_last_line(const struct log_file *file)
+{
+    char last = '\n';
+    if (file->size > 0 && pread(file->fd, &last, 1, (off_t)file->size - 1) != 1) last = '\n';
+    return last == '\n' || write(file->fd, "\n", 1) == 1;
+}
+
+static bool file_open(struct log_file *file)
+{
+    struct stat status;
+    const int flags = O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC;
+    file->fd = open(file->path, flags, 0600);
+    if (file->fd < 0 && errno == ENOENT && g_mkdir_with_parents(file->directory, 0700) == 0)
+        file->fd = open(file->path, flags, 0600); /* its first output ever */
+    if (file->fd < 0) return false;
+    if (fstat(file->fd, &status) == 0) {
+        file->device = status.st_dev;
+        file->inode = status.st_ino;
+        file->size = (uint64_t)status.st_size;
+    }
+    return end_last_line(file);
+}
+
+/* Somebody may have moved, removed or cut it since it was opened. */
+static void look_after(struct log_file *file)
+{
+    struct stat status;
+    if (file->fd < 0) return;
+    if (stat(file->path, &status) == 0 && status.st_dev == file->device &&
+        status.st_ino == file->inode) {
+        file->size = (uint64_t)status.st_size;
+    } else {
+        file_close(file);
+    }
+}
+
+static void rotate(struct log_file *file, unsigned keep)
+{
+    file_close(file);
+    for (unsigned number = keep; number > 0; number--) {
+        g_autofree char *from = numbered_path(file, number - 1);
+        g_autofree char *to = numbered_path(file, number);
+        rename(from, to); /* a gap in the numbers is no harm */
+    }
+    if (keep == 0) unlink(file->path);
+    for (unsigned number = keep + 1;; number++) { /* more of them were kept before */
+        g_autofree char *path = numbered_path(file, number);
+        if (unlink(path) != 0) return;
+    }
+}
+
+static bool write_all(struct log_file *file, const char *text, size_t size)
+{
+    while (size > 0) {
+        ssize_t written = write(file->fd, text, size);
+        if (written < 0 && errno == EINTR) continue;
+        if (written <= 0) return false;
+        text += written;
+        size -= (size_t)written;
+        file->size += (uint64_t)written;
+    }
+    return true;
+}
+
+/* As much as makes the file full, and then to the end of that line. */
+static size_t part_of(const struct log_file *file, uint64_t max_bytes, const char *text,
+                      size_t size)
+{
+    uint64_t room = file->size < max_bytes ? max_bytes - file->size : 1;
+    if (size <= room) return size;
+    const char *newline = memchr(text + room - 1, '\n', size - room + 1);
+    return newline != NULL ? (size_t)(newline - text) + 1 : size;
+}
+
+size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, const char *text,
+                      size_t size)
+{
+    size_t done = 0;
+    look_after(file);
+    while (done < size) {
+        bool is_open = file->fd >= 0 || file_open(file);
+        if (is_open && file->size >= max_bytes) {
+            rotate(file, keep);
+            is_open = file_open(file);
+        }
+        size_t part = is_open ? part_of(file, max_bytes, text + done, size - done) : 0;
+        if (!is_open || !write_all(file, text + done, part)) {
+            int saved = errno;
+            file_close(file);
+            errno = saved;
+            return size - done;
+        }
+        done += part;
+    }
+    return 0;
+}
+
+struct log_file *log_file_new(const char *directory)
+{
+    struct log_file *file = g_new0(struct log_file, 1);
+    file->directory = g_strdup(directory);
+    file->path = g_build_filename(directory, LOG_FILE_NAME, NULL);
+    file->fd = -1;
+    return file;
+}
+
+void log_file_free(struct log_file *file)
+{
+    file_close(file);
+    g_free(file->directory);
+    g_free(file->path);
+    g_free(file);
+}
+
+/* ---------------------------------------------------------------- old files */
+
+static bool is_stale(const char *path, uint64_t age_s)
+{
+    struct stat status;
+    g_autofree char *newest = g_build_filename(path, LOG_FILE_NAME, NULL);
+    if (stat(newest, &status) != 0 && stat(path, &status) != 0) return false;
+    return (uint64_t)status.st_mtime + age_s < clock_wall_ms() / 1000;
+}
+
+static void remove_files(const char *path)
+{
+    g_autoptr(GDir) entries = g_dir_open(path, 0, NULL);
+    const char *entry;
+    while (entries != NULL && (entry = g_dir_read_name(entries)) != NULL) {
+        g_autofree char *file = g_build_filename(path, entry, NULL);
+        unlink(file);
+    }
+    rmdir(path);
+}
+
+void log_file_prune(const char *directory, GHashTable *known, uint64_t age_s)
+{
+    g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
+    const char *name;
+    while (entries != NULL && (name = g_dir_read_name(entries)) != NULL) {
+        g_autofree char *path = g_build_filename(directory, name, NULL);
+        if (!g_hash_table_contains(known, name) && is_stale(path, age_s)) remove_files(path);
+    }
+}

@@ -1,0 +1,29 @@
+/* log_file.h — the files of a child's output, as they are written: each call may wait for the disk.
+ *
+ * `<directory>/output.log` is the newest; older ones are output.log.1 (the newest of them), .2 ….
+ * One that somebody has moved, removed or cut meanwhile is made anew, or filled again. Its lines
+ * are those of log_line.h. */
+#ifndef BROOD_AGENT_LOGS_LOG_FILE_H
+#define BROOD_AGENT_LOGS_LOG_FILE_H
+
+#include <glib.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define LOG_FILE_NAME "output.log"
+
+struct log_file;
+/* Nothing is made or opened before there is something to write. */
+struct log_file *log_file_new(const char *directory);
+void log_file_free(struct log_file *file);
+
+/* Appends whole lines, and begins a new file whenever one has reached `max_bytes`; `keep` older
+ * ones stay. Returns how many bytes the disk did not take; errno says why. */
+size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, const char *text,
+                      size_t size);
+
+/* Removes those directories below `directory` whose names are not in `known`, and whose files have
+ * not grown for `age_s`. */
+void log_file_prune(const char *directory, GHashTable *known, uint64_t age_s);
+
+#endif

@@ -1,0 +1,269 @@
+#include "agent/logs/log_request.h"
+#include <errno.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#define BLOCK_BYTES (32u * 1024)
+#define TAIL_DEFAULT 100u
+#define READING_MAX 2u /* of libuv's four threads: the others are for what needs no disk */
+
+struct log_request {
+    uv_loop_t *loop;
+    uv_work_t work;
+    struct MHD_Connection *connection;
+    struct logs *logs;
+    struct logs_watch *watch; /* NULL: it does not follow */
+    struct log_reader *reader;
+    struct log_request_hooks hooks;
+    char *name;
+    uint64_t until; /* it follows up to the end of this epoch; 0: for ever */
+    uint64_t tail;
+    bool busy;    /* a thread has the reader */
+    bool begun;   /* the files have been looked for … */
+    bool found;   /* … and there were some */
+    bool stale;   /* more was written since the last look */
+    bool is_last; /* nothing more will be written: what is read now is the rest … */
+    bool is_rest; /* … and all of it was in the files by then */
+    bool quiet;   /* nothing was written since the last check */
+    bool suspended;
+    bool ending; /* no more waiting */
+    bool closed;
+};
+
+/* Whose turn it is to wait for the disk. */
+static struct {
+    GQueue waiting; /* struct log_request */
+    unsigned reading;
+} turns;
+
+static bool parse_number(const char *text, uint64_t *number)
+{
+    size_t length = strlen(text);
+    if (length == 0 || length > 18 || strspn(text, "0123456789") != length) return false;
+    *number = g_ascii_strtoull(text, NULL, 10);
+    return true;
+}
+
+static const char *argument(struct MHD_Connection *connection, const char *name)
+{
+    return MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, name);
+}
+
+/* `name`, `name=…`, but not `name=false` nor `name=0`. */
+static bool flag(struct MHD_Connection *connection, const char *name)
+{
+    const char *value = NULL;
+    size_t size = 0;
+    return MHD_lookup_connection_value_n(connection, MHD_GET_ARGUMENT_KIND, name, strlen(name),
+                                         &value, &size) == MHD_YES &&
+           (value == NULL || (strcmp(value, "false") != 0 && strcmp(value, "0") != 0));
+}
+
+bool log_request_parse(struct MHD_Connection *connection, struct log_request_query *query,
+                       const char **fault, const char **field)
+{
+    const char *stream = argument(connection, "stream");
+    const char *tail = argument(connection, "tail");
+    const char *epoch = argument(connection, "epoch");
+    const char *since = argument(connection, "since");
+    const char *until = argument(connection, "until");
+    const char *from = argument(connection, "from_ms");
+    struct log_filter *filter = &query->options.filter;
+    bool both = stream == NULL || strcmp(stream, "both") == 0;
+    *query = (struct log_request_query){.tail = TAIL_DEFAULT};
+    filter->standard_output = both || strcmp(stream, "stdout") == 0;
+    filter->standard_error = both || strcmp(stream, "stderr") == 0;
+    *fault = "must be a number that is not negative";
+    *field = "/tail";
+    if (tail != NULL && !parse_number(tail, &query->tail)) return false;
+    *field = "/epoch";
+    if (epoch != NULL && !parse_number(epoch, &filter->epoch)) return false;
+    *field = "/since";
+    if (since != NULL && !parse_number(since, &filter->since)) return false;
+    *field = "/until";
+    if (until != NULL && !parse_number(until, &filter->until)) return false;
+    *field = "/from_ms";
+    if (from != NULL && !parse_number(from, &query->options.from_ms)) return false;
+    *fault = "must be stdout, stderr or both";
+    *field = "/stream";
+    if (!filter->standard_output && !filter->standard_error) return false;
+    query->options.follow = flag(connection, "follow");
+    query->options.timestamps = flag(connection, "timestamps");
+    query->options.positions = flag(connection, "positions");
+    return true;
+}
+
+static void resume(struct log_request *request)
+{
+    if (!request->suspended) return;
+    request->suspended = false;
+    MHD_resume_connection(request->connection);
+    request->hooks.wake(request->hooks.data);
+}
+
+static void on_changed(void *data)
+{
+    struct log_request *request = data;
+    request->stale = true;
+    request->quiet = false;
+    if (!request->busy) resume(request);
+}
+
+static void request_free(struct log_request *request)
+{
+    log_reader_free(request->reader);
+    g_free(request->name);
+    g_free(request);
+}
+
+/* All that waits for a disk. What was read from the child by now is to be in the answer. */
+static void read_in_thread(uv_work_t *work)
+{
+    struct log_request *request = work->data;
+    if (!request->begun || request->is_last)
+        request->is_rest = logs_settle(request->logs, request->name);
+    if (!request->begun) request->found = log_reader_open(request->reader, request->tail);
+    request->begun = true;
+    log_reader_fill(request->reader);
+}
+
+static void give_turns(void);
+
+static void after_reading(uv_work_t *work, int status)
+{
+    struct log_request *request = work->data;
+    (void)status;
+    turns.reading -= 1;
+    give_turns();
+    request->busy = false;
+    if (request->closed) request_free(request);
+    else resume(request);
+}
+
+static void give_turns(void)
+{
+    while (turns.reading < READING_MAX && !g_queue_is_empty(&turns.waiting)) {
+        struct log_request *request = g_queue_pop_head(&turns.waiting);
+        turns.reading += 1;
+        uv_queue_work(request->loop, &request->work, read_in_thread, after_reading);
+    }
+}
+
+/* The reader is the thread's, and the connection suspended, until it is done. */
+static bool read_on(struct log_request *request)
+{
+    if (request->ending) return false;
+    request->busy = true;
+    request->stale = false;
+    request->suspended = true;
+    MHD_suspend_connection(request->connection);
+    g_queue_push_tail(&turns.waiting, request);
+    give_turns();
+    return true;
+}
+
+struct log_request *log_request_open(uv_loop_t *loop, struct MHD_Connection *connection,
+                                     struct logs *logs, const char *name,
+                                     const struct log_request_query *query,
+                                     const struct log_request_hooks *hooks)
+{
+    g_autofree char *directory = logs_child_directory(logs, name);
+    const struct log_filter *filter = &query->options.filter;
+    struct log_request *request = g_new0(struct log_request, 1);
+    request->work.data = request;
+    request->connection = connection;
+    request->logs = logs;
+    request->reader = log_reader_new(directory, &query->options);
+    request->tail = query->tail;
+    request->hooks = *hooks;
+    request->name = g_strdup(name);
+    request->until = filter->epoch != 0 ? filter->epoch : filter->until;
+    if (query->options.follow) request->watch = logs_watch(logs, name, on_changed, request);
+    request->loop = loop;
+    read_on(request);
+    return request;
+}
+
+bool log_request_is_ready(const struct log_request *request)
+{
+    return !request->busy;
+}
+
+bool log_request_has_found(const struct log_request *request)
+{
+    return request->found;
+}
+
+static bool is_over(const struct log_request *request)
+{
+    return request->until != 0 &&
+           request->hooks.is_over(request->name, request->until, request->hooks.data);
+}
+
+static ssize_t read_more(void *data, uint64_t position, char *buffer, size_t size)
+{
+    struct log_request *request = data;
+    (void)position;
+    if (request->busy) return MHD_CONTENT_READER_END_WITH_ERROR; /* it ends meanwhile */
+    size_t taken = log_reader_take(request->reader, buffer, size);
+    if (taken > 0) return (ssize_t)taken;
+    bool follows = request->watch != NULL, is_over_now = follows && is_over(request);
+    bool has_all = !follows || (request->is_last && request->is_rest);
+    if (!log_reader_is_at_end(request->reader) || request->stale || (is_over_now && !has_all)) {
+        request->is_last = is_over_now;
+        return read_on(request) ? 0 : MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    if (has_all) {
+        return log_reader_show_open_lines(request->reader)
+                   ? (ssize_t)log_reader_take(request->reader, buffer, size)
+                   : MHD_CONTENT_READER_END_OF_STREAM;
+    }
+    if (request->ending) return MHD_CONTENT_READER_END_WITH_ERROR;
+    request->suspended = true;
+    MHD_suspend_connection(request->connection);
+    return 0;
+}
+
+enum MHD_Result log_request_answer(struct log_request *request)
+{
+    struct MHD_Response *response =
+        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, BLOCK_BYTES, read_more, request, NULL);
+    if (response == NULL) return MHD_NO;
+    MHD_add_response_header(response, "Content-Type", "text/plain; charset=utf-8");
+    MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+    enum MHD_Result result = MHD_queue_response(request->connection, MHD_HTTP_OK, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
+void log_request_check(struct log_request *request)
+{
+    if (!request->suspended || request->busy) return;
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    char byte;
+    /* A question without a newline waits for its answer. */
+    bool has_text = request->quiet && log_reader_show_open_lines(request->reader);
+    request->quiet = true;
+    if (has_text || is_over(request)) resume(request);
+    if (info == NULL) return;
+    ssize_t size = recv(info->connect_fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+    if (size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR)) log_request_end(request);
+}
+
+void log_request_end(struct log_request *request)
+{
+    request->ending = true;
+    log_reader_stop(request->reader);
+    resume(request);
+}
+
+void log_request_close(struct log_request *request)
+{
+    logs_unwatch(request->watch);
+    request->watch = NULL;
+    request->closed = true;
+    log_reader_stop(request->reader);
+    bool is_reading = request->busy && !g_queue_remove(&turns.waiting, request);
+    if (!is_reading) request_free(request);
+}

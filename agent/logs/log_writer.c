@@ -1,0 +1,334 @@
+#include "agent/logs/log_writer.h"
+#include "agent/decide/log_line.h"
+#include "agent/log.h"
+#include "agent/logs/log_file.h"
+#include "agent/waits.h"
+#include "base/deadline.h"
+#include "model/limits.h"
+#include <errno.h>
+
+#define SETTLE_MS 1000 /* whoever reads waits no longer for what is not written yet */
+
+struct log_queue {
+    struct log_writer *writer;
+    char *name;
+    struct log_file *file; /* this and what follows is the thread's own */
+    uint64_t refused;  /* bytes that the disk did not take, of which the file does not tell yet */
+    int refused_error; /* … and why */
+    /* Under the writer's lock. */
+    unsigned users;
+    GString *waiting;     /* NULL: nothing; else it is among `writer->queues` */
+    size_t pending;       /* bytes that wait, or are being written */
+    bool told;            /* it is among `writer->done` */
+    uint64_t last;        /* place of its last byte among all that the writer was ever given … */
+    uint64_t written;     /* … and of the last one that has been dealt with */
+    uint64_t progress_ms; /* when the disk last took some of it, or something began to wait */
+    int error;            /* why the disk refused the last of it; 0: it has taken it */
+    uint64_t max_bytes;
+    unsigned keep;
+};
+
+struct log_writer {
+    uv_async_t tell;
+    char *directory;
+    void (*written)(struct log_queue *queue, int error, void *data);
+    void *data;
+    GThread *thread;
+    GMutex lock; /* of all that follows */
+    GCond work, progress;
+    GHashTable *by_name; /* struct log_queue */
+    GQueue queues;       /* with something to write */
+    GQueue done;         /* of which the loop is to be told */
+    GQueue released;     /* that nobody uses any more */
+    GString *spare;      /* empty: one busy child needs no new memory all the time */
+    size_t pending;      /* bytes of all */
+    uint64_t given;      /* bytes, ever */
+    GHashTable *known;   /* whose files stay, when the others are to go */
+    uint64_t known_age_s;
+    bool closing, ended;
+};
+
+/* ---------------------------------------------------------------- the thread's turns */
+
+static void queue_free(struct log_queue *queue)
+{
+    log_file_free(queue->file);
+    g_free(queue->name);
+    g_free(queue);
+}
+
+/* What the disk has refused is told where it is missing, as soon as it takes anything again.
+ * Returns an errno, or 0. */
+static int write_text(struct log_queue *queue, uint64_t max_bytes, unsigned keep,
+                      const GString *text)
+{
+    if (queue->refused > 0) {
+        g_autoptr(GString) note = g_string_new(NULL);
+        struct log_line line = {.epoch = 0};
+        log_line_read(text->str, text->len, &line);
+        log_line_write_lost(note, line, queue->refused, g_strerror(queue->refused_error));
+        if (log_file_write(queue->file, max_bytes, keep, note->str, note->len) > 0) {
+            int error = errno;
+            queue->refused += text->len;
+            return error;
+        }
+    }
+    queue->refused = log_file_write(queue->file, max_bytes, keep, text->str, text->len);
+    if (queue->refused > 0) queue->refused_error = errno;
+    return queue->refused > 0 ? queue->refused_error : 0;
+}
+
+/* Called and left with the lock; the disk is waited for without it. */
+static void write_waiting(struct log_writer *writer, struct log_queue *queue)
+{
+    GString *text = g_steal_pointer(&queue->waiting);
+    size_t size = text->len;
+    uint64_t max_bytes = queue->max_bytes, last = queue->last;
+    unsigned keep = queue->keep;
+    g_mutex_unlock(&writer->lock);
+    unsigned wait = waits_begin("writing the output of '%s'", queue->name);
+    int error = write_text(queue, max_bytes, keep, text);
+    waits_end(wait);
+    g_string_truncate(text, 0);
+    g_mutex_lock(&writer->lock);
+    if (writer->spare != NULL) g_string_free(writer->spare, TRUE);
+    writer->spare = text;
+    queue->pending -= size;
+    writer->pending -= size;
+    queue->written = last;
+    queue->progress_ms = clock_boot_ms();
+    queue->error = error;
+    if (!queue->told) g_queue_push_tail(&writer->done, queue);
+    queue->told = true;
+    g_cond_broadcast(&writer->progress);
+    if (!writer->closing) uv_async_send(&writer->tell);
+}
+
+static void prune(struct log_writer *writer)
+{
+    g_autoptr(GHashTable) known = g_steal_pointer(&writer->known);
+    uint64_t age_s = writer->known_age_s;
+    g_mutex_unlock(&writer->lock);
+    log_file_prune(writer->directory, known, age_s);
+    g_mutex_lock(&writer->lock);
+}
+
+/* One thing; false when there is nothing to do. */
+static bool take_turn(struct log_writer *writer)
+{
+    struct log_queue *queue = g_queue_pop_head(&writer->queues);
+    if (queue != NULL) {
+        write_waiting(writer, queue);
+    } else if ((queue = g_queue_pop_head(&writer->released)) != NULL) {
+        g_mutex_unlock(&writer->lock);
+        queue_free(queue);
+        g_mutex_lock(&writer->lock);
+    } else if (writer->known != NULL) {
+        prune(writer);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static void *run(void *data)
+{
+    struct log_writer *writer = data;
+    g_mutex_lock(&writer->lock);
+    for (;;) {
+        if (take_turn(writer)) continue;
+        if (writer->closing) break;
+        g_cond_wait(&writer->work, &writer->lock);
+    }
+    writer->ended = true;
+    g_cond_broadcast(&writer->progress);
+    g_mutex_unlock(&writer->lock);
+    return NULL;
+}
+
+/* ---------------------------------------------------------------- the loop */
+
+/* With the lock: gives it to the thread, which frees it, once nobody has a use for it. */
+static void release_if_unused(struct log_queue *queue)
+{
+    struct log_writer *writer = queue->writer;
+    if (queue->users > 0 || queue->pending > 0 || queue->told) return;
+    g_hash_table_remove(writer->by_name, queue->name);
+    g_queue_push_tail(&writer->released, queue);
+    g_cond_signal(&writer->work);
+}
+
+static void on_tell(uv_async_t *tell)
+{
+    struct log_writer *writer = tell->data;
+    g_mutex_lock(&writer->lock);
+    GQueue done = writer->done;
+    g_queue_init(&writer->done);
+    for (GList *link = done.head; link != NULL; link = link->next) {
+        struct log_queue *queue = link->data;
+        queue->told = false;
+        queue->users += 1;
+    }
+    g_mutex_unlock(&writer->lock);
+    for (struct log_queue *queue; (queue = g_queue_pop_head(&done)) != NULL;) {
+        g_mutex_lock(&writer->lock);
+        int error = queue->error;
+        g_mutex_unlock(&writer->lock);
+        writer->written(queue, error, writer->data);
+        log_queue_release(queue);
+    }
+}
+
+struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory,
+                                   void (*written)(struct log_queue *queue, int error, void *data),
+                                   void *data)
+{
+    struct log_writer *writer = g_new0(struct log_writer, 1);
+    writer->directory = g_strdup(directory);
+    writer->written = written;
+    writer->data = data;
+    writer->by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    g_mutex_init(&writer->lock);
+    g_cond_init(&writer->work);
+    g_cond_init(&writer->progress);
+    uv_async_init(loop, &writer->tell, on_tell);
+    uv_unref((uv_handle_t *)&writer->tell); /* it is no reason for the loop to go on */
+    writer->tell.data = writer;
+    writer->thread = g_thread_new("output", run, writer);
+    return writer;
+}
+
+static void on_closed(uv_handle_t *tell)
+{
+    struct log_writer *writer = tell->data;
+    if (!writer->ended) return; /* its thread waits for a disk, and ends with this process */
+    g_thread_join(writer->thread);
+    g_hash_table_destroy(writer->by_name);
+    if (writer->spare != NULL) g_string_free(writer->spare, TRUE);
+    g_mutex_clear(&writer->lock);
+    g_cond_clear(&writer->work);
+    g_cond_clear(&writer->progress);
+    g_free(writer->directory);
+    g_free(writer);
+}
+
+void log_writer_close(struct log_writer *writer)
+{
+    gint64 end = g_get_monotonic_time() + LIMIT_OUTPUT_WAIT_MS * G_TIME_SPAN_MILLISECOND;
+    g_mutex_lock(&writer->lock);
+    writer->closing = true;
+    g_cond_signal(&writer->work);
+    while (!writer->ended && g_cond_wait_until(&writer->progress, &writer->lock, end)) {}
+    if (!writer->ended) log_warning("output is lost: the disk takes nothing");
+    for (struct log_queue *queue;
+         writer->ended && (queue = g_queue_pop_head(&writer->done)) != NULL;)
+        queue_free(queue);
+    g_mutex_unlock(&writer->lock);
+    uv_close((uv_handle_t *)&writer->tell, on_closed);
+}
+
+struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)
+{
+    g_mutex_lock(&writer->lock);
+    struct log_queue *queue = g_hash_table_lookup(writer->by_name, name);
+    if (queue == NULL) {
+        g_autofree char *directory = g_build_filename(writer->directory, name, NULL);
+        queue = g_new0(struct log_queue, 1);
+        queue->writer = writer;
+        queue->name = g_strdup(name);
+        queue->file = log_file_new(directory);
+        g_hash_table_insert(writer->by_name, queue->name, queue);
+    }
+    queue->users += 1;
+    g_mutex_unlock(&writer->lock);
+    return queue;
+}
+
+void log_queue_release(struct log_queue *queue)
+{
+    struct log_writer *writer = queue->writer;
+    g_mutex_lock(&writer->lock);
+    queue->users -= 1;
+    release_if_unused(queue);
+    g_mutex_unlock(&writer->lock);
+}
+
+const char *log_queue_name(const struct log_queue *queue)
+{
+    return queue->name;
+}
+
+void log_queue_set_limits(struct log_queue *queue, uint64_t max_bytes, unsigned keep)
+{
+    g_mutex_lock(&queue->writer->lock);
+    queue->max_bytes = max_bytes;
+    queue->keep = keep;
+    g_mutex_unlock(&queue->writer->lock);
+}
+
+enum log_room log_queue_room(struct log_queue *queue)
+{
+    struct log_writer *writer = queue->writer;
+    g_mutex_lock(&writer->lock);
+    size_t most =
+        writer->pending < LIMIT_OUTPUT_BYTES ? LIMIT_OUTPUT_CHILD_BYTES : LIMIT_OUTPUT_SHARE_BYTES;
+    bool is_full = queue->pending >= most;
+    uint64_t progress_ms = queue->progress_ms;
+    g_mutex_unlock(&writer->lock);
+    if (!is_full) return LOG_ROOM;
+    bool has_waited = clock_boot_ms() >= progress_ms + LIMIT_OUTPUT_WAIT_MS;
+    return has_waited ? LOG_ROOM_NEVER : LOG_ROOM_SOON;
+}
+
+void log_queue_write(struct log_queue *queue, const char *text, size_t size)
+{
+    struct log_writer *writer = queue->writer;
+    if (size == 0) return;
+    g_mutex_lock(&writer->lock);
+    if (queue->pending == 0) queue->progress_ms = clock_boot_ms();
+    if (queue->waiting == NULL) {
+        queue->waiting =
+            writer->spare != NULL ? g_steal_pointer(&writer->spare) : g_string_sized_new(size);
+        g_queue_push_tail(&writer->queues, queue);
+        g_cond_signal(&writer->work);
+    }
+    g_string_append_len(queue->waiting, text, (gssize)size);
+    queue->pending += size;
+    writer->pending += size;
+    writer->given += size;
+    queue->last = writer->given;
+    g_mutex_unlock(&writer->lock);
+}
+
+bool log_writer_has(struct log_writer *writer, const char *name)
+{
+    g_mutex_lock(&writer->lock);
+    bool has = g_hash_table_contains(writer->by_name, name);
+    g_mutex_unlock(&writer->lock);
+    return has;
+}
+
+bool log_writer_settle(struct log_writer *writer, const char *name)
+{
+    gint64 end = g_get_monotonic_time() + SETTLE_MS * G_TIME_SPAN_MILLISECOND;
+    bool in_time = true;
+    g_mutex_lock(&writer->lock);
+    const struct log_queue *queue = g_hash_table_lookup(writer->by_name, name);
+    uint64_t last = queue != NULL ? queue->last : 0;
+    while (queue != NULL && queue->pending > 0 && queue->written < last && in_time) {
+        in_time = g_cond_wait_until(&writer->progress, &writer->lock, end);
+        queue = g_hash_table_lookup(writer->by_name, name); /* it may have gone */
+    }
+    g_mutex_unlock(&writer->lock);
+    return in_time;
+}
+
+void log_writer_prune(struct log_writer *writer, GHashTable *known, uint64_t age_s)
+{
+    g_mutex_lock(&writer->lock);
+    if (writer->known != NULL) g_hash_table_unref(writer->known);
+    writer->known = known;
+    writer->known_age_s = age_s;
+    g_cond_signal(&writer->work);
+    g_mutex_unlock(&writer->lock);
+}

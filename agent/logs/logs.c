@@ -1,0 +1,354 @@
+#include "agent/logs/logs.h"
+#include "agent/decide/last_words.h"
+#include "agent/decide/log_line.h"
+#include "agent/log.h"
+#include "agent/logs/log_writer.h"
+#include "base/deadline.h"
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#define READ_BYTES (64u * 1024) /* for one child in one turn of the loop */
+#define READS_AT_END 16         /* of what still stands in a pipe: at most a mebibyte */
+#define COMPLAIN_MS 60000       /* about a disk that takes nothing, once in so long */
+#define LOOK_MS 100             /* how often whoever waits for the disk is looked after */
+
+struct logs {
+    uv_loop_t *loop;
+    char *directory;
+    struct log_writer *writer;
+    GHashTable *streams;  /* set of struct stream */
+    GPtrArray *waiting;   /* those of them that are not read until the disk has taken more */
+    struct deadline look; /* at them */
+    GHashTable *words;    /* name → struct words, of its newest process; owned */
+    GPtrArray *watches;   /* struct logs_watch */
+    GString *text;        /* scratch */
+    uint64_t complained_ms;
+};
+
+struct stream {
+    uv_poll_t poll;
+    struct logs *logs;
+    struct log_queue *queue;
+    int fd;
+    bool waits;           /* it is among `logs->waiting` */
+    uint64_t lost;        /* bytes, since its last line that was kept */
+    struct log_line line; /* what is alike in all of its lines */
+};
+
+/* What a process writes to stderr, until somebody wants to know why it ended. */
+struct words {
+    struct stream *stream; /* NULL: it has come to its end */
+    uint64_t epoch;
+    uint32_t incarnation;
+    struct last_words last;
+};
+
+struct logs_watch {
+    struct logs *logs;
+    char *name;
+    void (*changed)(void *data);
+    void *data;
+};
+
+/* ---------------------------------------------------------------- streams */
+
+void logs_notify(struct logs *logs, const char *name)
+{
+    for (guint i = 0; i < logs->watches->len; i++) {
+        struct logs_watch *watch = g_ptr_array_index(logs->watches, i);
+        if (strcmp(watch->name, name) == 0) watch->changed(watch->data);
+    }
+}
+
+static void write_lost(struct logs *logs, struct log_queue *queue, struct log_line line,
+                       uint64_t bytes, const char *why)
+{
+    line.at_ms = clock_wall_ms();
+    g_string_truncate(logs->text, 0);
+    log_line_write_lost(logs->text, line, bytes, why);
+    log_queue_write(queue, logs->text->str, logs->text->len);
+}
+
+static void write_stream_lost(struct stream *stream)
+{
+    if (stream->lost == 0) return;
+    write_lost(stream->logs, stream->queue, stream->line, stream->lost, "the disk took nothing");
+    stream->lost = 0;
+}
+
+/* A disk that is full, or stands still, costs output, never a child. */
+static void complain(struct logs *logs, const struct log_queue *queue, const char *why)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (logs->complained_ms != 0 && now_ms - logs->complained_ms < COMPLAIN_MS) return;
+    logs->complained_ms = now_ms;
+    log_warning("output is lost name=%s directory=%s error=%s", log_queue_name(queue),
+                logs->directory, why);
+}
+
+/* What follows what was lost begins with a line of its own. */
+static void keep(struct stream *stream, const char *bytes, size_t size)
+{
+    GString *text = stream->logs->text;
+    const char *newline = stream->lost > 0 ? memchr(bytes, '\n', size) : NULL;
+    size_t rest = newline != NULL ? (size_t)(newline - bytes) + 1 : 0;
+    stream->lost += rest;
+    write_stream_lost(stream);
+    stream->line.at_ms = clock_wall_ms();
+    g_string_truncate(text, 0);
+    log_line_write(text, stream->line, bytes + rest, size - rest);
+    log_queue_write(stream->queue, text->str, text->len);
+}
+
+/* NULL: this is not the stderr of the newest process of its name. */
+static struct words *words_of(const struct stream *stream)
+{
+    struct words *words = g_hash_table_lookup(stream->logs->words, log_queue_name(stream->queue));
+    return words != NULL && words->stream == stream ? words : NULL;
+}
+
+enum stream_read { STREAM_READ, STREAM_EMPTY, STREAM_ENDED };
+
+/* Once; without room what is read is lost. */
+static enum stream_read stream_read(struct stream *stream, enum log_room room)
+{
+    static char buffer[READ_BYTES];
+    ssize_t size = read(stream->fd, buffer, sizeof buffer);
+    if (size < 0 && (errno == EAGAIN || errno == EINTR)) return STREAM_EMPTY;
+    if (size <= 0) return STREAM_ENDED;
+    struct words *words = words_of(stream);
+    if (words != NULL) last_words_add(&words->last, buffer, (size_t)size);
+    if (room == LOG_ROOM_NEVER) {
+        stream->lost += (uint64_t)size;
+        complain(stream->logs, stream->queue, "the disk takes nothing");
+    } else {
+        keep(stream, buffer, (size_t)size);
+    }
+    return STREAM_READ;
+}
+
+static void stream_freed(uv_handle_t *handle)
+{
+    struct stream *stream = handle->data;
+    close(stream->fd);
+    g_free(stream);
+}
+
+static void stream_close(struct stream *stream)
+{
+    struct logs *logs = stream->logs;
+    struct words *words = words_of(stream);
+    if (words != NULL) words->stream = NULL;
+    if (stream->waits) g_ptr_array_remove_fast(logs->waiting, stream);
+    g_hash_table_remove(logs->streams, stream);
+    uv_poll_stop(&stream->poll);
+    uv_close((uv_handle_t *)&stream->poll, stream_freed);
+    write_stream_lost(stream);
+    logs_notify(logs, log_queue_name(stream->queue));
+    log_queue_release(stream->queue);
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    struct stream *stream = poll->data;
+    struct logs *logs = stream->logs;
+    enum log_room room = log_queue_room(stream->queue);
+    (void)events;
+    if (room == LOG_ROOM_SOON) {
+        uv_poll_stop(poll);
+        stream->waits = true;
+        g_ptr_array_add(logs->waiting, stream);
+        if (logs->waiting->len == 1) deadline_set(&logs->look, clock_boot_ms() + LOOK_MS);
+    } else if (status < 0 || stream_read(stream, room) == STREAM_ENDED) {
+        stream_close(stream);
+    }
+}
+
+/* Those for which there is room now, or will be none in time, are read again. */
+static void on_look(void *data)
+{
+    struct logs *logs = data;
+    for (guint i = logs->waiting->len; i > 0; i--) {
+        struct stream *stream = g_ptr_array_index(logs->waiting, i - 1);
+        if (log_queue_room(stream->queue) == LOG_ROOM_SOON) continue;
+        stream->waits = false;
+        g_ptr_array_remove_index_fast(logs->waiting, i - 1);
+        uv_poll_start(&stream->poll, UV_READABLE, on_readable);
+    }
+    deadline_set(&logs->look, logs->waiting->len > 0 ? clock_boot_ms() + LOOK_MS : UINT64_MAX);
+}
+
+static void on_written(struct log_queue *queue, int error, void *data)
+{
+    struct logs *logs = data;
+    if (error != 0) complain(logs, queue, g_strerror(error));
+    logs_notify(logs, log_queue_name(queue));
+    if (logs->waiting->len > 0) on_look(logs);
+}
+
+static void set_limits(struct log_queue *queue, const Brood__LogLimits *limits)
+{
+    static const Brood__LogLimits limits_default = BROOD__LOG_LIMITS__INIT;
+    if (limits == NULL) limits = &limits_default;
+    log_queue_set_limits(queue, limits->max_bytes, limits->keep);
+}
+
+void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits *limits)
+{
+    struct log_queue *queue = log_writer_queue(logs->writer, name);
+    set_limits(queue, limits);
+    log_queue_release(queue);
+}
+
+void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
+                 const int output[2], const Brood__LogLimits *limits)
+{
+    static const enum log_line_stream streams[2] = {LOG_STDOUT, LOG_STDERR};
+    for (int i = 0; i < 2; i++) {
+        if (output[i] < 0) continue;
+        struct stream *stream = g_new0(struct stream, 1);
+        if (uv_poll_init(logs->loop, &stream->poll, output[i]) != 0) {
+            log_warning("output cannot be read name=%s", name);
+            close(output[i]);
+            g_free(stream);
+            continue;
+        }
+        stream->poll.data = stream;
+        stream->logs = logs;
+        stream->queue = log_writer_queue(logs->writer, name);
+        stream->fd = output[i];
+        stream->line =
+            (struct log_line){.stream = streams[i], .epoch = epoch, .incarnation = incarnation};
+        set_limits(stream->queue, limits);
+        g_hash_table_add(logs->streams, stream);
+        if (i == 1) {
+            struct words *words = g_new0(struct words, 1);
+            *words = (struct words){.stream = stream, .epoch = epoch, .incarnation = incarnation};
+            g_hash_table_replace(logs->words, g_strdup(name), words);
+        }
+        uv_poll_start(&stream->poll, UV_READABLE, on_readable);
+    }
+}
+
+/* What still stands in the pipe; then it is closed, unless somebody else holds its other end. */
+static void stream_read_rest(struct stream *stream)
+{
+    enum stream_read last = STREAM_READ;
+    for (unsigned turns = 0; turns < READS_AT_END && last == STREAM_READ; turns++)
+        last = stream_read(stream, log_queue_room(stream->queue));
+    if (last == STREAM_ENDED) stream_close(stream);
+}
+
+char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation)
+{
+    struct words *words = g_hash_table_lookup(logs->words, name);
+    if (words == NULL || words->epoch != epoch || words->incarnation != incarnation) return NULL;
+    if (words->stream != NULL) stream_read_rest(words->stream);
+    char *line = last_words_line(&words->last);
+    g_hash_table_remove(logs->words, name);
+    return line;
+}
+
+/* ---------------------------------------------------------------- the whole */
+
+struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
+{
+    if (g_mkdir_with_parents(directory, 0700) != 0) {
+        g_set_error(error, G_FILE_ERROR, (gint)g_file_error_from_errno(errno),
+                    "make directory '%s': %s", directory, g_strerror(errno));
+        return NULL;
+    }
+    struct logs *logs = g_new0(struct logs, 1);
+    logs->loop = loop;
+    logs->directory = g_strdup(directory);
+    logs->writer = log_writer_open(loop, directory, on_written, logs);
+    logs->waiting = g_ptr_array_new();
+    deadline_open(&logs->look, loop, on_look, logs);
+    logs->streams = g_hash_table_new(NULL, NULL);
+    logs->words = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    logs->watches = g_ptr_array_new();
+    logs->text = g_string_new(NULL);
+    return logs;
+}
+
+static void on_closed(uv_handle_t *timer)
+{
+    const struct deadline *look = timer->data;
+    g_free(look->data); /* the logs, in which the timer was */
+}
+
+void logs_close(struct logs *logs)
+{
+    if (logs == NULL) return;
+    g_autoptr(GList) streams = g_hash_table_get_keys(logs->streams);
+    for (GList *link = streams; link != NULL; link = link->next)
+        stream_read_rest(link->data);
+    g_autoptr(GList) left = g_hash_table_get_keys(logs->streams);
+    for (GList *link = left; link != NULL; link = link->next)
+        stream_close(link->data);
+    log_writer_close(logs->writer);
+    g_hash_table_destroy(logs->streams);
+    g_hash_table_destroy(logs->words);
+    g_ptr_array_free(logs->waiting, TRUE);
+    g_ptr_array_free(logs->watches, TRUE);
+    g_string_free(logs->text, TRUE);
+    g_free(logs->directory);
+    uv_close((uv_handle_t *)&logs->look.timer, on_closed);
+}
+
+char *logs_child_directory(const struct logs *logs, const char *name)
+{
+    return g_build_filename(logs->directory, name, NULL);
+}
+
+bool logs_settle(struct logs *logs, const char *name)
+{
+    return log_writer_settle(logs->writer, name);
+}
+
+bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch)
+{
+    GHashTableIter iterator;
+    gpointer key;
+    if (!log_writer_has(logs->writer, name)) return false; /* as nearly always */
+    g_hash_table_iter_init(&iterator, logs->streams);
+    while (g_hash_table_iter_next(&iterator, &key, NULL)) {
+        const struct stream *stream = key;
+        if (stream->line.epoch <= epoch && strcmp(log_queue_name(stream->queue), name) == 0)
+            return true;
+    }
+    return false;
+}
+
+void logs_tell_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
+                    uint64_t bytes)
+{
+    struct log_queue *queue = log_writer_queue(logs->writer, name);
+    write_lost(logs, queue, (struct log_line){.epoch = epoch, .incarnation = incarnation}, bytes,
+               "the agent did not read it");
+    log_queue_release(queue);
+}
+
+void logs_prune(struct logs *logs, GHashTable *known, uint64_t age_s)
+{
+    log_writer_prune(logs->writer, known, age_s);
+}
+
+struct logs_watch *logs_watch(struct logs *logs, const char *name, void (*changed)(void *data),
+                              void *data)
+{
+    struct logs_watch *watch = g_new(struct logs_watch, 1);
+    *watch = (struct logs_watch){logs, g_strdup(name), changed, data};
+    g_ptr_array_add(logs->watches, watch);
+    return watch;
+}
+
+void logs_unwatch(struct logs_watch *watch)
+{
+    if (watch == NULL) return;
+    g_ptr_array_remove_fast(watch->logs->watches, watch);
+    g_free(watch->name);
+    g_free(watch);
+}

@@ -1,0 +1,30 @@
+/* process_owner.h — which child is a process of: by the cgroup that it is in, or where there are no
+ * cgroups by its session and its ancestors. */
+#ifndef BROOD_AGENT_PROCESS_OWNER_H
+#define BROOD_AGENT_PROCESS_OWNER_H
+
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+struct belonging {
+    const char *cgroup; /* where the children's cgroups are made; NULL: there are none */
+    const char *name;
+    uint64_t epoch;
+    uint32_t incarnation;
+    bool fenced;
+    pid_t pid; /* of its main process */
+};
+
+/* Is `pid` a process of this very start of the child? False when it is gone already. */
+bool belonging_has(const struct belonging *belonging, pid_t pid);
+/* All processes of it that can be found now: pid_t, for g_array_unref. Without cgroups those that
+ * have begun a session of their own are left out. */
+GArray *belonging_pids(const struct belonging *belonging);
+/* Is `path` (of a line "0::PATH" of /proc/PID/cgroup) its cgroup, or inside of that? */
+bool belonging_has_cgroup(const struct belonging *belonging, const char *path);
+/* The directory of its cgroup, newly allocated; NULL where there are none. */
+char *belonging_cgroup(const struct belonging *belonging);
+
+#endif

@@ -1,0 +1,92 @@
+#include "base/address.h"
+#include <glib.h>
+#include <string.h>
+
+static bool is_port(const char *text)
+{
+    size_t size = strlen(text);
+    int port = 0;
+    if (size == 0 || size >= ADDRESS_PORT_SIZE) return false;
+    for (size_t i = 0; i < size; i++) {
+        if (!g_ascii_isdigit(text[i])) return false;
+        port = 10 * port + (text[i] - '0');
+    }
+    return port >= 1 && port <= 65535;
+}
+
+bool address_split(const char *address, char host[ADDRESS_HOST_SIZE], char port[ADDRESS_PORT_SIZE])
+{
+    const char *colon = strrchr(address, ':');
+    if (colon == NULL || !is_port(colon + 1)) return false;
+    const char *from = address, *to = colon;
+    bool bracketed = to - from > 2 && from[0] == '[' && to[-1] == ']';
+    if (bracketed) {
+        from++;
+        to--;
+    }
+    size_t size = (size_t)(to - from);
+    if (size == 0 || size >= ADDRESS_HOST_SIZE) return false;
+    /* Without brackets nobody could tell an IPv6 address's last part from a port. */
+    if (!bracketed && memchr(from, ':', size) != NULL) return false;
+    memcpy(host, from, size);
+    host[size] = '\0';
+    if (strpbrk(host, "[]") != NULL) return false;
+    g_strlcpy(port, colon + 1, ADDRESS_PORT_SIZE);
+    return true;
+}
+
+static bool is_dotted_quad_of_127(const char *host)
+{
+    g_auto(GStrv) parts = g_strsplit(host, ".", -1);
+    if (g_strv_length(parts) != 4 || strcmp(parts[0], "127") != 0) return false;
+    for (int i = 1; i < 4; i++) {
+        size_t size = strlen(parts[i]);
+        if (size == 0 || size > 3 || strspn(parts[i], "0123456789") != size) return false;
+    }
+    return true;
+}
+
+bool address_is_loopback(const char *address)
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    return address_split(address, host, port) &&
+           (strcmp(host, "localhost") == 0 || strcmp(host, "::1") == 0 ||
+            is_dotted_quad_of_127(host));
+}
+
+int address_read_port(const char *text)
+{
+    int port = 0;
+    size_t size = strlen(text);
+    if (size == 0 || size > 5) return -1;
+    for (size_t i = 0; i < size; i++) {
+        if (!g_ascii_isdigit(text[i])) return -1;
+        port = 10 * port + (text[i] - '0');
+    }
+    return port;
+}
+
+bool address_is_host(const char *host, size_t size)
+{
+    bool bracketed = size > 2 && host[0] == '[' && host[size - 1] == ']';
+    size_t from = bracketed ? 1 : 0, to = bracketed ? size - 1 : size;
+    for (size_t i = from; i < to; i++) {
+        bool allowed = bracketed ? g_ascii_isxdigit(host[i]) || strchr(":.%", host[i]) != NULL
+                                 : g_ascii_isalnum(host[i]) || strchr(".-_", host[i]) != NULL;
+        if (!allowed) return false;
+    }
+    return to > from && size < 240;
+}
+
+bool address_is_wildcard(const char *address)
+{
+    return g_str_has_prefix(address, "0.0.0.0:") || g_str_has_prefix(address, "[::]:");
+}
+
+bool address_is_reachable(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    int port = colon == NULL ? -1 : address_read_port(colon + 1);
+    return colon != NULL && address_is_host(address, (size_t)(colon - address)) && port >= 1 &&
+           port <= 65535 && !address_is_wildcard(address);
+}

@@ -1,0 +1,27 @@
+/* address.h — the host:port by which a server is dialled: a dotted quad, a name, or an IPv6
+ * address in brackets. Pure. */
+#ifndef BROOD_BASE_ADDRESS_H
+#define BROOD_BASE_ADDRESS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define ADDRESS_HOST_SIZE 256
+#define ADDRESS_PORT_SIZE 6
+
+/* The two parts, the host without its brackets. False: it is not of that form. */
+bool address_split(const char *address, char host[ADDRESS_HOST_SIZE], char port[ADDRESS_PORT_SIZE]);
+
+/* Reached from this machine alone: 127.x.x.x, ::1 or "localhost". */
+bool address_is_loopback(const char *address);
+
+/* The number that `text` is; negative: it is none. */
+int address_read_port(const char *text);
+/* The first `size` bytes are a name, a dotted quad, or an IPv6 address in brackets. */
+bool address_is_host(const char *text, size_t size);
+/* Listened on, it means every address; told to others, it means nothing. */
+bool address_is_wildcard(const char *address);
+/* host:port that others can reach. */
+bool address_is_reachable(const char *address);
+
+#endif

@@ -1,0 +1,8 @@
+# base: small things that know nothing of brood.
+noinst_LIBRARIES += base/libbase.a
+base_libbase_a_SOURCES = \
+	base/address.c base/address.h \
+	base/deadline.c base/deadline.h \
+	base/fail_errno.c base/fail_errno.h \
+	base/new_file.c base/new_file.h
+BASE_LIBS = base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

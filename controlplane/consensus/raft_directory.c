@@ -1,0 +1,290 @@
+#include "controlplane/consensus/raft_directory.h"
+#include "base/fail_errno.h"
+#include "base/new_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glib/gstdio.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define MARK_GROUP "server"
+#define TRIAL_BYTES (64 * 1024)
+
+static int lock_directory(const char *data_dir, GError **error)
+{
+    if (g_mkdir_with_parents(data_dir, 0700) != 0) {
+        fail_errno(error, "make the data directory", data_dir);
+        return -1;
+    }
+    g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
+    int lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (lock < 0) {
+        fail_errno(error, "open the lock", path);
+        return -1;
+    }
+    if (flock(lock, LOCK_EX | LOCK_NB) != 0) {
+        if (errno == EWOULDBLOCK) {
+            g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_EXIST,
+                        "another server uses the data directory '%s'", data_dir);
+        } else {
+            fail_errno(error, "lock", path);
+        }
+        close(lock);
+        return -1;
+    }
+    return lock;
+}
+
+/* ---- an installation that was interrupted */
+
+static char *install_path(const char *data_dir)
+{
+    return g_build_filename(data_dir, "raft", "installing", NULL);
+}
+
+bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t index,
+                                 GError **error)
+{
+    g_autofree char *path = install_path(data_dir);
+    g_autofree char *text =
+        g_strdup_printf("%" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT "\n", term, index);
+    return new_file_replace(path, text, strlen(text), error);
+}
+
+/* Both of its files are there, and hold something: libraft takes it for whole then, too. */
+static bool has_snapshot_of(const char *files, uint64_t term, uint64_t index)
+{
+    g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
+    g_autofree char *prefix =
+        g_strdup_printf("snapshot-%" G_GUINT64_FORMAT "-%" G_GUINT64_FORMAT "-", term, index);
+    const char *name;
+    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
+        struct stat metadata, data;
+        if (!g_str_has_prefix(name, prefix) || g_str_has_suffix(name, ".meta")) continue;
+        g_autofree char *data_path = g_build_filename(files, name, NULL);
+        g_autofree char *metadata_path = g_strconcat(data_path, ".meta", NULL);
+        if (stat(data_path, &data) == 0 && stat(metadata_path, &metadata) == 0 &&
+            data.st_size > 0 && metadata.st_size > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What follows an installation begins after `index`: this is of the log that it replaced. */
+static bool remove_log_up_to(const char *files, uint64_t index, GError **error)
+{
+    g_autoptr(GDir) directory = g_dir_open(files, 0, error);
+    const char *name;
+    if (directory == NULL) return false;
+    while ((name = g_dir_read_name(directory)) != NULL) {
+        unsigned long long first, last;
+        int used = 0;
+        bool closed = sscanf(name, "%llu-%llu%n", &first, &last, &used) == 2 && name[used] == '\0';
+        if (!closed || first > index) continue;
+        g_autofree char *path = g_build_filename(files, name, NULL);
+        if (unlink(path) != 0) return fail_errno(error, "remove", path);
+    }
+    return new_file_store_folder(files, error);
+}
+
+static bool finish_install(const char *data_dir, GError **error)
+{
+    g_autofree char *path = install_path(data_dir);
+    g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
+    g_autofree char *text = NULL;
+    g_autoptr(GError) problem = NULL;
+    unsigned long long term, index;
+    if (!g_file_get_contents(path, &text, NULL, &problem)) {
+        if (g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return true;
+        g_propagate_prefixed_error(error, g_steal_pointer(&problem), "read '%s': ", path);
+        return false;
+    }
+    bool interrupted =
+        sscanf(text, "%llu %llu", &term, &index) == 2 && has_snapshot_of(files, term, index);
+    if (interrupted && !remove_log_up_to(files, index, error)) return false;
+    if (unlink(path) != 0) return fail_errno(error, "remove", path);
+    return new_file_store_folder(files, error);
+}
+
+int raft_directory_lock(const char *data_dir, GError **error)
+{
+    int lock = lock_directory(data_dir, error);
+    if (lock >= 0 && !finish_install(data_dir, error)) {
+        close(lock);
+        return -1;
+    }
+    return lock;
+}
+
+static const char *const phase_names[] = {
+    [RAFT_DIRECTORY_FRESH] = "fresh",
+    [RAFT_DIRECTORY_BEGUN] = "begun",
+    [RAFT_DIRECTORY_INITIALISED] = "initialised",
+};
+
+static char *mark_path(const char *data_dir)
+{
+    return g_build_filename(data_dir, "raft.mark", NULL);
+}
+
+/* The name of one file in DIR/raft, or NULL when there is none. */
+static char *first_file(const char *data_dir)
+{
+    g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
+    g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
+    return directory != NULL ? g_strdup(g_dir_read_name(directory)) : NULL;
+}
+
+static bool mark_from_keys(GKeyFile *keys, struct raft_directory_mark *mark)
+{
+    g_autofree char *phase = g_key_file_get_string(keys, MARK_GROUP, "phase", NULL);
+    g_autofree char *address = g_key_file_get_string(keys, MARK_GROUP, "address", NULL);
+    mark->id = g_key_file_get_uint64(keys, MARK_GROUP, "id", NULL);
+    mark->has_term =
+        g_key_file_get_boolean(keys, MARK_GROUP, "has_term", NULL) ||
+        g_key_file_get_boolean(keys, MARK_GROUP, "bootstrapped", NULL); /* its first name */
+    mark->recovering = g_key_file_get_boolean(keys, MARK_GROUP, "recovering", NULL);
+    if (phase == NULL || address == NULL || mark->id == 0) return false;
+    if (g_strlcpy(mark->address, address, sizeof mark->address) >= sizeof mark->address)
+        return false;
+    for (int i = RAFT_DIRECTORY_BEGUN; i <= RAFT_DIRECTORY_INITIALISED; i++) {
+        if (strcmp(phase, phase_names[i]) == 0) {
+            mark->phase = (enum raft_directory_phase)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *mark,
+                              GError **error)
+{
+    g_autofree char *path = mark_path(data_dir);
+    g_autoptr(GKeyFile) keys = g_key_file_new();
+    g_autoptr(GError) problem = NULL;
+    struct raft_directory_mark found = {.phase = RAFT_DIRECTORY_FRESH};
+    if (g_key_file_load_from_file(keys, path, G_KEY_FILE_NONE, &problem)) {
+        if (!mark_from_keys(keys, &found)) {
+            g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
+                        "'%s' is damaged: a server's id, address and phase are not all there",
+                        path);
+            return false;
+        }
+    } else if (!g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) {
+        g_propagate_prefixed_error(error, g_steal_pointer(&problem), "read '%s': ", path);
+        return false;
+    } else {
+        g_autofree char *file = first_file(data_dir);
+        if (file != NULL) {
+            g_set_error(
+                error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
+                "'%s' is missing although '%s/raft' holds '%s': whose log that is cannot be "
+                "told",
+                path, data_dir, file);
+            return false;
+        }
+    }
+    *mark = found;
+    return true;
+}
+
+bool raft_directory_write_mark(const char *data_dir, const struct raft_directory_mark *mark,
+                               GError **error)
+{
+    g_autofree char *path = mark_path(data_dir);
+    g_autofree char *text = g_strdup_printf(
+        "[" MARK_GROUP "]\nphase=%s\nid=%" G_GUINT64_FORMAT "\naddress=%s\nhas_term=%s\n%s",
+        phase_names[mark->phase], mark->id, mark->address, mark->has_term ? "true" : "false",
+        mark->recovering ? "recovering=true\n" : "");
+    return new_file_replace(path, text, strlen(text), error);
+}
+
+char *raft_directory_files(const char *data_dir, GError **error)
+{
+    g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
+    if (mkdir(files, 0700) != 0 && errno != EEXIST) {
+        fail_errno(error, "make", files);
+        return NULL;
+    }
+    if (!new_file_store_folder(data_dir, error)) return NULL;
+    return g_steal_pointer(&files);
+}
+
+static bool move_into(const char *data_dir, const char *name, const char *into, GError **error)
+{
+    g_autofree char *from = g_build_filename(data_dir, name, NULL);
+    g_autofree char *to = g_build_filename(into, name, NULL);
+    if (rename(from, to) == 0 || errno == ENOENT) return true;
+    return fail_errno(error, "move aside", from);
+}
+
+bool raft_directory_move_aside(const char *data_dir, const char *into, GError **error)
+{
+    if (mkdir(into, 0700) != 0 && errno != EEXIST) return fail_errno(error, "make", into);
+    return move_into(data_dir, "raft", into, error) &&
+           move_into(data_dir, "raft.mark", into, error) && new_file_store_folder(into, error) &&
+           new_file_store_folder(data_dir, error);
+}
+
+/* Of the newest snapshot; false: there is none. */
+static bool find_snapshot(const char *data_dir, struct stat *newest)
+{
+    g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
+    g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
+    bool found = false;
+    const char *name;
+    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
+        struct stat status;
+        g_autofree char *path = g_build_filename(files, name, NULL);
+        bool snapshot = g_str_has_prefix(name, "snapshot-") && !g_str_has_suffix(name, ".meta");
+        if (!snapshot || stat(path, &status) != 0) continue;
+        if (!found || status.st_mtime >= newest->st_mtime) *newest = status;
+        found = true;
+    }
+    return found;
+}
+
+uint64_t raft_directory_snapshot_age_ms(const char *data_dir)
+{
+    struct stat newest;
+    gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+    if (!find_snapshot(data_dir, &newest)) return UINT64_MAX;
+    return (uint64_t)MAX(now_s - (gint64)newest.st_mtime, 0) * 1000;
+}
+
+uint64_t raft_directory_snapshot_bytes(const char *data_dir)
+{
+    struct stat newest;
+    return find_snapshot(data_dir, &newest) ? (uint64_t)newest.st_size : 0;
+}
+
+bool raft_directory_empty_files(const char *data_dir, GError **error)
+{
+    g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
+    g_autoptr(GDir) directory = g_dir_open(files, 0, error);
+    const char *name;
+    if (directory == NULL) return false;
+    while ((name = g_dir_read_name(directory)) != NULL) {
+        g_autofree char *path = g_build_filename(files, name, NULL);
+        if (unlink(path) != 0) return fail_errno(error, "remove", path);
+    }
+    return new_file_store_folder(files, error);
+}
+
+bool raft_directory_try_disk(const char *data_dir, uint64_t room)
+{
+    g_autofree char *path = g_build_filename(data_dir, "disk.trial", NULL);
+    g_autofree char *bytes = g_malloc0(TRIAL_BYTES);
+    int file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (file < 0) return false;
+    bool done = posix_fallocate(file, 0, (off_t)room) == 0 &&
+                new_file_write_all(file, bytes, TRIAL_BYTES) && fsync(file) == 0;
+    close(file);
+    unlink(path);
+    return done;
+}

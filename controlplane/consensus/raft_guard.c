@@ -1,0 +1,470 @@
+/* raft_guard.c — see the header for what is closed; each function says which hole it is about. */
+#include "controlplane/consensus/raft_guard_internal.h"
+
+#include <glib.h>
+
+struct raft_guard *raft_guard_of(const struct raft_io *io)
+{
+    const struct raft *raft = io->data; /* set by raft_init */
+    return raft->data;
+}
+
+void raft_guard_freeze(struct raft_guard *guard, const char *what, const char *detail)
+{
+    if (!guard->started || guard->frozen || guard->closing) return;
+    guard->frozen = true;
+    guard->ready = false;
+    if (guard->hooks.frozen) {
+        g_autofree char *why = g_strdup_printf("%s: %s", what, detail);
+        guard->hooks.frozen(guard->hooks.data, why);
+    }
+}
+
+void raft_guard_freeze_for(struct raft_guard *guard, const char *what, int status)
+{
+    const char *detail = guard->io->errmsg[0] != '\0' ? guard->io->errmsg : raft_strerror(status);
+    raft_guard_freeze(guard, what, detail);
+}
+
+void raft_guard_count(struct raft_guard *guard, enum raft_guard_hazard hazard)
+{
+    guard->counts[hazard]++;
+}
+
+/* ---- elections: a barrier at each win, so that what earlier terms left is committed the safe way
+ */
+
+struct win_barrier {
+    struct raft_barrier request;
+    struct raft_guard *guard;
+    raft_term term;
+};
+
+static void guard_barrier_done(struct raft_barrier *request, int status)
+{
+    struct win_barrier *barrier = request->data;
+    struct raft_guard *guard = barrier->guard;
+    if (status == 0 && guard->raft->state == RAFT_LEADER && !guard->frozen &&
+        guard->raft->current_term == barrier->term) {
+        guard->ready = true;
+        if (guard->hooks.changed) guard->hooks.changed(guard->hooks.data);
+    }
+    g_free(barrier);
+}
+
+/* Nothing is committed while own_first is 0, so a barrier that could not be appended is tried again
+ * at the next event. */
+static void guard_append_barrier(struct raft_guard *guard)
+{
+    struct win_barrier *barrier = g_new0(struct win_barrier, 1);
+    raft_index first = raft_last_index(guard->raft) + 1;
+    barrier->request.data = barrier;
+    barrier->guard = guard;
+    barrier->term = guard->term;
+    if (raft_barrier(guard->raft, &barrier->request, guard_barrier_done) == 0)
+        guard->own_first = first;
+    else g_free(barrier);
+}
+
+void raft_guard_check(struct raft_guard *guard)
+{
+    if (guard->frozen || guard->closing || !guard->started) return;
+    int state = raft_state(guard->raft);
+    raft_term term = guard->raft->current_term;
+    raft_id leader = 0;
+    const char *address = NULL;
+    if (state == RAFT_UNAVAILABLE) {
+        const char *detail = raft_errmsg(guard->raft);
+        raft_guard_freeze(guard, "libraft has stopped itself",
+                          detail[0] != '\0' ? detail : "it gives no reason");
+        return;
+    }
+    raft_leader(guard->raft, &leader, &address);
+    bool changed = state != guard->state || term != guard->term || leader != guard->leader;
+    if (state != guard->state || term != guard->term) {
+        guard->state = state;
+        guard->term = term;
+        guard->own_first = 0;
+        guard->ready = false;
+        guard->changed_ms = guard->io->time(guard->io);
+    }
+    guard->leader = leader;
+    if (state == RAFT_LEADER && guard->own_first == 0 && raft_guard_stands(RAFT_GUARD_H3))
+        guard_append_barrier(guard);
+    if (changed && guard->hooks.changed) guard->hooks.changed(guard->hooks.data);
+}
+
+/* ---- ticks and messages */
+
+/* H20: while a snapshot is being installed libraft has the place in the log that it stands for, but
+ * the members of before. Whom these elect may lack what the new ones have acknowledged. So it does
+ * not campaign meanwhile, but only votes. */
+static bool guard_must_not_campaign(struct raft_guard *guard)
+{
+    if (!guard->installing || guard->raft->state != RAFT_FOLLOWER) return false;
+    return raft_guard_stands(RAFT_GUARD_H20);
+}
+
+/* Frees what a message that nobody handles carries, as libraft does when it is unavailable. */
+static void guard_drop(struct raft_message *message)
+{
+    if (message->type == RAFT_IO_APPEND_ENTRIES) {
+        struct raft_entry *entries = message->append_entries.entries;
+        void *batch = NULL;
+        for (unsigned i = 0; entries != NULL && i < message->append_entries.n_entries; i++) {
+            if (entries[i].batch != batch) {
+                batch = entries[i].batch;
+                raft_free(batch);
+            }
+        }
+        raft_free(entries);
+    } else if (message->type == RAFT_IO_INSTALL_SNAPSHOT) {
+        raft_configuration_close(&message->install_snapshot.conf);
+        raft_free(message->install_snapshot.data.base);
+    }
+}
+
+/* The highest index that a majority of the voters has stored, once `id` has acknowledged
+ * `acknowledged`. */
+static raft_index guard_quorum_index(const struct raft *raft, raft_id id, raft_index acknowledged)
+{
+    raft_index sorted[PEERS_MAX]; /* descending */
+    unsigned count = 0;
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        const struct raft_server *server = &raft->configuration.servers[i];
+        if (server->role != RAFT_VOTER) continue;
+        if (count == PEERS_MAX) return 0;
+        raft_index match = raft->leader_state.progress[i].match_index;
+        if (server->id == id) match = MAX(match, acknowledged);
+        unsigned place = count++;
+        for (; place > 0 && sorted[place - 1] < match; place--)
+            sorted[place] = sorted[place - 1];
+        sorted[place] = match;
+    }
+    return count == 0 ? 0 : sorted[count / 2];
+}
+
+/* What libraft is to take for `last_stored`: it asks of each acknowledgement whether a quorum has
+ * stored that. H4: the index that a quorum has stored. H3: only when that covers an entry of the
+ * leader's own term. */
+static raft_index guard_steer(struct raft_guard *guard, raft_index quorum)
+{
+    const struct raft *raft = guard->raft;
+    bool own = guard->own_first != 0 && quorum >= guard->own_first;
+    if (!own && raft_guard_stands(RAFT_GUARD_H3)) {
+        if (quorum > raft->commit_index) raft_guard_count(guard, RAFT_GUARD_H3);
+        return raft->commit_index;
+    }
+    if (!raft_guard_stands(RAFT_GUARD_H4)) return raft->last_stored;
+    if (quorum > raft->commit_index && quorum < raft->last_stored)
+        raft_guard_count(guard, RAFT_GUARD_H4);
+    return quorum;
+}
+
+static void guard_receive_result(struct raft_guard *guard, struct raft_message *message)
+{
+    struct raft *raft = guard->raft;
+    raft_index saved = raft->last_stored;
+    raft_index acknowledged =
+        MIN(message->append_entries_result.last_log_index, raft_last_index(raft));
+    raft_index quorum = MIN(guard_quorum_index(raft, message->server_id, acknowledged), saved);
+    raft->last_stored = guard_steer(guard, quorum);
+    guard->receive(guard->io, message);
+    raft->last_stored = saved;
+}
+
+/* Who was heard longest ago gives its place to one that is new: servers come and go. */
+static void guard_note_peer(struct raft_guard *guard, raft_id id)
+{
+    struct peer *place = &guard->peers[0];
+    for (unsigned i = 0; i < PEERS_MAX; i++) {
+        struct peer *peer = &guard->peers[i];
+        if (peer->id == id) {
+            place = peer;
+            break;
+        }
+        if (peer->heard_ms < place->heard_ms) place = peer;
+    }
+    place->id = id;
+    place->heard_ms = guard->io->time(guard->io);
+}
+
+static void guard_note_handled(struct raft_guard *guard, const struct raft_message *message)
+{
+    if (message->type == RAFT_IO_APPEND_ENTRIES) {
+        guard->handled.term = message->append_entries.term;
+        guard->handled.previous = message->append_entries.prev_log_index;
+        guard->handled.compared_up_to =
+            message->append_entries.prev_log_index + message->append_entries.n_entries;
+    } else if (message->type == RAFT_IO_INSTALL_SNAPSHOT) {
+        guard->handled.term = message->install_snapshot.term;
+        guard->handled.previous = message->install_snapshot.last_index;
+        guard->handled.compared_up_to = message->install_snapshot.last_index;
+    } else {
+        return;
+    }
+    guard->handled.active = true;
+}
+
+/* One that is in the log: after its offset, and not after its last index. */
+static const struct raft_entry *guard_entry(const struct raft_log *log, raft_index index)
+{
+    return &log->entries[(log->front + (size_t)(index - 1 - log->offset)) % log->size];
+}
+
+/* H11: does this take the place of entries that are there already? */
+static bool guard_deletes_entries(const struct raft *raft, const struct raft_message *message)
+{
+    const struct raft_append_entries *append = &message->append_entries;
+    const struct raft_log *log = &raft->log;
+    raft_index last = raft_last_index((struct raft *)raft);
+    if (message->type != RAFT_IO_APPEND_ENTRIES) return false;
+    for (unsigned i = 0; i < append->n_entries; i++) {
+        raft_index index = append->prev_log_index + 1 + i;
+        if (index > last) return false;
+        if (index <= log->offset) continue;
+        if (guard_entry(log, index)->term != append->entries[i].term) return true;
+    }
+    return false;
+}
+
+/* Is there another configuration between the last one that was committed and the newest? */
+static bool guard_skips_members(const struct raft *raft)
+{
+    raft_index index = MAX(raft->configuration_index, raft->log.offset) + 1;
+    for (; index < raft->configuration_uncommitted_index; index++)
+        if (guard_entry(&raft->log, index)->type == RAFT_CHANGE) return true;
+    return false;
+}
+
+/* H10: before libraft goes back to an older configuration it looks for it in the log, and crashes
+ * when it has gone into a snapshot. When two came at once it goes back from both, and keeps those
+ * members although one of them may be committed. It is not to try: guard_truncate freezes instead.
+ */
+static void guard_forget_uncommitted(struct raft_guard *guard, const struct raft_message *message)
+{
+    struct raft *raft = guard->raft;
+    if (message->type != RAFT_IO_APPEND_ENTRIES || !raft_guard_stands(RAFT_GUARD_H10)) return;
+    if (raft->state == RAFT_LEADER && message->append_entries.term <= raft->current_term) return;
+    if (raft->configuration_uncommitted_index != 0 &&
+        (raft->configuration_index <= raft->log.offset ||
+         (guard_deletes_entries(raft, message) && guard_skips_members(raft)))) {
+        guard->unsettled = raft->configuration_uncommitted_index;
+        raft->configuration_uncommitted_index = 0;
+    }
+}
+
+/* H17: does this append an entry that libraft has deleted from its log while it is still being
+ * written, or sent? libraft counts references by index and term: it would count such a one twice,
+ * free it too early, and miss it later. */
+static bool guard_brings_back(const struct raft *raft, const struct raft_message *message)
+{
+    const struct raft_append_entries *append = &message->append_entries;
+    const struct raft_log *log = &raft->log;
+    raft_index last = raft_last_index((struct raft *)raft);
+    if (message->type != RAFT_IO_APPEND_ENTRIES || log->refs == NULL) return false;
+    for (unsigned i = 0; i < append->n_entries; i++) {
+        raft_index index = append->prev_log_index + 1 + i;
+        if (index <= log->offset) continue;
+        raft_term term = append->entries[i].term;
+        if (index <= last && guard_entry(log, index)->term == term) continue;
+        const struct raft_entry_ref *slot = &log->refs[(index - 1) % log->refs_size];
+        if (slot->count == 0) continue;
+        for (; slot != NULL; slot = slot->next)
+            if (slot->index == index && slot->term == term) return true;
+    }
+    return false;
+}
+
+/* H18: libraft compares a message that begins with the log's first entry with nothing, and appends
+ * all of it at its end when its own log begins later. A leader that has no snapshot sends such a
+ * one after its first message to a follower got lost. Told of a place within its snapshot instead,
+ * the follower refuses, and H15 answers what it has. (Of a snapshot that ends with the first entry
+ * libraft knows that entry's term, and compares.) */
+static void guard_refuse_whole_log(struct raft_guard *guard, struct raft_message *message)
+{
+    struct raft_append_entries *append = &message->append_entries;
+    const struct raft_log *log = &guard->raft->log;
+    if (message->type != RAFT_IO_APPEND_ENTRIES || append->prev_log_index != 0) return;
+    if (append->n_entries == 0 || log->offset == 0 || log->snapshot.last_index == 1) return;
+    if (!raft_guard_stands(RAFT_GUARD_H18)) return;
+    raft_guard_count(guard, RAFT_GUARD_H18);
+    append->prev_log_index = append->prev_log_term = 1;
+}
+
+/* H22: while libraft makes a snapshot it drops the leader's without a word, and that one sends it
+ * again only when it must have been lost. The newest is kept until then. */
+static bool guard_keeps_snapshot(struct raft_guard *guard, const struct raft_message *message)
+{
+    if (message->type != RAFT_IO_INSTALL_SNAPSHOT || guard->raft->snapshot.pending.term == 0)
+        return false;
+    if (!raft_guard_stands(RAFT_GUARD_H22)) return false;
+    raft_guard_count(guard, RAFT_GUARD_H22);
+    guard_drop(&guard->early);
+    guard->early = *message;
+    guard->early.server_address = NULL; /* it is the connection's */
+    return true;
+}
+
+/* H23: a server that hands over, or wanted to, votes for who is to lead next even when it has voted
+ * in that term already: two would be elected. */
+static bool guard_has_voted(const struct raft *raft, const struct raft_message *message)
+{
+    const struct raft_request_vote *vote = &message->request_vote;
+    return message->type == RAFT_IO_REQUEST_VOTE && !vote->pre_vote && raft->transfer != NULL &&
+           vote->term == raft->current_term && raft->voted_for != 0 &&
+           raft->voted_for != vote->candidate_id;
+}
+
+static void guard_receive(struct raft_io *io, struct raft_message *message)
+{
+    struct raft_guard *guard = raft_guard_of(io);
+    struct raft *raft = guard->raft;
+    raft_id id = message->server_id;
+    unsigned short type = message->type;
+    if (guard->frozen || guard->closing) {
+        guard_drop(message);
+        return;
+    }
+    /* H11: as if it had been lost; the leader sends it again. */
+    if (guard->puts > 0 && guard_deletes_entries(raft, message) &&
+        raft_guard_stands(RAFT_GUARD_H11)) {
+        raft_guard_count(guard, RAFT_GUARD_H11);
+        guard_drop(message);
+        return;
+    }
+    if (guard_keeps_snapshot(guard, message)) return;
+    if (type == RAFT_IO_TIMEOUT_NOW && guard_must_not_campaign(guard)) {
+        raft_guard_count(guard, RAFT_GUARD_H20);
+        return; /* it carries nothing */
+    }
+    if (guard_has_voted(raft, message) && raft_guard_stands(RAFT_GUARD_H23)) {
+        raft_guard_count(guard, RAFT_GUARD_H23);
+        return; /* nor does this */
+    }
+    /* H17: as if it had been lost, too; by the time it is sent again the write has ended. */
+    if (raft_guard_stands(RAFT_GUARD_H17) && guard_brings_back(raft, message)) {
+        raft_guard_count(guard, RAFT_GUARD_H17);
+        guard_drop(message);
+        return;
+    }
+    if (type == RAFT_IO_APPEND_ENTRIES_RESULT && raft->state == RAFT_LEADER) {
+        guard_note_peer(guard, id);
+        bool counts = message->append_entries_result.term == raft->current_term &&
+                      message->append_entries_result.rejected == 0;
+        if (counts) guard_receive_result(guard, message);
+        else guard->receive(io, message);
+    } else {
+        guard_refuse_whole_log(guard, message);
+        guard_note_handled(guard, message);
+        guard_forget_uncommitted(guard, message);
+        guard->receive(io, message);
+        guard->handled.active = false;
+    }
+    if ((type == RAFT_IO_APPEND_ENTRIES || type == RAFT_IO_INSTALL_SNAPSHOT) &&
+        raft->state == RAFT_FOLLOWER && raft->follower_state.current_leader.id == id) {
+        guard->leader_heard_ms = io->time(io);
+    }
+    raft_guard_check(guard);
+}
+
+static void guard_take_kept_snapshot(struct raft_guard *guard)
+{
+    struct raft *raft = guard->raft;
+    struct raft_message message = guard->early;
+    if (message.type == 0 || raft->snapshot.pending.term != 0) return;
+    guard->early = (struct raft_message){0};
+    if (raft->state == RAFT_FOLLOWER &&
+        raft->follower_state.current_leader.id == message.server_id) {
+        /* A copy: libraft may free its own on the way. */
+        g_autofree char *address = g_strdup(raft->follower_state.current_leader.address);
+        message.server_address = address;
+        guard_receive(guard->io, &message);
+    } else {
+        guard_drop(&message); /* the next leader sends its own */
+    }
+}
+
+static void guard_tick(struct raft_io *io)
+{
+    struct raft_guard *guard = raft_guard_of(io);
+    if (raft_guard_finish_close(guard) || guard->frozen) return;
+    if (guard_must_not_campaign(guard)) {
+        struct raft *raft = guard->raft;
+        raft_time now = io->time(io);
+        if (now - raft->election_timer_start >= raft->election_timeout) {
+            raft_guard_count(guard, RAFT_GUARD_H20);
+            raft->election_timer_start = now;
+            /* Who knows a leader votes for nobody else; libraft forgets it only by campaigning. */
+            raft->follower_state.current_leader.id = 0;
+        }
+    }
+    guard->tick(io);
+    guard_take_kept_snapshot(guard);
+    raft_guard_watch_writes(guard);
+    raft_guard_check(guard);
+}
+
+static int guard_start(struct raft_io *io, unsigned period_ms, raft_io_tick_cb tick,
+                       raft_io_recv_cb receive)
+{
+    struct raft_guard *guard = raft_guard_of(io);
+    guard->tick = tick;
+    guard->tick_ms = MAX(period_ms, 1);
+    guard->receive = receive;
+    guard->unsettled = guard->raft->configuration_index; /* H10: what it has found in its log */
+    int status = guard->original.start(io, period_ms, guard_tick, guard_receive);
+    guard->started = status == 0;
+    return status;
+}
+
+/* ---- */
+
+struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
+                                  const struct raft_guard_hooks *hooks)
+{
+    struct raft_guard *guard = g_new0(struct raft_guard, 1);
+    guard->raft = raft;
+    guard->io = io;
+    guard->original = *io;
+    guard->hooks = *hooks;
+    guard->state = raft_state(raft);
+    raft->data = guard;
+    io->start = guard_start;
+    raft_guard_send_attach(guard);
+    raft_guard_disk_attach(guard);
+    return guard;
+}
+
+void raft_guard_free(struct raft_guard *guard)
+{
+    if (guard != NULL) guard_drop(&guard->early);
+    g_free(guard);
+}
+
+bool raft_guard_is_frozen(const struct raft_guard *guard)
+{
+    return guard->frozen;
+}
+
+bool raft_guard_is_ready(const struct raft_guard *guard)
+{
+    return guard->ready;
+}
+
+uint64_t raft_guard_interventions(const struct raft_guard *guard, enum raft_guard_hazard hazard)
+{
+    return guard->counts[hazard];
+}
+
+uint64_t raft_guard_leader_heard_ms(const struct raft_guard *guard)
+{
+    return guard->leader_heard_ms;
+}
+
+uint64_t raft_guard_peer_heard_ms(const struct raft_guard *guard, uint64_t id)
+{
+    for (unsigned i = 0; i < PEERS_MAX; i++)
+        if (guard->peers[i].id == id) return guard->peers[i].heard_ms;
+    return 0;
+}

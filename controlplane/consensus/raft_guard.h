@@ -1,0 +1,62 @@
+/* raft_guard.h — closes libraft 0.15's known holes from outside, over its public struct raft_io.
+ *
+ * What it closes stands in guard_switch.h and in docs/decisions/0002-libraft-guarded.md, which
+ * also says how. Each has a test that fails without the guard (tests/guard_removed).
+ *
+ * Loop thread only. */
+#ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H
+#define BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H
+
+#include "controlplane/guard_switch.h"
+
+#include <raft.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Called from inside libraft: they may only note what happened, and must call neither libraft nor
+ * the guard's functions that reach it. Any may be NULL. */
+struct raft_guard_hooks {
+    void *data;
+    /* State, term, leader or readiness have changed. */
+    void (*changed)(void *data);
+    /* The node has been frozen: no tick, message or acknowledgement passes any more in either
+     * direction. Once. */
+    void (*frozen)(void *data, const char *why);
+    /* The leader's snapshot is about to take the log's place. */
+    void (*installing)(void *data, uint64_t term, uint64_t index);
+    /* A snapshot of this server's own, or one from the leader, is on the disk (status 0), or could
+     * not be written. */
+    void (*snapshot_put)(void *data, int status);
+};
+
+struct raft_guard;
+
+/* Stands between `raft` and `io`, and between `raft` and its state machine: after raft_init, before
+ * raft_start. It uses raft->data. */
+struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
+                                  const struct raft_guard_hooks *hooks);
+/* After libraft's close callback, or when raft_start was never reached. NULL is taken. */
+void raft_guard_free(struct raft_guard *guard);
+
+/* Looks for a change; done by itself after each event, and by the caller after raft_start. */
+void raft_guard_check(struct raft_guard *guard);
+
+/* raft_apply, for commands of a length that is a multiple of 8 (anything else is a mistake of ours:
+ * it aborts). */
+int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
+                     const struct raft_buffer *buffers, unsigned count, raft_apply_cb done);
+
+bool raft_guard_is_frozen(const struct raft_guard *guard);
+/* It leads, and an entry of its own term has been applied. */
+bool raft_guard_is_ready(const struct raft_guard *guard);
+
+/* How often libraft would have done what `hazard` says, or was at the point of it. Those that are
+ * closed elsewhere (H1, H6, H8, H9) are not counted. */
+uint64_t raft_guard_interventions(const struct raft_guard *guard, enum raft_guard_hazard hazard);
+
+/* When (by the io's clock) the present leader, or a peer that answers this leader, was last heard;
+ * 0: never. */
+uint64_t raft_guard_leader_heard_ms(const struct raft_guard *guard);
+uint64_t raft_guard_peer_heard_ms(const struct raft_guard *guard, uint64_t id);
+
+#endif

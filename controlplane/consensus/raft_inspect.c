@@ -1,0 +1,291 @@
+#include "controlplane/consensus/raft_inspect.h"
+
+#include "base/fail_errno.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/snapshot.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glib/gstdio.h>
+#include <raft.h>
+#include <raft/uv.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define RAFT_CHECK_ERROR (g_quark_from_static_string("brood-raft-check"))
+#define COPY_BYTES (1024 * 1024)
+
+/* ---- the copy */
+
+static bool copy_bytes(int from, int to, off_t begin, off_t end, char *buffer)
+{
+    while (begin < end) {
+        ssize_t got = pread(from, buffer, (size_t)MIN(end - begin, COPY_BYTES), begin);
+        if (got <= 0) return false;
+        if (pwrite(to, buffer, (size_t)got, begin) != got) return false;
+        begin += got;
+    }
+    return true;
+}
+
+/* Without the holes: libraft keeps segments of 8 MiB ready that are empty. */
+static bool copy_data(int from, int to)
+{
+    g_autofree char *buffer = g_malloc(COPY_BYTES);
+    struct stat status;
+    off_t end = 0;
+    if (fstat(from, &status) != 0 || ftruncate(to, status.st_size) != 0) return false;
+    while (end < status.st_size) {
+        off_t begin = lseek(from, end, SEEK_DATA);
+        if (begin < 0 && errno == ENXIO) return true; /* a hole up to the end */
+        if (begin < 0) return false;
+        end = lseek(from, begin, SEEK_HOLE);
+        if (end < 0 || !copy_bytes(from, to, begin, end, buffer)) return false;
+    }
+    return true;
+}
+
+static bool copy_file(const char *source, const char *target, GError **error)
+{
+    int from = open(source, O_RDONLY | O_CLOEXEC);
+    if (from < 0) return fail_errno(error, "read", source);
+    int to = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    bool done = to >= 0 && copy_data(from, to);
+    if (!done) fail_errno(error, "copy", source);
+    close(from);
+    if (to >= 0) close(to);
+    return done;
+}
+
+static bool copy_files(const char *source, const char *target, GError **error)
+{
+    g_autoptr(GDir) directory = g_dir_open(source, 0, error);
+    const char *name;
+    if (directory == NULL) return false;
+    while ((name = g_dir_read_name(directory)) != NULL) {
+        g_autofree char *from = g_build_filename(source, name, NULL);
+        g_autofree char *to = g_build_filename(target, name, NULL);
+        if (!copy_file(from, to, error)) return false;
+    }
+    return true;
+}
+
+static void remove_copy(const char *path)
+{
+    g_autoptr(GDir) directory = g_dir_open(path, 0, NULL);
+    const char *name;
+    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
+        g_autofree char *file = g_build_filename(path, name, NULL);
+        g_unlink(file);
+    }
+    if (g_rmdir(path) != 0) g_warning("cannot remove '%s': %s", path, g_strerror(errno));
+}
+
+/* ---- what libraft's loader finds */
+
+struct loaded {
+    raft_term term;
+    raft_id voted_for;
+    struct raft_snapshot *snapshot; /* NULL: there is none */
+    raft_index first;
+    struct raft_entry *entries;
+    size_t count;
+};
+
+static void loaded_clear(struct loaded *loaded)
+{
+    void *batch = NULL;
+    for (size_t i = 0; i < loaded->count; i++) { /* entries of one batch stand side by side */
+        if (loaded->entries[i].batch != batch) raft_free(loaded->entries[i].batch);
+        batch = loaded->entries[i].batch;
+    }
+    raft_free(loaded->entries);
+    if (loaded->snapshot == NULL) return;
+    for (unsigned i = 0; i < loaded->snapshot->n_bufs; i++)
+        raft_free(loaded->snapshot->bufs[i].base);
+    raft_free(loaded->snapshot->bufs);
+    raft_configuration_close(&loaded->snapshot->configuration);
+    raft_free(loaded->snapshot);
+}
+
+static bool fail_raft(GError **error, int status, const char *path, const char *detail)
+{
+    g_set_error(error, RAFT_CHECK_ERROR, status, "load the log in '%s': %s%s%s", path,
+                raft_strerror(status), detail[0] != '\0' ? ": " : "", detail);
+    return false;
+}
+
+static void io_closed(struct raft_io *io)
+{
+    (void)io;
+}
+
+static bool load_through(uv_loop_t *loop, const char *path, const struct raft_directory_mark *mark,
+                         struct loaded *loaded, GError **error)
+{
+    struct raft_uv_transport transport = {0};
+    struct raft_io io = {0};
+    int status = raft_uv_tcp_init(&transport, loop);
+    if (status != 0) return fail_raft(error, status, path, "");
+    status = raft_uv_init(&io, loop, path, &transport);
+    if (status != 0) {
+        raft_uv_tcp_close(&transport);
+        return fail_raft(error, status, path, io.errmsg);
+    }
+    raft_uv_set_auto_recovery(&io, false); /* as the server loads it */
+    status = io.init(&io, mark->id, mark->address);
+    if (status == 0) {
+        status = io.load(&io, &loaded->term, &loaded->voted_for, &loaded->snapshot, &loaded->first,
+                         &loaded->entries, &loaded->count);
+        if (status != 0) fail_raft(error, status, path, io.errmsg);
+        io.close(&io, io_closed);
+        uv_run(loop, UV_RUN_DEFAULT);
+    } else {
+        fail_raft(error, status, path, io.errmsg);
+    }
+    raft_uv_close(&io);
+    raft_uv_tcp_close(&transport);
+    return status == 0;
+}
+
+static bool load_copy(const char *path, const struct raft_directory_mark *mark,
+                      struct loaded *loaded, GError **error)
+{
+    uv_loop_t loop;
+    int status = uv_loop_init(&loop);
+    if (status != 0) {
+        g_set_error(error, RAFT_CHECK_ERROR, status, "open a loop: %s", uv_strerror(status));
+        return false;
+    }
+    bool done = load_through(&loop, path, mark, loaded, error);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    uv_loop_close(&loop);
+    return done;
+}
+
+static bool load(const char *data_dir, const struct raft_directory_mark *mark,
+                 struct loaded *loaded, GError **error)
+{
+    g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
+    g_autofree char *copy = g_dir_make_tmp("brood-check-XXXXXX", error);
+    if (copy == NULL) return false;
+    bool done = copy_files(files, copy, error) && load_copy(copy, mark, loaded, error);
+    remove_copy(copy);
+    return done;
+}
+
+/* ---- the state that it makes */
+
+static bool apply_entries(struct state *state, const struct loaded *loaded,
+                          const struct raft_check *check, GError **error)
+{
+    for (size_t i = 0; i < loaded->count; i++) {
+        const struct raft_entry *entry = &loaded->entries[i];
+        raft_index index = loaded->first + i;
+        struct apply_result result;
+        if (index <= check->snapshot_index || index > check->applied_index) continue;
+        if (entry->type != RAFT_COMMAND) continue; /* barriers and members are libraft's matter */
+        if (!state_apply_entry(state, entry->buf.base, entry->buf.len, &result)) {
+            g_set_error(error, RAFT_CHECK_ERROR, RAFT_MALFORMED,
+                        "entry %" G_GUINT64_FORMAT " of the log is damaged", (uint64_t)index);
+            return false;
+        }
+        apply_result_clear(&result);
+    }
+    return true;
+}
+
+static bool digest(const struct state *state, struct raft_check *check, GError **error)
+{
+    const char *broken = state_check(state);
+    if (broken != NULL) {
+        g_set_error(error, RAFT_CHECK_ERROR, RAFT_CORRUPT,
+                    "at index %" G_GUINT64_FORMAT " the state breaks its rules: %s",
+                    check->applied_index, broken);
+        return false;
+    }
+    struct snapshot *snapshot = snapshot_take(state);
+    g_autoptr(GByteArray) bytes = snapshot_serialise(snapshot);
+    snapshot_free(snapshot);
+    g_autofree char *text = g_compute_checksum_for_data(G_CHECKSUM_SHA256, bytes->data, bytes->len);
+    g_strlcpy(check->digest, text, sizeof check->digest);
+    check->revision = state_revision(state);
+    return true;
+}
+
+static bool make_state(const struct loaded *loaded, struct raft_check *check, GError **error)
+{
+    struct state *state = NULL;
+    if (loaded->snapshot != NULL) {
+        const struct raft_buffer *buffer = &loaded->snapshot->bufs[0];
+        state = snapshot_restore(buffer->base, buffer->len, error);
+        if (state == NULL) return false;
+    } else {
+        state = state_new();
+    }
+    bool done = apply_entries(state, loaded, check, error) && digest(state, check, error);
+    state_free(state);
+    return done;
+}
+
+static bool measure(const struct loaded *loaded, uint64_t index, struct raft_check *check,
+                    GError **error)
+{
+    check->term = loaded->term;
+    check->voted_for = loaded->voted_for;
+    if (loaded->snapshot != NULL) {
+        check->snapshot_index = loaded->snapshot->index;
+        check->snapshot_term = loaded->snapshot->term;
+    }
+    check->first_index = loaded->first;
+    check->last_index = loaded->first + loaded->count - 1;
+    check->last_term =
+        loaded->count > 0 ? loaded->entries[loaded->count - 1].term : check->snapshot_term;
+    uint64_t last = MAX(check->last_index, check->snapshot_index);
+    check->applied_index = index > 0 ? index : last;
+    if (check->applied_index >= check->snapshot_index && check->applied_index <= last) return true;
+    g_set_error(error, RAFT_CHECK_ERROR, RAFT_NOTFOUND,
+                "index %" G_GUINT64_FORMAT
+                " cannot be told: there is a snapshot of %" G_GUINT64_FORMAT
+                ", and the log ends with %" G_GUINT64_FORMAT,
+                index, check->snapshot_index, last);
+    return false;
+}
+
+static bool check_locked(const char *data_dir, uint64_t index, struct raft_check *check,
+                         GError **error)
+{
+    struct raft_directory_mark mark;
+    struct loaded loaded = {0};
+    struct raft_check found = {0};
+    if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
+    if (mark.phase != RAFT_DIRECTORY_INITIALISED) {
+        g_set_error(error, RAFT_CHECK_ERROR, RAFT_NOTFOUND, "no server has ever run there");
+        return false;
+    }
+    found.id = mark.id;
+    g_strlcpy(found.address, mark.address, sizeof found.address);
+    if (!load(data_dir, &mark, &loaded, error)) return false;
+    bool done = measure(&loaded, index, &found, error) && make_state(&loaded, &found, error);
+    loaded_clear(&loaded);
+    if (done) *check = found;
+    return done;
+}
+
+bool raft_check_directory(const char *data_dir, uint64_t index, struct raft_check *check,
+                          GError **error)
+{
+    bool done = false;
+    int lock = -1;
+    if (!g_file_test(data_dir, G_FILE_TEST_IS_DIR)) /* the lock would make it */
+        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT, "there is no such directory");
+    else lock = raft_directory_lock(data_dir, error);
+    if (lock >= 0) {
+        done = check_locked(data_dir, index, check, error);
+        close(lock);
+    }
+    if (!done) g_prefix_error(error, "check '%s': ", data_dir);
+    return done;
+}

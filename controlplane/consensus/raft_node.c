@@ -1,0 +1,319 @@
+/* raft_node.c — a node while it runs: fed one batch at a time, and watched. The holes of libraft
+ * are raft_guard.c's matter, opening and closing raft_node_open.c's. */
+#include "controlplane/consensus/raft_node_internal.h"
+
+#include "controlplane/consensus/raft_directory.h"
+
+#include <string.h>
+
+#define DISK_TRIAL_MS 1000
+
+/* ---- what libraft says, kept until it has returned */
+
+static void node_changed(void *data)
+{
+    struct raft_node *node = data;
+    node->changed = true;
+}
+
+static void node_frozen(void *data, const char *why)
+{
+    struct raft_node *node = data;
+    node->failure = g_strdup(why);
+    node->changed = true;
+}
+
+static void node_lock(void *data)
+{
+    struct raft_node *node = data;
+    loop_watch_begin(node->watch, LOOP_WAITING);
+    if (node->hooks.lock) node->hooks.lock(node->hooks.data);
+    loop_watch_begin(node->watch, LOOP_APPLYING);
+}
+
+static void node_unlock(void *data)
+{
+    struct raft_node *node = data;
+    if (node->hooks.unlock) node->hooks.unlock(node->hooks.data);
+    loop_watch_begin(node->watch, LOOP_OTHER);
+}
+
+/* The batch's entries are known by their place in the log: as long as this leadership lasts nobody
+ * else's can stand there. libraft counts an entry as applied only after this. */
+static void node_applied(void *data, const struct entry_header *header, struct apply_result *result)
+{
+    struct raft_node *node = data;
+    struct batch *batch = node->batch;
+    raft_index index = raft_last_applied(&node->raft) + 1;
+    loop_watch_begin(node->watch, LOOP_ANSWERING);
+    if (node->hooks.applied) node->hooks.applied(node->hooks.data, header, result);
+    loop_watch_begin(node->watch, LOOP_OTHER);
+    raft_node_count_applied(node, ENTRY_HEADER_SIZE + header->size);
+    if (batch != NULL && !batch->lost && index >= batch->first &&
+        index < batch->first + batch->count) {
+        batch->applied++;
+        batch->done = batch->applied == batch->count;
+    }
+}
+
+static void node_restored(void *data)
+{
+    struct raft_node *node = data;
+    if (node->hooks.restored) node->hooks.restored(node->hooks.data);
+}
+
+static bool node_snapshot_allowed(void *data)
+{
+    struct raft_node *node = data;
+    if (!raft_node_snapshot_allowed(node)) return false;
+    loop_watch_begin(node->watch, LOOP_SNAPSHOT);
+    return true;
+}
+
+static void node_snapshot_taken(void *data)
+{
+    struct raft_node *node = data;
+    loop_watch_begin(node->watch, LOOP_OTHER);
+}
+
+/* Unnoted, a crash at its very end makes the directory count as damaged; it is no reason not to
+ * install it. */
+static void node_installing(void *data, uint64_t term, uint64_t index)
+{
+    const struct raft_node *node = data;
+    g_autoptr(GError) error = NULL;
+    if (!raft_directory_note_install(node->data_dir, term, index, &error))
+        g_warning("the installation of a snapshot could not be noted: %s", error->message);
+}
+
+struct fsm_hooks raft_node_fsm_hooks(struct raft_node *node)
+{
+    return (struct fsm_hooks){.data = node,
+                              .lock = node_lock,
+                              .unlock = node_unlock,
+                              .applied = node_applied,
+                              .restored = node_restored,
+                              .replaced = raft_node_free_replaced,
+                              .snapshot_allowed = node_snapshot_allowed,
+                              .snapshot_taken = node_snapshot_taken};
+}
+
+struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
+{
+    return (struct raft_guard_hooks){.data = node,
+                                     .changed = node_changed,
+                                     .frozen = node_frozen,
+                                     .installing = node_installing,
+                                     .snapshot_put = raft_node_snapshot_put};
+}
+
+/* ---- the batch in flight */
+
+static void batch_called(struct batch *batch)
+{
+    batch->called = true;
+    if (batch->node == NULL) g_free(batch);
+}
+
+/* With status 0 it comes at the batch's first entry, and says nothing of the others. */
+static void batch_apply_done(struct raft_apply *request, int status, void *result)
+{
+    struct batch *batch = request->data;
+    (void)result;
+    if (status != 0) batch->lost = true;
+    batch_called(batch);
+}
+
+static void batch_barrier_done(struct raft_barrier *request, int status)
+{
+    struct batch *batch = request->data;
+    if (status != 0) batch->lost = true;
+    else batch->done = true;
+    batch_called(batch);
+}
+
+static struct batch *batch_new(struct raft_node *node, size_t count)
+{
+    struct batch *batch = g_new0(struct batch, 1);
+    batch->apply.data = batch;
+    batch->barrier.data = batch;
+    batch->node = node;
+    batch->term = node->raft.current_term;
+    batch->first = raft_last_index(&node->raft) + 1;
+    batch->count = count;
+    return batch;
+}
+
+static bool node_can_propose(const struct raft_node *node)
+{
+    return raft_node_is_ready(node) && !node->closing && node->batch == NULL;
+}
+
+bool raft_node_propose(struct raft_node *node, uint8_t **entries, const size_t *sizes, size_t count)
+{
+    bool proposed = false;
+    if (count > 0 && node_can_propose(node)) {
+        g_autofree struct raft_buffer *buffers = g_new(struct raft_buffer, count);
+        for (size_t i = 0; i < count; i++) {
+            buffers[i].base = entries[i];
+            buffers[i].len = sizes[i];
+        }
+        node->batch = batch_new(node, count);
+        proposed = raft_guard_apply(node->guard, &node->batch->apply, buffers, (unsigned)count,
+                                    batch_apply_done) == 0;
+        if (!proposed) g_clear_pointer(&node->batch, g_free);
+    }
+    for (size_t i = 0; !proposed && i < count; i++)
+        raft_node_entry_free(entries[i]);
+    return proposed;
+}
+
+bool raft_node_barrier(struct raft_node *node)
+{
+    if (!node_can_propose(node)) return false;
+    node->batch = batch_new(node, 0);
+    if (raft_barrier(&node->raft, &node->batch->barrier, batch_barrier_done) == 0) return true;
+    g_clear_pointer(&node->batch, g_free);
+    return false;
+}
+
+bool raft_node_batch_in_flight(const struct raft_node *node)
+{
+    return node->batch != NULL;
+}
+
+uint8_t *raft_node_entry_new(size_t size)
+{
+    size_t padded = (size + 7) & ~(size_t)7;
+    uint8_t *entry = raft_malloc(padded);
+    if (entry == NULL) g_error("no memory for an entry of %zu bytes", padded);
+    memset(entry, 0, padded);
+    return entry;
+}
+
+void raft_node_entry_free(uint8_t *entry)
+{
+    raft_free(entry);
+}
+
+/* Tells that the batch is over, once. Not called from inside libraft: the next one may be proposed.
+ */
+static void node_finish_batch(struct raft_node *node)
+{
+    struct batch *batch = node->batch;
+    if (batch == NULL) return;
+    bool leads = raft_node_is_ready(node) && node->raft.current_term == batch->term;
+    bool lost = !batch->done && (batch->lost || !leads);
+    if (!batch->done && !lost) return;
+    node->batch = NULL;
+    batch->node = NULL;
+    if (batch->called) g_free(batch);
+    if (node->hooks.batch_over) node->hooks.batch_over(node->hooks.data, lost);
+}
+
+/* ---- the disk's trials while the node is frozen */
+
+static void trial_work(uv_work_t *work)
+{
+    struct raft_node *node = work->data;
+    node->disk_works = raft_directory_try_disk(node->data_dir, SEGMENT_BYTES);
+}
+
+static void trial_done(uv_work_t *work, int status)
+{
+    struct raft_node *node = work->data;
+    node->trying = false;
+    if (node->closing) {
+        raft_node_maybe_closed(node);
+    } else if (status == 0 && node->disk_works && !node->recovered_told) {
+        node->recovered_told = true;
+        g_warning("the disk takes writes again: this process ends, to be started anew");
+        uv_timer_stop(&node->trial_timer);
+        if (node->hooks.recovered) node->hooks.recovered(node->hooks.data);
+    }
+}
+
+static void trial_due(uv_timer_t *timer)
+{
+    struct raft_node *node = timer->data;
+    if (node->trying) return;
+    node->trying = uv_queue_work(node->loop, &node->trial, trial_work, trial_done) == 0;
+}
+
+/* ---- once or twice in each turn of the loop */
+
+void raft_node_tell(struct raft_node *node)
+{
+    if (node->closing) return;
+    node_finish_batch(node);
+    raft_node_finish_change(node);
+    if (node->changed) {
+        node->changed = false;
+        if (node->hooks.changed) node->hooks.changed(node->hooks.data);
+    }
+    if (node->failure != NULL && !node->failure_told) {
+        node->failure_told = true;
+        g_warning("takes no part in raft any more: %s", node->failure);
+        uv_timer_start(&node->trial_timer, trial_due, DISK_TRIAL_MS, DISK_TRIAL_MS);
+        if (node->hooks.failed) node->hooks.failed(node->hooks.data, node->failure);
+    }
+}
+
+/* ---- what is known */
+
+struct state *raft_node_state(const struct raft_node *node)
+{
+    return fsm_state(node->fsm);
+}
+
+enum raft_node_role raft_node_role(const struct raft_node *node)
+{
+    if (raft_guard_is_frozen(node->guard)) return RAFT_NODE_FAILED;
+    switch (node->raft.state) {
+    case RAFT_LEADER: return RAFT_NODE_LEADER;
+    case RAFT_CANDIDATE: return RAFT_NODE_CANDIDATE;
+    default: return RAFT_NODE_FOLLOWER;
+    }
+}
+
+bool raft_node_is_ready(const struct raft_node *node)
+{
+    return raft_guard_is_ready(node->guard);
+}
+
+uint64_t raft_node_term(const struct raft_node *node)
+{
+    return node->raft.current_term;
+}
+
+uint64_t raft_node_commit_index(const struct raft_node *node)
+{
+    return node->raft.commit_index;
+}
+
+uint64_t raft_node_leader(const struct raft_node *node, char *address, size_t size_max)
+{
+    raft_id id = 0;
+    const char *found = NULL;
+    if (!node->closing && !raft_guard_is_frozen(node->guard))
+        raft_leader((struct raft *)&node->raft, &id, &found);
+    if (address != NULL && size_max > 0) g_strlcpy(address, found != NULL ? found : "", size_max);
+    return id;
+}
+
+uint64_t raft_node_last_contact_ms(const struct raft_node *node)
+{
+    uint64_t heard_ms = raft_guard_leader_heard_ms(node->guard);
+    if (raft_node_role(node) == RAFT_NODE_LEADER) return 0;
+    return heard_ms == 0 ? UINT64_MAX : uv_now(node->loop) - heard_ms;
+}
+
+struct peer_stream *raft_node_peers(const struct raft_node *node)
+{
+    return node->closing ? NULL : node->peers;
+}
+
+uint64_t raft_node_interventions(const struct raft_node *node, enum raft_guard_hazard hazard)
+{
+    return raft_guard_interventions(node->guard, hazard);
+}

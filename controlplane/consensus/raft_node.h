@@ -1,0 +1,156 @@
+/* raft_node.h — one libraft instance over libuv and a data directory. Everything about libraft
+ * stays behind this header, so that another implementation can take its place. Loop thread only. */
+#ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_H
+#define BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_H
+
+#include "controlplane/guard_switch.h"
+#include "controlplane/loop_watch.h"
+#include "controlplane/peers/peer_options.h"
+#include "raft_fsm/commands/apply.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+struct raft_node;
+
+struct raft_node_member {
+    uint64_t id;
+    const char *raft; /* host:port */
+};
+
+struct raft_node_options {
+    uv_loop_t *loop;
+    const char *data_dir; /* see raft_directory.h for what is in it */
+    bool locked; /* the caller holds raft_directory_lock; otherwise raft_node_open takes it */
+    uint64_t id;
+    const char *address;       /* host:port that the other servers dial */
+    struct peer_options peers; /* read at once */
+    unsigned election_timeout_ms, heartbeat_ms;
+    unsigned snapshot_threshold, snapshot_trailing; /* entries */
+    /* A snapshot is also taken after so many bytes of entries, and no more than that is kept behind
+     * it; 0: 16 MiB. */
+    uint64_t snapshot_bytes;
+    struct loop_watch *watch; /* told what the loop does; NULL: nobody */
+    /* First start only: the first members, sorted by id, the same on each of them. Ignored when the
+     * directory has been initialised. NULL: wait to be contacted. */
+    const struct raft_node_member *bootstrap;
+    size_t bootstrap_count;
+    bool alone; /* nobody is listened to or dialled: for `brood server recover` */
+};
+
+enum raft_node_role { RAFT_NODE_FOLLOWER, RAFT_NODE_CANDIDATE, RAFT_NODE_LEADER, RAFT_NODE_FAILED };
+
+/* `lock`, `unlock`, `applied` and `restored` come from inside libraft, and may call none of this
+ * header's functions that act. The others come from the loop, between its other callbacks: from
+ * there the next batch may be proposed. Any but `applied` may be NULL. */
+struct raft_node_hooks {
+    void *data;
+    /* Around every change of the state (see fsm.h). */
+    void (*lock)(void *data);
+    void (*unlock)(void *data);
+    /* An entry was applied: on every server, for every proposer. */
+    void (*applied)(void *data, const struct entry_header *header, struct apply_result *result);
+    void (*restored)(void *data);
+    /* Role, term or leader have changed; or `ready` (it leads, and an entry of its own term has
+     * been applied). */
+    void (*changed)(void *data);
+    /* The batch in flight is over: all of its entries were applied (lost == false), or leadership
+     * was lost before that and the rest's outcome is unknown (lost == true). */
+    void (*batch_over)(void *data, bool lost);
+    /* A log write or a snapshot's installation failed: nothing more is acknowledged, sent or
+     * received by this node. */
+    void (*failed)(void *data, const char *why);
+    /* After `failed`: the disk takes writes again (tried once a second). Only a new process is
+     * sound: exit, and be started anew. */
+    void (*recovered)(void *data);
+};
+
+/* Opens: locks the directory, loads, starts; a server alone has applied its whole log then. The
+ * process ignores SIGPIPE. Hooks are copied. Errors say what was being done. */
+struct raft_node *raft_node_open(const struct raft_node_options *options,
+                                 const struct raft_node_hooks *hooks, GError **error);
+
+/* Was raft_node_open's error that the files of the log are damaged: that they do not hold any more
+ * what this server has promised and stored? Not so when the disk is full, a right is missing, or
+ * something cannot be read at the moment. */
+bool raft_node_is_damage(const GError *error);
+
+/* Proposes `count` entries (each of raft_fsm/commands/apply.h's framing, from raft_node_entry_new)
+ * as one batch. Only while no batch is in flight, and raft_node_is_ready. Takes the entries over in
+ * any case. False: not proposed (it does not lead); the entries are freed. What becomes of them is
+ * told by hooks->applied, one by one, then hooks->batch_over. */
+bool raft_node_propose(struct raft_node *node, uint8_t **entries, const size_t *sizes,
+                       size_t count);
+bool raft_node_batch_in_flight(const struct raft_node *node);
+/* Memory for an entry: at least `size` bytes, from any thread; free with raft_node_entry_free when
+ * it is not proposed. */
+uint8_t *raft_node_entry_new(size_t size);
+void raft_node_entry_free(uint8_t *entry);
+
+/* A barrier: an entry of its own that carries nothing. hooks->batch_over tells its end; it counts
+ * as the batch in flight. */
+bool raft_node_barrier(struct raft_node *node);
+
+struct state *raft_node_state(const struct raft_node *node);
+/* Its connections to the other servers; NULL: it is alone, or being closed. */
+struct peer_stream *raft_node_peers(const struct raft_node *node);
+uint64_t raft_node_id(const struct raft_node *node);
+enum raft_node_role raft_node_role(const struct raft_node *node);
+bool raft_node_is_ready(const struct raft_node *node);
+uint64_t raft_node_term(const struct raft_node *node);
+uint64_t raft_node_commit_index(const struct raft_node *node);
+uint64_t raft_node_leader(const struct raft_node *node, char *address,
+                          size_t size_max); /* 0: unknown */
+uint64_t raft_node_last_contact_ms(
+    const struct raft_node *node); /* since the leader was heard; UINT64_MAX: never */
+/* How often the guard kept libraft from what `hazard` says (raft_guard.h). */
+uint64_t raft_node_interventions(const struct raft_node *node, enum raft_guard_hazard hazard);
+/* Entries of the log that are in memory, and on the disk. */
+uint64_t raft_node_log_entries(const struct raft_node *node);
+/* How long ago the newest snapshot was written; UINT64_MAX: there is none. */
+uint64_t raft_node_snapshot_age_ms(const struct raft_node *node);
+/* A spare is only known, a standby is sent the log, a voter decides. */
+enum raft_node_member_role { RAFT_NODE_SPARE, RAFT_NODE_STANDBY, RAFT_NODE_VOTER };
+const char *raft_node_role_name(enum raft_node_member_role role);
+/* One of the cluster's members by position; false past the last. `reachable`: it has answered
+ * within the election timeout (leader only). */
+struct raft_node_peer {
+    uint64_t id;
+    char address[256];
+    enum raft_node_member_role role;
+    bool reachable;
+    uint64_t behind; /* entries of the log that it lacks (leader only) */
+};
+bool raft_node_peer(const struct raft_node *node, size_t i, struct raft_node_peer *peer);
+
+/* ---- changes of the members: the leader's, one at a time */
+
+/* Leads, is ready, and no change or transfer is under way. */
+bool raft_node_can_change(const struct raft_node *node);
+/* Told once, from the loop: NULL when the change is committed, else why it is not. When leadership
+ * is lost the outcome is unknown. Not told any more once the node is being closed. */
+typedef void (*raft_node_change_done)(void *data, const char *why_not);
+/* False: not begun, and `done` is not called. An added server is a spare. One that does not answer
+ * must not be made a voter: no other change is possible for ten seconds then. Do not remove the
+ * leader itself: it hands over first. */
+bool raft_node_add(struct raft_node *node, uint64_t id, const char *address,
+                   raft_node_change_done done, void *data);
+bool raft_node_assign(struct raft_node *node, uint64_t id, enum raft_node_member_role role,
+                      raft_node_change_done done, void *data);
+bool raft_node_remove(struct raft_node *node, uint64_t id, raft_node_change_done done, void *data);
+
+/* Hands leadership to another voter, if it leads; does not wait. `id` 0: to any. Until that is over
+ * nothing can be proposed. */
+void raft_node_transfer(struct raft_node *node);
+void raft_node_transfer_to(struct raft_node *node, uint64_t id);
+/* The exit code of a process that hangs in raft_node_close (0). */
+void raft_node_set_overdue_code(struct raft_node *node, int exit_code);
+/* Stops safely; a process that hangs in it for 2 s ends itself (as harmless as kill -9). Calls
+ * `closed(data)` from the loop once nothing of it is left on the loop; then raft_node_free. No
+ * batch is waited for: the caller stops its intake and lets batch_over come first, or gives that up
+ * after a time. */
+void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *data);
+void raft_node_free(struct raft_node *node);
+
+#endif

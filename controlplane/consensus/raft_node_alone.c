@@ -1,0 +1,238 @@
+#include "controlplane/consensus/raft_node_alone.h"
+
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_files.h"
+#include "controlplane/consensus/raft_node.h"
+#include "raft_fsm/era.h"
+
+#include <sys/random.h>
+
+#define ALONE_ERROR g_quark_from_static_string("brood-recover")
+#define ELECTION_MS 300
+#define HEARTBEAT_MS 30
+#define LIMIT_MS 60000 /* for replaying and writing; the disk is the only one to wait for */
+
+/* ---- nobody to talk to */
+
+static int alone_init(struct raft_uv_transport *transport, raft_id id, const char *address)
+{
+    (void)transport, (void)id, (void)address;
+    return 0;
+}
+
+static int alone_listen(struct raft_uv_transport *transport, raft_uv_accept_cb accepted)
+{
+    (void)transport, (void)accepted;
+    return 0;
+}
+
+static int alone_connect(struct raft_uv_transport *transport, struct raft_uv_connect *request,
+                         raft_id id, const char *address, raft_uv_connect_cb connected)
+{
+    (void)transport, (void)request, (void)id, (void)address, (void)connected;
+    return RAFT_NOCONNECTION;
+}
+
+static void alone_close(struct raft_uv_transport *transport, raft_uv_transport_close_cb closed)
+{
+    closed(transport);
+}
+
+struct raft_uv_transport raft_alone_transport(void)
+{
+    return (struct raft_uv_transport){
+        .init = alone_init, .listen = alone_listen, .connect = alone_connect, .close = alone_close};
+}
+
+/* ---- the log: this server is the only member */
+
+static void note_closed(struct raft *raft)
+{
+    *(bool *)raft->data = true;
+}
+
+static bool write_members(uv_loop_t *loop, const char *files,
+                          const struct raft_directory_mark *mark, uint64_t term, GError **error)
+{
+    struct raft_uv_transport transport = raft_alone_transport();
+    struct raft_configuration members;
+    struct raft_io io = {0};
+    struct raft raft = {0};
+    struct raft_fsm fsm = {.version = 1};
+    bool closed = false;
+    int status = raft_uv_init(&io, loop, files, &transport);
+    if (status == 0) {
+        raft_uv_set_auto_recovery(&io, false);
+        status = raft_init(&raft, &io, &fsm, mark->id, mark->address);
+        if (status == 0) {
+            raft_configuration_init(&members);
+            status = raft_configuration_add(&members, mark->id, mark->address, RAFT_VOTER);
+            if (status == 0) status = raft_recover(&raft, &members);
+            /* What it writes from now on is of a term that nobody else has written in. */
+            if (status == 0) status = io.set_term(&io, term + 1);
+            raft_configuration_close(&members);
+            raft.data = &closed;
+            raft_close(&raft, note_closed);
+            while (!closed)
+                uv_run(loop, UV_RUN_ONCE);
+        }
+    }
+    if (status != 0) {
+        g_set_error(error, ALONE_ERROR, status, "write the only member into the log: %s: %s",
+                    raft_strerror(status), io.errmsg);
+    }
+    raft_uv_close(&io);
+    return status == 0;
+}
+
+/* ---- the state: a new era, in which the others have gone */
+
+struct recovery {
+    uv_loop_t *loop;
+    struct raft_node *node;
+    const char *http; /* NULL: as the state has it */
+    uv_timer_t limit;
+    bool over, lost, failed, closed;
+};
+
+static void on_batch_over(void *data, bool lost)
+{
+    struct recovery *recovery = data;
+    recovery->over = true;
+    recovery->lost = lost;
+}
+
+static void on_failed(void *data, const char *why)
+{
+    struct recovery *recovery = data;
+    (void)why; /* the node has said it */
+    recovery->failed = true;
+}
+
+static void on_limit(uv_timer_t *timer)
+{
+    ((struct recovery *)timer->data)->failed = true;
+}
+
+static void on_closed(void *data)
+{
+    ((struct recovery *)data)->closed = true;
+}
+
+/* As the state knows it, but for addresses that are new. */
+static void describe_server(const struct state *state, const struct raft_directory_mark *mark,
+                            const char *http, Brood__ServerRecord *server)
+{
+    const Brood__ServerRecord *known = state_find_server(state, mark->id);
+    if (known != NULL) *server = *known;
+    server->has_id = true;
+    server->id = mark->id;
+    server->raft = (char *)mark->address;
+    if (http != NULL) server->http = (char *)http;
+    server->leaving = server->awaited = false;
+    server->replaces = 0;
+}
+
+static bool propose_era(struct recovery *recovery, const struct raft_directory_mark *mark)
+{
+    const struct state *state = raft_node_state(recovery->node);
+    Brood__ServerRecord server = BROOD__SERVER_RECORD__INIT;
+    uint64_t proposer; /* of its own: what another one has proposed would not be applied again */
+    if (getrandom(&proposer, sizeof proposer, 0) != sizeof proposer) return false;
+    describe_server(state, mark, recovery->http, &server);
+    Brood__Command *command = era_command_new(state, (uint64_t)g_get_real_time() / 1000, &server);
+    size_t size = entry_size(command);
+    uint8_t *entry = raft_node_entry_new(size);
+    entry_pack(command, proposer, 1, entry);
+    brood__command__free_unpacked(command, NULL);
+    return raft_node_propose(recovery->node, &entry, &size, 1);
+}
+
+static bool begin_era(struct recovery *recovery, const struct raft_directory_mark *mark,
+                      GError **error)
+{
+    uv_timer_init(recovery->loop, &recovery->limit);
+    recovery->limit.data = recovery;
+    uv_timer_start(&recovery->limit, on_limit, LIMIT_MS, 0);
+    while (!recovery->failed && !raft_node_is_ready(recovery->node))
+        uv_run(recovery->loop, UV_RUN_ONCE);
+    recovery->over = false;
+    bool proposed = !recovery->failed && propose_era(recovery, mark);
+    while (proposed && !recovery->failed && !recovery->over)
+        uv_run(recovery->loop, UV_RUN_ONCE);
+    uv_close((uv_handle_t *)&recovery->limit, NULL);
+    if (proposed && !recovery->failed && !recovery->lost) return true;
+    g_set_error_literal(error, ALONE_ERROR, 0,
+                        "the new era could not be written into the log: repeat it");
+    return false;
+}
+
+static bool settle_state(uv_loop_t *loop, const char *data_dir,
+                         const struct raft_directory_mark *mark, const char *http, GError **error)
+{
+    struct recovery recovery = {.loop = loop, .http = http};
+    struct raft_node_hooks hooks = {
+        .data = &recovery, .batch_over = on_batch_over, .failed = on_failed};
+    struct raft_node_options options = {.loop = loop,
+                                        .data_dir = data_dir,
+                                        .locked = true,
+                                        .alone = true,
+                                        .id = mark->id,
+                                        .address = mark->address,
+                                        .election_timeout_ms = ELECTION_MS,
+                                        .heartbeat_ms = HEARTBEAT_MS,
+                                        .snapshot_threshold = 4096,
+                                        .snapshot_trailing = 4096};
+    recovery.node = raft_node_open(&options, &hooks, error);
+    if (recovery.node == NULL) return false;
+    bool done = begin_era(&recovery, mark, error);
+    raft_node_close(recovery.node, on_closed, &recovery);
+    while (!recovery.closed)
+        uv_run(loop, UV_RUN_ONCE);
+    uv_run(loop, UV_RUN_DEFAULT);
+    raft_node_free(recovery.node);
+    return done;
+}
+
+/* An empty cluster would have every child killed that the agents run. */
+static bool read_term(const char *files, uint64_t *term, GError **error)
+{
+    struct raft_files found;
+    if (!raft_files_read(files, &found, error)) return false;
+    bool good = found.damage == NULL && found.last_index > 0;
+    *term = found.term;
+    if (found.damage != NULL) {
+        g_set_error(error, ALONE_ERROR, 0, "the log is damaged: %s", found.damage);
+    } else if (!good) {
+        g_set_error(error, ALONE_ERROR, 0,
+                    "'%s' has neither a log nor a snapshot: there is nothing to recover", files);
+    }
+    raft_files_clear(&found);
+    return good;
+}
+
+bool raft_node_recover(const char *data_dir, const char *raft, const char *http, GError **error)
+{
+    struct raft_directory_mark mark;
+    uv_loop_t loop;
+    uint64_t term;
+    if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
+    if (mark.phase != RAFT_DIRECTORY_INITIALISED) {
+        g_set_error(error, ALONE_ERROR, 0, "no server has ever run in '%s'", data_dir);
+        return false;
+    }
+    g_autofree char *files = raft_directory_files(data_dir, error);
+    if (files == NULL) return false;
+    if (!read_term(files, &term, error)) return false;
+    mark.recovering = true;
+    if (raft != NULL) g_strlcpy(mark.address, raft, sizeof mark.address);
+    if (!raft_directory_write_mark(data_dir, &mark, error)) return false;
+    uv_loop_init(&loop);
+    bool done = write_members(&loop, files, &mark, term, error) &&
+                settle_state(&loop, data_dir, &mark, http, error);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    uv_loop_close(&loop);
+    if (!done) return false;
+    mark.recovering = false;
+    return raft_directory_write_mark(data_dir, &mark, error);
+}

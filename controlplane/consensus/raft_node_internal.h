@@ -1,0 +1,110 @@
+/* raft_node_internal.h — what raft_node.c (running) and raft_node_open.c (opening, closing) share.
+ */
+#ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_INTERNAL_H
+#define BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_INTERNAL_H
+
+#include "controlplane/consensus/raft_guard.h"
+#include "controlplane/consensus/raft_node.h"
+#include "controlplane/peers/peer_stream.h"
+#include "raft_fsm/fsm.h"
+
+#include <raft.h>
+#include <raft/uv.h>
+
+/* A segment of the log; libraft keeps three empty ones ready. */
+#define SEGMENT_BYTES (8 * 1024 * 1024)
+
+/* What libraft holds of the batch in flight. It outlives the batch where libraft calls back later.
+ */
+struct batch {
+    struct raft_apply apply;
+    struct raft_barrier barrier;
+    struct raft_node *node; /* NULL: the batch is over */
+    raft_term term;
+    raft_index first;
+    size_t count, applied;
+    bool done, lost;
+    bool called; /* libraft has let go of it */
+};
+
+/* When to take a snapshot, and when the newest was. Entries are counted by libraft, bytes here. */
+struct raft_node_snapshots {
+    unsigned threshold, trailing; /* entries, as they were asked for */
+    uint64_t bytes_max;           /* of the log after a snapshot */
+    uint64_t applied, taken_at,
+        counted_from;   /* bytes applied: ever; when one was last taken; up to the newest */
+    uint64_t failed_ms; /* when the last one could not be written; 0: it could */
+    uint64_t newest_ms; /* when the newest was written; 0: there is none */
+};
+
+/* What libraft holds of a change of the members. */
+struct change {
+    struct raft_change request;
+    struct raft_node *node;
+    raft_node_change_done done;
+    void *data;
+    bool called; /* by libraft, with this status */
+    int status;
+};
+
+struct raft_node {
+    struct raft_node_hooks hooks;
+    uv_loop_t *loop;
+    char *data_dir, *files, *address;
+    int lock;
+    unsigned election_timeout_ms;
+    struct loop_watch *watch; /* may be NULL */
+
+    struct peer_stream *peers;      /* NULL: it is alone */
+    struct raft_uv_transport alone; /* instead of those */
+    struct raft_io io;
+    struct raft raft;
+    struct fsm *fsm;
+    struct raft_guard *guard;
+    struct raft_transfer transfer; /* libraft may still read it after its callback */
+    bool transferring;
+
+    struct raft_node_snapshots snapshots;
+
+    struct batch *batch;
+    struct change *change; /* under way; NULL: none */
+    bool changed;          /* to be told */
+    char *failure;         /* why it is frozen */
+    bool failure_told;
+
+    uv_prepare_t prepare;
+    uv_check_t check;
+    uv_timer_t trial_timer, watchdog;
+    uv_work_t trial;
+    bool trying, disk_works, recovered_told;
+
+    bool started; /* libraft has its configuration */
+    bool closing, raft_closed;
+    int overdue_code; /* what the process ends with when closing takes too long */
+    int handles;      /* that are still to be closed */
+    void (*closed)(void *data);
+    void *closed_data;
+};
+
+/* How the state machine and the guard reach the node. */
+struct fsm_hooks raft_node_fsm_hooks(struct raft_node *node);
+struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node);
+
+/* raft_node_snapshot.c: what the state machine and the guard tell of snapshots. */
+void raft_node_count_applied(struct raft_node *node, uint64_t bytes);
+bool raft_node_snapshot_allowed(struct raft_node *node);
+void raft_node_snapshot_put(void *data, int status);
+void raft_node_free_replaced(void *data, struct state *old);
+/* How long libraft waits for a snapshot that it has sent. */
+void raft_node_set_install_timeout(struct raft_node *node);
+/* The clock of `newest_ms` and `failed_ms`: never 0. */
+uint64_t raft_node_now_ms(void);
+
+/* Passes on what has happened since the last time: not from inside libraft. */
+void raft_node_tell(struct raft_node *node);
+/* Tells the end of a change of the members; not from inside libraft. */
+void raft_node_finish_change(struct raft_node *node);
+/* The disk's trial has ended, or the node may be closed for another reason. */
+void raft_node_maybe_closed(struct raft_node *node);
+
+#endif

@@ -1,0 +1,387 @@
+/* raft_node_open.c — how a node is opened and closed. */
+#include "controlplane/consensus/raft_node_internal.h"
+
+#include "controlplane/consensus/aio_release.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_files.h"
+#include "controlplane/consensus/raft_node_alone.h"
+
+#include <raft/uv.h>
+#include <string.h>
+#include <unistd.h>
+
+/* How long to wait before a peer is dialled again: also what the first commit after a start waits
+ * for. */
+#define CONNECT_RETRY_MS 100
+#define CLOSE_LIMIT_MS 2000
+#define SNAPSHOT_BYTES (16 * 1024 * 1024)
+
+/* ---- opening */
+
+/* Its codes are libraft's, and the ones here. */
+#define RAFT_NODE_DAMAGED 1000
+#define RAFT_NODE_ERROR (g_quark_from_static_string("brood-raft-node"))
+
+static bool fail_raft(GError **error, int status, const char *what, const char *detail)
+{
+    g_set_error(error, RAFT_NODE_ERROR, status, "%s: %s%s%s", what, raft_strerror(status),
+                detail[0] != '\0' ? ": " : "", detail);
+    return false;
+}
+
+static bool node_check_mark(const struct raft_node_options *options,
+                            const struct raft_directory_mark *mark, GError **error)
+{
+    if (mark->phase != RAFT_DIRECTORY_INITIALISED) return true;
+    if (mark->recovering && !options->alone) {
+        g_set_error(error, RAFT_NODE_ERROR, RAFT_INVALID,
+                    "'%s' was being recovered, which was interrupted: repeat `brood server recover "
+                    "--data-dir %s --yes`",
+                    options->data_dir, options->data_dir);
+        return false;
+    }
+    if (mark->id != options->id) {
+        g_set_error(error, RAFT_NODE_ERROR, RAFT_BADID,
+                    "the data directory '%s' belongs to server %" G_GUINT64_FORMAT
+                    ", not to %" G_GUINT64_FORMAT,
+                    options->data_dir, mark->id, options->id);
+        return false;
+    }
+    if (strcmp(mark->address, options->address) != 0) {
+        g_set_error(error, RAFT_NODE_ERROR, RAFT_BADID,
+                    "server %" G_GUINT64_FORMAT " is known to the others as %s: it cannot be "
+                    "started as %s; should they be lost for good, `brood server recover` takes "
+                    "new addresses",
+                    mark->id, mark->address, options->address);
+        return false;
+    }
+    return true;
+}
+
+bool raft_node_is_damage(const GError *error)
+{
+    return g_error_matches(error, RAFT_NODE_ERROR, RAFT_NODE_DAMAGED);
+}
+
+static bool fail_damaged(GError **error, const char *data_dir, const char *what)
+{
+    g_set_error(error, RAFT_NODE_ERROR, RAFT_NODE_DAMAGED, "the files in '%s/raft' are damaged: %s",
+                data_dir, what);
+    return false;
+}
+
+/* libraft loads some damage silently, and crashes at other. */
+static bool node_check_files(const struct raft_node *node, const struct raft_directory_mark *mark,
+                             GError **error)
+{
+    struct raft_files found;
+    if (!raft_files_read(node->files, &found, error)) return false;
+    bool lost = mark->has_term && !found.has_term;
+    bool whole = found.damage == NULL && !lost;
+    if (!whole) {
+        fail_damaged(error, node->data_dir,
+                     found.damage != NULL ? found.damage : "the term and the vote are lost");
+    }
+    raft_files_clear(&found);
+    return whole;
+}
+
+/* Of what raft_start fails with, which cannot pass? What a snapshot holds has been looked at by
+ * nobody before. */
+static bool is_load_damage(int status, const char *detail)
+{
+    return status == RAFT_CORRUPT || status == RAFT_MALFORMED ||
+           (status == RAFT_IOERR &&
+            (strstr(detail, "LZ4") != NULL || strstr(detail, "short read") != NULL));
+}
+
+/* A directory in which no server has ever run is emptied: what may be there is the rest of an
+ * interrupted first start. */
+static bool node_begin_directory(struct raft_node *node, const struct raft_node_options *options,
+                                 struct raft_directory_mark *mark, GError **error)
+{
+    if (!raft_directory_read_mark(node->data_dir, mark, error)) return false;
+    if (!node_check_mark(options, mark, error)) return false;
+    node->files = raft_directory_files(node->data_dir, error);
+    if (node->files == NULL) return false;
+    if (mark->phase == RAFT_DIRECTORY_INITIALISED) return node_check_files(node, mark, error);
+    mark->phase = RAFT_DIRECTORY_BEGUN;
+    mark->id = options->id;
+    g_strlcpy(mark->address, options->address, sizeof mark->address);
+    return raft_directory_write_mark(node->data_dir, mark, error) &&
+           raft_directory_empty_files(node->data_dir, error);
+}
+
+static bool node_bootstrap(struct raft_node *node, const struct raft_node_options *options,
+                           GError **error)
+{
+    struct raft_configuration members;
+    int status = 0;
+    if (options->bootstrap == NULL) {
+        /* One that joins has its term on the disk before it runs, so that it is missed later. */
+        status = node->io.set_term(&node->io, 1);
+        return status == 0 || fail_raft(error, status, "write the first term", node->io.errmsg);
+    }
+    raft_configuration_init(&members);
+    for (size_t i = 0; i < options->bootstrap_count && status == 0; i++) {
+        status = raft_configuration_add(&members, options->bootstrap[i].id,
+                                        options->bootstrap[i].raft, RAFT_VOTER);
+    }
+    if (status == 0) status = raft_bootstrap(&node->raft, &members);
+    raft_configuration_close(&members);
+    return status == 0 || fail_raft(error, status, "write the first members", node->io.errmsg);
+}
+
+static bool node_initialise(struct raft_node *node, const struct raft_node_options *options,
+                            struct raft_directory_mark *mark, GError **error)
+{
+    if (mark->phase == RAFT_DIRECTORY_INITIALISED) return true;
+    if (!node_bootstrap(node, options, error)) return false;
+    mark->phase = RAFT_DIRECTORY_INITIALISED;
+    mark->has_term = true;
+    return raft_directory_write_mark(node->data_dir, mark, error);
+}
+
+static void node_set(struct raft_node *node, const struct raft_node_options *options)
+{
+    raft_set_election_timeout(&node->raft, options->election_timeout_ms);
+    raft_set_heartbeat_timeout(&node->raft, options->heartbeat_ms);
+    raft_set_snapshot_threshold(&node->raft, options->snapshot_threshold);
+    /* 0 would be taken for the installation of a leader's snapshot, which empties the log. */
+    raft_set_snapshot_trailing(&node->raft, MAX(options->snapshot_trailing, 1));
+    node->snapshots.threshold = options->snapshot_threshold;
+    node->snapshots.trailing = MAX(options->snapshot_trailing, 1);
+    node->snapshots.bytes_max =
+        options->snapshot_bytes > 0 ? options->snapshot_bytes : SNAPSHOT_BYTES;
+    raft_node_set_install_timeout(node);
+    raft_set_max_catch_up_round_duration(&node->raft, 10 * 1000);
+    /* A server that was stopped for a while does not depose a healthy leader, and the first
+     * election succeeds. */
+    raft_set_pre_vote(&node->raft, true);
+}
+
+static const char *node_address_of(void *data, uint64_t id)
+{
+    const struct raft_node *node = data;
+    const struct raft_configuration *members = &node->raft.configuration;
+    /* libraft frees its configuration when it has been closed. */
+    for (unsigned i = 0; i < members->n && node->started && !node->closing; i++)
+        if (members->servers[i].id == id) return members->servers[i].address;
+    return NULL;
+}
+
+static bool node_open_transport(struct raft_node *node, const struct raft_node_options *options,
+                                struct raft_uv_transport **transport, GError **error)
+{
+    struct peer_hooks hooks = {.data = node, .address_of = node_address_of};
+    if (options->alone) {
+        node->alone = raft_alone_transport();
+        *transport = &node->alone;
+        return true;
+    }
+    node->peers = peer_stream_open(node->loop, node->address, &options->peers, &hooks, error);
+    if (node->peers == NULL) return false;
+    *transport = peer_stream_transport(node->peers); /* none in the simulation */
+    return true;
+}
+
+static bool node_open_io(struct raft_node *node, const struct raft_node_options *options,
+                         GError **error)
+{
+    struct raft_uv_transport *transport;
+    if (!node_open_transport(node, options, &transport, error)) return false;
+    aio_release_begin();
+    int status = raft_uv_init(&node->io, node->loop, node->files, transport);
+    if (status != 0) {
+        peer_stream_free(node->peers);
+        return fail_raft(error, status, "open the directory", node->io.errmsg);
+    }
+    /* As the library's own header allows: its async_work runs in libuv's threads. Snapshots are
+     * serialised there. */
+    node->io.version = 2;
+    raft_uv_set_segment_size(&node->io, SEGMENT_BYTES);
+    raft_uv_set_connect_retry_delay(&node->io, CONNECT_RETRY_MS);
+    /* It would rename a damaged end of the log away, and forget what was acknowledged. */
+    raft_uv_set_auto_recovery(&node->io, false);
+    return true;
+}
+
+static void node_close_io(struct raft_node *node)
+{
+    raft_uv_close(&node->io);
+    peer_stream_free(node->peers);
+}
+
+static struct raft_node *node_of(struct raft *raft)
+{
+    return (struct raft_node *)((char *)raft - offsetof(struct raft_node, raft));
+}
+
+static void node_noted_closed(struct raft *raft)
+{
+    node_of(raft)->raft_closed = true;
+}
+
+/* Initialises and starts libraft; on an error it has been closed again. */
+static bool node_start(struct raft_node *node, const struct raft_node_options *options,
+                       struct raft_directory_mark *mark, GError **error)
+{
+    struct raft_guard_hooks hooks = raft_node_guard_hooks(node);
+    int status = raft_init(&node->raft, &node->io, fsm_raft(node->fsm), options->id, node->address);
+    if (status != 0) return fail_raft(error, status, "open the log", node->io.errmsg);
+    node->guard = raft_guard_new(&node->raft, &node->io, &hooks);
+    node_set(node, options);
+    bool started = node_initialise(node, options, mark, error);
+    if (started) {
+        status = raft_start(&node->raft);
+        if (status != 0) {
+            const char *detail = raft_errmsg(&node->raft);
+            if (detail[0] == '\0' && node->peers != NULL) detail = peer_stream_fault(node->peers);
+            if (status == FSM_TOO_NEW) detail = FSM_TOO_NEW_TEXT;
+            started = is_load_damage(status, detail)
+                          ? fail_damaged(error, node->data_dir,
+                                         detail[0] != '\0' ? detail : raft_strerror(status))
+                          : fail_raft(error, status, "load the log and listen", detail);
+        }
+    }
+    node->started = started;
+    if (started) {
+        raft_guard_check(node->guard);
+        return true;
+    }
+    raft_close(&node->raft, node_noted_closed);
+    while (!node->raft_closed)
+        uv_run(node->loop, UV_RUN_ONCE);
+    g_clear_pointer(&node->guard, raft_guard_free);
+    return false;
+}
+
+static void node_prepared(uv_prepare_t *prepare)
+{
+    raft_node_tell(prepare->data);
+}
+
+static void node_checked(uv_check_t *check)
+{
+    raft_node_tell(check->data);
+}
+
+static void node_open_handles(struct raft_node *node)
+{
+    uv_prepare_init(node->loop, &node->prepare);
+    uv_check_init(node->loop, &node->check);
+    uv_timer_init(node->loop, &node->trial_timer);
+    uv_timer_init(node->loop, &node->watchdog);
+    node->prepare.data = node;
+    node->check.data = node;
+    node->trial_timer.data = node;
+    node->watchdog.data = node;
+    node->trial.data = node;
+    uv_prepare_start(&node->prepare, node_prepared);
+    uv_check_start(&node->check, node_checked);
+    node->handles = 4;
+}
+
+static void node_release(struct raft_node *node)
+{
+    raft_guard_free(node->guard);
+    fsm_free(node->fsm);
+    if (node->lock >= 0) close(node->lock);
+    g_free(node->change);
+    g_free(node->failure);
+    g_free(node->files);
+    g_free(node->address);
+    g_free(node->data_dir);
+    g_free(node);
+}
+
+struct raft_node *raft_node_open(const struct raft_node_options *options,
+                                 const struct raft_node_hooks *hooks, GError **error)
+{
+    struct raft_node *node = g_new0(struct raft_node, 1);
+    struct raft_directory_mark mark;
+    struct fsm_hooks fsm_hooks = raft_node_fsm_hooks(node);
+    node->hooks = *hooks;
+    node->loop = options->loop;
+    node->data_dir = g_strdup(options->data_dir);
+    node->address = g_strdup(options->address);
+    node->election_timeout_ms = options->election_timeout_ms;
+    node->watch = options->watch;
+    node->lock = options->locked ? -1 : raft_directory_lock(node->data_dir, error);
+    if (node->lock < 0 && !options->locked) goto free_node;
+    if (!node_begin_directory(node, options, &mark, error)) goto free_node;
+    uint64_t age_ms = raft_directory_snapshot_age_ms(node->data_dir);
+    if (age_ms != UINT64_MAX) node->snapshots.newest_ms = raft_node_now_ms() - age_ms;
+    if (!node_open_io(node, options, error)) goto free_node;
+    node->fsm = fsm_new(&fsm_hooks);
+    if (!node_start(node, options, &mark, error)) goto close_io;
+    node_open_handles(node);
+    return node;
+close_io:
+    node_close_io(node);
+free_node:
+    g_prefix_error(error, "start raft in '%s' at %s: ", options->data_dir, options->address);
+    node_release(node);
+    return NULL;
+}
+
+/* ---- closing */
+
+/* Once libraft, the handles and the disk's trial are gone. */
+void raft_node_maybe_closed(struct raft_node *node)
+{
+    if (!node->raft_closed || node->handles > 0 || node->trying) return;
+    if (node->batch != NULL) {
+        bool lost = !node->batch->done;
+        g_clear_pointer(&node->batch, g_free);
+        if (node->hooks.batch_over) node->hooks.batch_over(node->hooks.data, lost);
+    }
+    node->closed(node->closed_data);
+}
+
+static void node_handle_closed(uv_handle_t *handle)
+{
+    struct raft_node *node = handle->data;
+    node->handles--;
+    raft_node_maybe_closed(node);
+}
+
+static void node_raft_closed(struct raft *raft)
+{
+    struct raft_node *node = node_of(raft);
+    node->raft_closed = true;
+    uv_close((uv_handle_t *)&node->prepare, node_handle_closed);
+    uv_close((uv_handle_t *)&node->check, node_handle_closed);
+    uv_close((uv_handle_t *)&node->trial_timer, node_handle_closed);
+    uv_close((uv_handle_t *)&node->watchdog, node_handle_closed);
+}
+
+/* What is acknowledged is on the disks of a quorum: there is nothing to save. */
+static void node_close_overdue(uv_timer_t *timer)
+{
+    const struct raft_node *node = timer->data;
+    g_warning("raft could not be closed within %d ms; the process ends as it is", CLOSE_LIMIT_MS);
+    _exit(node->overdue_code);
+}
+
+void raft_node_set_overdue_code(struct raft_node *node, int exit_code)
+{
+    node->overdue_code = exit_code;
+}
+
+void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *data)
+{
+    g_assert(!node->closing);
+    node->closing = true;
+    node->closed = closed;
+    node->closed_data = data;
+    uv_timer_start(&node->watchdog, node_close_overdue, CLOSE_LIMIT_MS, 0);
+    raft_close(&node->raft, node_raft_closed);
+}
+
+void raft_node_free(struct raft_node *node)
+{
+    if (node == NULL) return;
+    node_close_io(node);
+    node_release(node);
+}

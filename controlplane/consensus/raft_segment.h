@@ -1,0 +1,69 @@
+/* raft_segment.h — the bytes of libraft 0.15's files, read without libraft. Pure.
+ *
+ * libraft reads its own files at raft_start, but takes a damaged batch in the middle of an open
+ * segment for the end of the log, loads the next segment under wrong indexes behind it, and crashes
+ * on an open segment that was cut. So they are looked at before it sees them.
+ *
+ * A segment is a format (8 bytes, 1) and batches: two CRC-32, of the header and of the data; the
+ * header, which is the number of entries and for each its term, type and size; the data. Numbers
+ * are little-endian. An open segment has its final size from the start, and zeros behind its last
+ * batch, until it is closed: then it is first cut behind that, and renamed afterwards. A crash can
+ * leave one write of it undone: then the rest of the file holds no whole batch.
+ */
+#ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_SEGMENT_H
+#define BROOD_CONTROLPLANE_CONSENSUS_RAFT_SEGMENT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct raft_segment_entry {
+    uint64_t term;
+    uint8_t type; /* libraft's: 1 a command, 2 a barrier, 3 a configuration */
+    const uint8_t *data;
+    size_t size;
+};
+/* The entries in their order; `data` is the caller's own. */
+typedef void (*raft_segment_visit)(void *data, const struct raft_segment_entry *entry);
+
+/* Reads a segment, and tells its entries. Returns NULL, or what is wrong with it: a literal. Then
+ * the entries before that have been told. `open`: zeros, and what an unfinished write left, may
+ * follow the last batch. */
+const char *raft_segment_read(const uint8_t *bytes, size_t size, bool open,
+                              raft_segment_visit visit, void *data);
+
+/* One of the two files with the term and the vote. */
+struct raft_metadata {
+    uint64_t version; /* 0: it is not there, or was never written */
+    uint64_t term, vote;
+};
+/* `bytes` are what the file holds; false: no metadata. A file that is too short was never written
+ * to the end. */
+bool raft_metadata_read(const uint8_t *bytes, size_t size, struct raft_metadata *metadata);
+/* Which of the two counts. They are written in turn, so that one alone, or two that do not follow
+ * each other, are not all that was written: NULL, or what is wrong. `one` is of the odd versions.
+ */
+const char *raft_metadata_choose(const struct raft_metadata *one, const struct raft_metadata *two,
+                                 struct raft_metadata *chosen);
+
+/* A configuration of the cluster, as it stands in an entry and beside a snapshot. False: it is
+ * none. */
+struct raft_members_visitor {
+    void (*member)(void *data, uint64_t id, const char *address, unsigned role);
+    void *data;
+};
+bool raft_members_read(const uint8_t *bytes, size_t size,
+                       const struct raft_members_visitor *visitor);
+/* The file beside a snapshot: its configuration, and the index of that. NULL, or what is wrong. */
+const char *raft_snapshot_meta_read(const uint8_t *bytes, size_t size, uint64_t *members_index,
+                                    const struct raft_members_visitor *visitor);
+
+/* The snapshot itself: an LZ4 frame that ends where the file does? libraft checks the content's
+ * checksum, but reads for ever in a frame that was cut. One that is not compressed is not looked
+ * at. NULL, or what is wrong. */
+const char *raft_snapshot_data_check(const uint8_t *bytes, size_t size);
+
+/* CRC-32 as libraft computes it (polynomial 0x04c11db7, most significant bit first). */
+uint32_t raft_crc32(const uint8_t *bytes, size_t size, uint32_t crc);
+
+#endif

@@ -1,0 +1,94 @@
+#include "controlplane/decide/agent_answers.h"
+#include "model/spec.h"
+
+char **agent_answers_servers(const struct state *state)
+{
+    size_t count = state_server_count(state);
+    char **addresses = g_new0(char *, count + 1);
+    size_t taken = 0;
+    for (size_t i = 0; i < count; i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (!server->awaited && !server->leaving) addresses[taken++] = g_strdup(server->http);
+    }
+    return addresses;
+}
+
+static bool take_child(const struct child *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
+                            const char *name, uint64_t index)
+{
+    const struct node *node = state_node(state, name);
+    taken->known = node != NULL;
+    taken->session = node != NULL ? node->session : 0;
+    taken->revision = state_revision(state);
+    taken->after = index;
+    taken->children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    if (node != NULL) state_each_assigned(state, name, index, take_child, taken->children);
+}
+
+void agent_assignments_clear(struct agent_assignments *taken)
+{
+    g_clear_pointer(&taken->children, g_ptr_array_unref);
+}
+
+static Brood__Assignment *assignment_of(const struct child *child)
+{
+    Brood__Assignment *assignment = g_new(Brood__Assignment, 1);
+    brood__assignment__init(assignment);
+    assignment->spec = spec_unpack(child->spec);
+    spec_fill_defaults(assignment->spec);
+    assignment->has_generation = assignment->has_epoch = true;
+    assignment->has_want = assignment->has_index = true;
+    assignment->generation = child->assigned_generation;
+    assignment->epoch = child->epoch;
+    assignment->want =
+        child->want_down ? BROOD__ASSIGNMENT__WANT__DOWN : BROOD__ASSIGNMENT__WANT__UP;
+    assignment->index = child->wanted_index;
+    assignment->has_stop_within_ms = child->stop_within_ms >= 0;
+    assignment->stop_within_ms = child->stop_within_ms;
+    assignment->has_restarts = true;
+    assignment->restarts = child->restarts;
+    assignment->has_ordered = child->ordered;
+    assignment->ordered = child->ordered;
+    assignment->has_streak = child->streak > 0;
+    assignment->streak = child->streak;
+    assignment->has_incarnation = child->incarnation > 0;
+    assignment->incarnation = child->incarnation;
+    assignment->has_handoff = assignment->has_handoff_within_ms = child->handoff_index != 0;
+    assignment->handoff = child->handoff_index;
+    assignment->handoff_within_ms = child->handoff_within_ms;
+    if (child->handoff_state != NULL && !child->want_down) {
+        Brood__HandoffState *waiting = assignment->handoff_state = g_new(Brood__HandoffState, 1);
+        brood__handoff_state__init(waiting);
+        waiting->has_index = waiting->has_conflict = true;
+        waiting->index = child->handoff_state_index;
+        waiting->text = g_strdup(handoff_state_text(child->handoff_state));
+        waiting->conflict = child->handoff_conflict;
+    }
+    assignment->signal = g_strdup(child->signal);
+    assignment->has_signal_index = child->signal != NULL;
+    assignment->signal_index = child->signal_index;
+    return assignment;
+}
+
+Brood__Assignments *agent_assignments_answer(const struct agent_assignments *taken)
+{
+    guint count = taken->children->len;
+    Brood__Assignments *answer = g_new(Brood__Assignments, 1);
+    brood__assignments__init(answer);
+    /* Everything up to the revision that was looked at is in it, so one may ask on from there;
+     * nothing new leaves the index as it was, which may be ahead of this server. */
+    answer->has_index = answer->has_session = true;
+    answer->index = taken->after > 0 && count == 0 ? taken->after : taken->revision;
+    answer->session = taken->session;
+    answer->assignments = g_new0(Brood__Assignment *, count + 1);
+    answer->n_assignments = count;
+    for (guint i = 0; i < count; i++)
+        answer->assignments[i] = assignment_of(taken->children->pdata[i]);
+    return answer;
+}

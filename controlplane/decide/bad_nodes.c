@@ -1,0 +1,148 @@
+#include "controlplane/decide/bad_nodes.h"
+#include <string.h>
+
+struct judgement {
+    const struct state *state;
+    const struct leases *leases;
+    uint64_t at_ms;
+    GPtrArray *commands;
+    size_t ready, aside; /* nodes that live, and those of them that are set aside */
+    size_t bad;          /* nodes with evidence against them */
+    GHashTable *failed;  /* children that failed lately → on how many nodes */
+};
+
+/* What speaks against one node. */
+struct evidence {
+    const struct judgement *judgement;
+    const char *node;
+    unsigned children;
+    GString *names; /* of some of them; NULL: they are only counted */
+};
+
+static void count_failure(const char *name, uint32_t points, uint64_t since_ms, void *data)
+{
+    struct judgement *judgement = data;
+    (void)since_ms;
+    if (points < BAD_NODE_POINTS) return;
+    size_t nodes = GPOINTER_TO_SIZE(g_hash_table_lookup(judgement->failed, name));
+    g_hash_table_insert(judgement->failed, (void *)name, GSIZE_TO_POINTER(nodes + 1));
+}
+
+/* It failed here and nowhere else, and has run elsewhere since without a crash. One that failed on
+ * several nodes alike says nothing of them: it was its own fault, or that of something that all of
+ * them need. */
+static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *data)
+{
+    struct evidence *evidence = data;
+    const struct child *child = state_child(evidence->judgement->state, name);
+    bool runs_elsewhere = child != NULL && child->node != NULL &&
+                          strcmp(child->node, evidence->node) != 0 &&
+                          child->state == BROOD__CHILD_STATE__RUNNING && child->incarnation == 1;
+    if (!runs_elsewhere || points < BAD_NODE_POINTS || since_ms < BAD_NODE_PROOF_MS ||
+        GPOINTER_TO_SIZE(g_hash_table_lookup(evidence->judgement->failed, name)) > 1) {
+        return;
+    }
+    if (evidence->names != NULL && evidence->children < BAD_NODE_CHILDREN)
+        g_string_append_printf(evidence->names, "%s'%s'", evidence->children > 0 ? ", " : "", name);
+    evidence->children += 1;
+}
+
+static void add_command(const struct judgement *judgement, const struct node *node,
+                        Brood__NodeChange__Kind kind, char *reason)
+{
+    Brood__Command *command = g_new(Brood__Command, 1);
+    brood__command__init(command);
+    command->kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
+    Brood__NodeChange *change = command->node_change = g_new(Brood__NodeChange, 1);
+    brood__node_change__init(change);
+    change->name = g_strdup(node->name);
+    change->kind = kind;
+    change->has_session = true;
+    change->session = node->session;
+    change->reason = reason;
+    g_ptr_array_add(judgement->commands, command);
+}
+
+static unsigned count_evidence(const struct judgement *judgement, const struct node *node,
+                               GString *names)
+{
+    struct evidence evidence = {.judgement = judgement, .node = node->name, .names = names};
+    state_each_penalty(judgement->state, node->name, judgement->at_ms, weigh, &evidence);
+    return evidence.children;
+}
+
+static bool count_failures(const struct node *node, void *data)
+{
+    const struct judgement *judgement = data;
+    state_each_penalty(judgement->state, node->name, judgement->at_ms, count_failure, data);
+    return true;
+}
+
+static bool count_node(const struct node *node, void *data)
+{
+    struct judgement *judgement = data;
+    if (node->state != BROOD__NODE_STATE__NODE_READY) return true;
+    judgement->ready += 1;
+    if (node->aside_reason != NULL) judgement->aside += 1;
+    else judgement->bad += count_evidence(judgement, node, NULL) >= BAD_NODE_CHILDREN;
+    return true;
+}
+
+/* It carries out nothing new until it comes round again. */
+static const struct agent_trouble *find_hanging(const struct judgement *judgement,
+                                                const struct node *node)
+{
+    const struct agent_trouble *trouble =
+        judgement->leases != NULL ? leases_trouble(judgement->leases, node->name, node->session)
+                                  : NULL;
+    return trouble != NULL && trouble->stalled_ms >= HANGING_NODE_MS ? trouble : NULL;
+}
+
+/* After an election its agent may hang still, and has not said so again. */
+static bool may_hang(const struct judgement *judgement, const struct node *node)
+{
+    return judgement->leases != NULL &&
+           !leases_has_heard(judgement->leases, node->name, node->session);
+}
+
+static bool judge(const struct node *node, void *data)
+{
+    struct judgement *judgement = data;
+    if (node->state != BROOD__NODE_STATE__NODE_READY) return true;
+    const struct agent_trouble *hanging = find_hanging(judgement, node);
+    if (hanging != NULL) {
+        if (node->aside_reason == NULL) {
+            judgement->aside += 1;
+            add_command(judgement, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
+                        agent_trouble_describe(hanging));
+        }
+        return true;
+    }
+    if (node->aside_reason != NULL) {
+        uint32_t points = state_node_penalty(judgement->state, node->name, NULL, judgement->at_ms);
+        if (points < GOOD_NODE_POINTS && !may_hang(judgement, node))
+            add_command(judgement, node, BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
+        return true;
+    }
+    if (2 * (judgement->aside + judgement->bad) > judgement->ready) return true;
+    g_autoptr(GString) names = g_string_new(NULL);
+    unsigned children = count_evidence(judgement, node, names);
+    if (children < BAD_NODE_CHILDREN) return true;
+    add_command(judgement, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
+                g_strdup_printf("%u children failed here lately and run elsewhere (%s%s): "
+                                "nothing new is placed here for a while",
+                                children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
+    return true;
+}
+
+void bad_nodes_judge(const struct state *state, const struct leases *leases, uint64_t at_ms,
+                     GPtrArray *commands)
+{
+    struct judgement judgement = {
+        .state = state, .leases = leases, .at_ms = at_ms, .commands = commands};
+    judgement.failed = g_hash_table_new(g_str_hash, g_str_equal);
+    state_each_node(state, NULL, count_failures, &judgement);
+    state_each_node(state, NULL, count_node, &judgement);
+    state_each_node(state, NULL, judge, &judgement);
+    g_hash_table_unref(judgement.failed);
+}

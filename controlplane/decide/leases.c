@@ -1,0 +1,192 @@
+#include "controlplane/decide/leases.h"
+#include <glib.h>
+
+#define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stood */
+
+struct lease {
+    char *node;
+    uint64_t session, granted_ms;
+    uint64_t heard_ms; /* of this session; 0: not by us */
+    int64_t lease_ms;
+    bool over; /* it has been told so */
+    struct agent_trouble trouble;
+};
+
+struct leases {
+    GPtrArray *items; /* by node's name; some hundred at most, so they are searched in order */
+    int64_t lease_ms, kill_budget_ms;
+    uint64_t looked_ms;
+};
+
+static void lease_free(void *data)
+{
+    struct lease *lease = data;
+    g_free(lease->node);
+    g_free(lease);
+}
+
+struct leases *leases_new(void)
+{
+    struct leases *leases = g_new0(struct leases, 1);
+    leases->items = g_ptr_array_new_with_free_func(lease_free);
+    return leases;
+}
+
+void leases_free(struct leases *leases)
+{
+    if (leases == NULL) return;
+    g_ptr_array_unref(leases->items);
+    g_free(leases);
+}
+
+void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budget_ms)
+{
+    leases->lease_ms = lease_ms;
+    leases->kill_budget_ms = MAX(leases->kill_budget_ms, kill_budget_ms);
+}
+
+void leases_clear(struct leases *leases)
+{
+    g_ptr_array_set_size(leases->items, 0);
+    leases->looked_ms = 0;
+}
+
+static struct lease *find(const struct leases *leases, const char *node, guint *at)
+{
+    for (guint i = 0; i < leases->items->len; i++) {
+        struct lease *lease = g_ptr_array_index(leases->items, i);
+        if (g_str_equal(lease->node, node)) {
+            if (at != NULL) *at = i;
+            return lease;
+        }
+    }
+    return NULL;
+}
+
+void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
+{
+    struct lease *lease = find(leases, node, NULL);
+    if (lease == NULL) {
+        lease = g_new0(struct lease, 1);
+        lease->node = g_strdup(node);
+        g_ptr_array_add(leases->items, lease);
+    }
+    /* A shorter lease than the one before does not shorten what the agent already holds. */
+    uint64_t old_end = lease->granted_ms + (uint64_t)lease->lease_ms;
+    if (lease->session != session) {
+        lease->heard_ms = 0;
+        lease->trouble = (struct agent_trouble){.stalled_ms = 0};
+    }
+    lease->session = session;
+    lease->over = false;
+    lease->granted_ms = now_ms;
+    lease->lease_ms = leases->lease_ms;
+    if (old_end > now_ms + (uint64_t)lease->lease_ms) lease->lease_ms = (int64_t)(old_end - now_ms);
+}
+
+bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
+{
+    const struct lease *lease = find(leases, node, NULL);
+    if (lease != NULL && lease->session == session && lease->over) return false;
+    leases_grant(leases, node, session, now_ms);
+    find(leases, node, NULL)->heard_ms = now_ms;
+    return true;
+}
+
+void leases_note_trouble(struct leases *leases, const char *node, uint64_t session,
+                         const struct agent_trouble *trouble)
+{
+    struct lease *lease = find(leases, node, NULL);
+    if (lease != NULL && lease->session == session) lease->trouble = *trouble;
+}
+
+const struct agent_trouble *leases_trouble(const struct leases *leases, const char *node,
+                                           uint64_t session)
+{
+    const struct lease *lease = find(leases, node, NULL);
+    bool known = lease != NULL && lease->session == session;
+    return known && (lease->trouble.stalled_ms > 0 || lease->trouble.waited_ms > 0)
+               ? &lease->trouble
+               : NULL;
+}
+
+bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session)
+{
+    const struct lease *lease = find(leases, node, NULL);
+    return lease != NULL && lease->session == session && lease->heard_ms != 0;
+}
+
+char *agent_trouble_describe(const struct agent_trouble *trouble)
+{
+    const char *what = trouble->waits_for;
+    if (trouble->stalled_ms > 0) {
+        return g_strdup_printf("its agent hangs%s%s: nothing is started or stopped here, what runs "
+                               "goes on",
+                               what[0] != '\0' ? ", " : "", what);
+    }
+    return g_strdup_printf("%s takes %" G_GINT64_FORMAT " s already", what,
+                           trouble->waited_ms / 1000);
+}
+
+void leases_forget(struct leases *leases, const char *node)
+{
+    guint at;
+    if (find(leases, node, &at) != NULL) g_ptr_array_remove_index_fast(leases->items, at);
+}
+
+uint64_t lease_over_ms(int64_t lease_ms, int64_t kill_budget_ms)
+{
+    return (uint64_t)(lease_ms + lease_ms / 50 + kill_budget_ms);
+}
+
+static uint64_t end_ms(const struct leases *leases, const struct lease *lease)
+{
+    return lease->granted_ms + lease_over_ms(lease->lease_ms, leases->kill_budget_ms);
+}
+
+uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session)
+{
+    const struct lease *lease = find(leases, node, NULL);
+    return lease != NULL && lease->session == session ? end_ms(leases, lease) : 0;
+}
+
+/* Two renewals, a fifth apart each, have not come. */
+static bool is_silent(const struct lease *lease, uint64_t now_ms)
+{
+    return now_ms >= lease->granted_ms + (uint64_t)(lease->lease_ms * 3 / 5);
+}
+
+bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
+                           int64_t within_ms, uint64_t now_ms)
+{
+    const struct lease *lease = find(leases, node, NULL);
+    if (lease == NULL || lease->session != session) return false;
+    if (lease->heard_ms == 0) return !is_silent(lease, now_ms);
+    return within_ms > 0 && now_ms < lease->heard_ms + (uint64_t)within_ms;
+}
+
+void leases_tick(struct leases *leases, uint64_t now_ms)
+{
+    bool jumped = leases->looked_ms != 0 && now_ms > leases->looked_ms + JUMP_MS;
+    leases->looked_ms = now_ms;
+    for (guint i = 0; jumped && i < leases->items->len; i++) {
+        struct lease *lease = g_ptr_array_index(leases->items, i);
+        if (!lease->over) lease->granted_ms = now_ms;
+    }
+}
+
+void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data)
+{
+    leases_tick(leases, now_ms);
+    for (guint i = 0; i < leases->items->len; i++) {
+        struct lease *lease = g_ptr_array_index(leases->items, i);
+        enum lease_state state = LEASE_RUNS;
+        if (now_ms >= end_ms(leases, lease)) {
+            state = LEASE_OVER;
+            lease->over = true;
+        } else if (is_silent(lease, now_ms)) {
+            state = LEASE_SILENT;
+        }
+        visit(lease->node, lease->session, state, data);
+    }
+}

@@ -1,0 +1,75 @@
+/* leases.h — renewals + now → granted, silent, lost. Pure; times are CLOCK_BOOTTIME in
+ * milliseconds.
+ *
+ * The leader's side of the arithmetic (T = lease, ρ = 1 %, K = kill budget): an agent counts its
+ * lease from when it sent the renewal, the leader from when it granted it, which is later; so once
+ * T(1+2ρ)+K has passed here, the agent's own T has passed there, even with clocks whose rates
+ * differ by 1 % each, and its cgroups are empty. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_LEASES_H
+#define BROOD_CONTROLPLANE_DECIDE_LEASES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* For so long after it was granted a lease may still run. */
+uint64_t lease_over_ms(int64_t lease_ms, int64_t kill_budget_ms);
+
+struct leases;
+struct leases *leases_new(void);
+void leases_free(struct leases *leases);
+
+/* The cluster's settings; what has been granted keeps the longer of the old and the new duration.
+ */
+void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budget_ms);
+
+/* Forgets everything: for a server that has just been elected, before it adds the nodes that may
+ * hold a lease. */
+void leases_clear(struct leases *leases);
+/* A node's session was granted a lease at `now_ms` (or may have been, by the former leader). */
+void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
+/* The same for a renewal. False, and nothing has changed, when a look has already told that the
+ * lease is over: somebody acts on that, so it must not come back to life; the node registers again.
+ */
+bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
+void leases_forget(struct leases *leases, const char *node);
+
+/* What an agent said of itself with its last renewal: the lease of one that hangs is renewed too.
+ */
+struct agent_trouble {
+    int64_t stalled_ms; /* for so long its main loop has not come round; 0: it does */
+    int64_t waited_ms;  /* for what `waits_for` says; 0: for nothing */
+    char waits_for[128];
+};
+void leases_note_trouble(struct leases *leases, const char *node, uint64_t session,
+                         const struct agent_trouble *trouble);
+/* NULL: it gets on, or nothing is known of this session. Borrowed until the lease changes. */
+const struct agent_trouble *leases_trouble(const struct leases *leases, const char *node,
+                                           uint64_t session);
+/* In a sentence, for g_free. */
+char *agent_trouble_describe(const struct agent_trouble *trouble);
+
+/* Has this leader heard the session's agent itself? Before that it knows nothing of its trouble. */
+bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session);
+
+/* Until when the leader holds this session to be alive; 0: unknown. */
+uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session);
+
+/* Has the session's agent been heard within the last `within_ms`, or may it have been? That is so
+ * where this server has renewed nothing yet: after an election every lease runs anew, until it is
+ * silent. */
+bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
+                           int64_t within_ms, uint64_t now_ms);
+
+enum lease_state { LEASE_RUNS, LEASE_SILENT, LEASE_OVER };
+typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_state state,
+                              void *data);
+/* The loop comes round, whether or not it can look at the leases now. When the clock has jumped
+ * since the last time (this process was stopped, or the machine slept), every lease counts as
+ * granted now: renewals that wait to be read must not be taken for silence. A loop that merely
+ * waits for a commit keeps ticking: to such a wait no lost node owes a longer lease. */
+void leases_tick(struct leases *leases, uint64_t now_ms);
+/* Tells the state of every lease at `now_ms`. It is a tick too. */
+void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);
+
+#endif

@@ -1,0 +1,213 @@
+#include "controlplane/decide/membership.h"
+#include <glib.h>
+
+static const struct membership_peer *find_peer(const struct membership_view *view, uint64_t id)
+{
+    for (size_t i = 0; i < view->peer_count; i++)
+        if (view->peers[i].id == id) return &view->peers[i];
+    return NULL;
+}
+
+static const struct membership_server *find_server(const struct membership_view *view, uint64_t id)
+{
+    for (size_t i = 0; i < view->server_count; i++)
+        if (view->servers[i].id == id) return &view->servers[i];
+    return NULL;
+}
+
+static bool is_leaving(const struct membership_view *view, uint64_t id)
+{
+    const struct membership_server *server = find_server(view, id);
+    return server != NULL && server->leaving;
+}
+
+/* The voters but `without`, and how many of them answer. */
+static unsigned count_voters(const struct membership_view *view, uint64_t without, unsigned *live)
+{
+    unsigned voters = 0;
+    *live = 0;
+    for (size_t i = 0; i < view->peer_count; i++) {
+        const struct membership_peer *peer = &view->peers[i];
+        if (peer->role != MEMBERSHIP_VOTER || peer->id == without) continue;
+        voters++;
+        if (peer->reachable || peer->id == view->self) *live += 1;
+    }
+    return voters;
+}
+
+static bool is_voter(const struct membership_view *view, uint64_t id)
+{
+    const struct membership_peer *peer = find_peer(view, id);
+    return peer != NULL && peer->role == MEMBERSHIP_VOTER;
+}
+
+/* Would those that are left still be able to decide? */
+static bool keeps_quorum(const struct membership_view *view, uint64_t id)
+{
+    unsigned live, voters = count_voters(view, id, &live);
+    return !is_voter(view, id) || (voters > 0 && live > voters / 2);
+}
+
+/* A voter that does not answer and is to stay; 0: none. */
+static uint64_t find_silent_voter(const struct membership_view *view)
+{
+    for (size_t i = 0; i < view->peer_count; i++) {
+        const struct membership_peer *peer = &view->peers[i];
+        if (peer->role == MEMBERSHIP_VOTER && !peer->reachable && peer->id != view->self &&
+            !is_leaving(view, peer->id)) {
+            return peer->id;
+        }
+    }
+    return 0;
+}
+
+/* ---- the next step */
+
+static struct membership_step step(enum membership_action action, uint64_t id)
+{
+    return (struct membership_step){.action = action, .id = id};
+}
+
+/* The voter that lacks least, to lead in this one's place; 0: none answers. */
+static uint64_t find_heir(const struct membership_view *view)
+{
+    const struct membership_peer *heir = NULL;
+    for (size_t i = 0; i < view->peer_count; i++) {
+        const struct membership_peer *peer = &view->peers[i];
+        bool fits = peer->role == MEMBERSHIP_VOTER && peer->reachable && peer->id != view->self &&
+                    !is_leaving(view, peer->id);
+        if (fits && (heir == NULL || peer->behind < heir->behind)) heir = peer;
+    }
+    return heir == NULL ? 0 : heir->id;
+}
+
+static struct membership_step next_removal(const struct membership_view *view)
+{
+    for (size_t i = 0; i < view->server_count; i++) {
+        uint64_t id = view->servers[i].id;
+        if (!view->servers[i].leaving) continue;
+        if (find_peer(view, id) == NULL) return step(MEMBERSHIP_FORGET, id);
+        if (!keeps_quorum(view, id)) continue;
+        if (id != view->self) return step(MEMBERSHIP_REMOVE, id);
+        uint64_t heir = find_heir(view);
+        if (heir != 0) return step(MEMBERSHIP_HAND_OVER, heir);
+    }
+    return step(MEMBERSHIP_NOTHING, 0);
+}
+
+/* What does not answer is not promoted: libraft would wait for it, and allow no other change
+ * meanwhile. Nor is any while a voter does not answer: one more silent server could then end it
+ * all, and the dead one is to be removed first. */
+static struct membership_step next_addition(const struct membership_view *view,
+                                            const struct membership_server *server)
+{
+    const struct membership_peer *peer = find_peer(view, server->id);
+    if (server->awaited || server->leaving) return step(MEMBERSHIP_NOTHING, 0);
+    if (peer == NULL && server->replaces != 0 && find_peer(view, server->replaces) != NULL)
+        return step(MEMBERSHIP_NOTHING, 0); /* two members cannot have one address */
+    if (peer == NULL) return step(MEMBERSHIP_ADD, server->id);
+    if (peer->role == MEMBERSHIP_SPARE) return step(MEMBERSHIP_CATCH_UP, server->id);
+    if (peer->role == MEMBERSHIP_STANDBY && peer->reachable && peer->behind <= MEMBERSHIP_CLOSE &&
+        find_silent_voter(view) == 0) {
+        return step(MEMBERSHIP_PROMOTE, server->id);
+    }
+    return step(MEMBERSHIP_NOTHING, 0);
+}
+
+struct membership_step membership_next(const struct membership_view *view)
+{
+    struct membership_step found = next_removal(view);
+    for (size_t i = 0; i < view->server_count && found.action == MEMBERSHIP_NOTHING; i++)
+        found = next_addition(view, &view->servers[i]);
+    return found;
+}
+
+/* ---- what may be asked for */
+
+/* One change at a time: is another server coming or going? One that comes waits for a silent voter
+ * to go, so it does not hold up that. */
+static bool is_quiet(const struct membership_view *view, uint64_t but, bool removes_silent,
+                     struct fault *fault)
+{
+    for (size_t i = 0; i < view->server_count; i++) {
+        const struct membership_server *server = &view->servers[i];
+        if (server->id == but) continue;
+        /* One that cannot go, since too few would answer without it, may be there for good: the way
+         * out is to remove a dead one, or to add another. */
+        if (server->leaving && !keeps_quorum(view, server->id)) continue;
+        if (server->leaving) {
+            fault_set(fault, FAULT_CONFLICT, "",
+                      "server %" G_GUINT64_FORMAT " is being removed: one change at a time",
+                      server->id);
+        } else if (!server->awaited && !is_voter(view, server->id) && !removes_silent) {
+            const struct membership_peer *peer = find_peer(view, server->id);
+            bool silent = peer != NULL && peer->role == MEMBERSHIP_STANDBY && !peer->reachable;
+            fault_set(fault, FAULT_CONFLICT, "",
+                      silent ? "server %" G_GUINT64_FORMAT " is being added, but does not answer: "
+                               "one change at a time (start it, or remove it)"
+                             : "server %" G_GUINT64_FORMAT " is being added: one change at a time",
+                      server->id);
+        } else {
+            continue;
+        }
+        fault->retryable = true;
+        return false;
+    }
+    return true;
+}
+
+static bool is_silent_voter(const struct membership_view *view, uint64_t id)
+{
+    const struct membership_peer *peer = find_peer(view, id);
+    return peer != NULL && peer->role == MEMBERSHIP_VOTER && !peer->reachable && id != view->self;
+}
+
+bool membership_may_add(const struct membership_view *view, uint64_t id, struct fault *fault)
+{
+    const struct membership_server *there = find_server(view, id);
+    uint64_t silent = find_silent_voter(view);
+    if (there != NULL && !there->awaited) return true; /* it says it again */
+    if (!is_quiet(view, id, false, fault)) return false;
+    if (silent == 0) return true;
+    fault_set(fault, FAULT_CONFLICT, "",
+              "server %" G_GUINT64_FORMAT " does not answer: start it, or remove it first, so that "
+              "the cluster never depends on a server that is not there",
+              silent);
+    fault->retryable = true;
+    return false;
+}
+
+bool membership_may_remove(const struct membership_view *view, uint64_t id, struct fault *fault)
+{
+    const struct membership_peer *peer = find_peer(view, id);
+    unsigned live, voters = count_voters(view, id, &live);
+    if (find_server(view, id) == NULL || is_leaving(view, id)) return true;
+    if (!is_quiet(view, id, is_silent_voter(view, id), fault)) return false;
+    if (peer == NULL || peer->role != MEMBERSHIP_VOTER || keeps_quorum(view, id)) return true;
+    if (voters == 0) {
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "server %" G_GUINT64_FORMAT " is the only one that votes", id);
+    }
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "without server %" G_GUINT64_FORMAT " only %u of %u voters answer, and %u are "
+                     "needed: the cluster could decide nothing any more",
+                     id, live, voters, voters / 2 + 1);
+}
+
+/* It has not come back yet as anybody, so the old one is as good as dead: what counts is who would
+ * be left without it. */
+bool membership_may_replace(const struct membership_view *view, uint64_t id, uint64_t replaces,
+                            struct fault *fault)
+{
+    const struct membership_server *there = find_server(view, id);
+    if (replaces == 0 || find_server(view, replaces) == NULL)
+        return membership_may_add(view, id, fault);
+    if (there != NULL && !there->awaited) return true;
+    if (replaces == view->self) {
+        return fault_set(fault, FAULT_CONFLICT, "/replaces",
+                         "server %" G_GUINT64_FORMAT " leads: its files are not lost", replaces);
+    }
+    if (membership_may_remove(view, replaces, fault)) return true;
+    fault->retryable = true; /* others may answer later */
+    return false;
+}

@@ -1,0 +1,66 @@
+/* membership.h — which servers Raft is to know, and the next step towards that. Pure.
+ *
+ * The replicated state says who is a server; Raft's configuration follows it, one change at a time,
+ * led by whoever leads: a new one is added as a spare, caught up as a standby, made a voter; one
+ * that leaves hands leadership over, is removed, and is forgotten then. A step is decided anew from
+ * what is there, so that a new leader goes on where the former one stopped. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
+#define BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
+
+#include "model/fault.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* As close as this (in log entries) a standby is made a voter; libraft brings it up to the last. */
+#define MEMBERSHIP_CLOSE 2000
+
+enum membership_role { MEMBERSHIP_SPARE, MEMBERSHIP_STANDBY, MEMBERSHIP_VOTER };
+
+/* A server as the state knows it. */
+struct membership_server {
+    uint64_t id;
+    bool awaited, leaving;
+    uint64_t replaces; /* whose address it has: it is added once that one has gone; 0: nobody */
+};
+
+/* A server as Raft knows it. */
+struct membership_peer {
+    uint64_t id;
+    enum membership_role role;
+    bool reachable;
+    uint64_t behind; /* entries that it lacks */
+};
+
+struct membership_view {
+    uint64_t self; /* the leader */
+    const struct membership_server *servers;
+    size_t server_count;
+    const struct membership_peer *peers;
+    size_t peer_count;
+};
+
+enum membership_action {
+    MEMBERSHIP_NOTHING,
+    MEMBERSHIP_ADD,       /* as a spare */
+    MEMBERSHIP_CATCH_UP,  /* make it a standby */
+    MEMBERSHIP_PROMOTE,   /* make it a voter */
+    MEMBERSHIP_HAND_OVER, /* let `id` lead, for this server leaves */
+    MEMBERSHIP_REMOVE,
+    MEMBERSHIP_FORGET, /* in the state, for Raft knows it no more */
+};
+struct membership_step {
+    enum membership_action action;
+    uint64_t id;
+};
+struct membership_step membership_next(const struct membership_view *view);
+
+/* May this server be added, or removed, now? False with the fault; the state's own reasons (a used
+ * id, an unknown one) are not looked at. */
+bool membership_may_add(const struct membership_view *view, uint64_t id, struct fault *fault);
+/* `replaces`: the server whose place it takes, because that has lost its files; 0: none. */
+bool membership_may_replace(const struct membership_view *view, uint64_t id, uint64_t replaces,
+                            struct fault *fault);
+bool membership_may_remove(const struct membership_view *view, uint64_t id, struct fault *fault);
+
+#endif

@@ -1,0 +1,129 @@
+#include "controlplane/decide/name_leases.h"
+#include <string.h>
+
+#define JUMP_MS 1000      /* a gap between two looks that means that the loop stood */
+#define TRY_AGAIN_MS 2000 /* an expiry whose end is not known */
+
+struct lease {
+    char *name;
+    uint64_t refreshed_index, due_ms;
+};
+
+struct name_leases {
+    GHashTable *by_name; /* name → lease; its order is never used */
+    GTree *due;          /* the same, by (due_ms, name) */
+    uint64_t seen_index; /* refreshes up to here are taken note of */
+    uint64_t looked_ms;
+    uint64_t late_ms; /* what gaps between the looks have added to every lease */
+};
+
+static int compare_due(const void *a, const void *b, void *data)
+{
+    const struct lease *left = a, *right = b;
+    (void)data;
+    if (left->due_ms != right->due_ms) return left->due_ms < right->due_ms ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+static void lease_free(void *data)
+{
+    struct lease *lease = data;
+    g_free(lease->name);
+    g_free(lease);
+}
+
+struct name_leases *name_leases_new(void)
+{
+    struct name_leases *leases = g_new0(struct name_leases, 1);
+    leases->by_name = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, lease_free);
+    leases->due = g_tree_new_full(compare_due, NULL, NULL, NULL);
+    return leases;
+}
+
+void name_leases_free(struct name_leases *leases)
+{
+    if (leases == NULL) return;
+    g_tree_unref(leases->due);
+    g_hash_table_unref(leases->by_name);
+    g_free(leases);
+}
+
+void name_leases_clear(struct name_leases *leases)
+{
+    g_tree_remove_all(leases->due);
+    g_hash_table_remove_all(leases->by_name);
+    leases->seen_index = leases->looked_ms = leases->late_ms = 0;
+}
+
+static void set_due(struct name_leases *leases, struct lease *lease, uint64_t due_ms)
+{
+    g_tree_remove(leases->due, lease);
+    lease->due_ms = due_ms;
+    g_tree_insert(leases->due, lease, lease);
+}
+
+struct look {
+    struct name_leases *leases;
+    uint64_t now_ms; /* less what the gaps have taken */
+};
+
+static bool take_note(const struct name_record *record, uint64_t refreshed_index, void *data)
+{
+    const struct look *look = data;
+    struct name_leases *leases = look->leases;
+    struct lease *lease = g_hash_table_lookup(leases->by_name, record->name);
+    if (lease == NULL) {
+        lease = g_new0(struct lease, 1);
+        lease->name = g_strdup(record->name);
+        g_hash_table_insert(leases->by_name, lease->name, lease);
+    }
+    lease->refreshed_index = refreshed_index;
+    set_due(leases, lease, look->now_ms + (uint64_t)record->spec->ttl_ms);
+    leases->seen_index = refreshed_index;
+    return true;
+}
+
+static void add_item(Brood__ExpireNames *expire, const struct lease *lease)
+{
+    Brood__ExpireNames__Item *item = g_new(Brood__ExpireNames__Item, 1);
+    brood__expire_names__item__init(item);
+    item->name = g_strdup(lease->name);
+    item->refreshed_index = lease->refreshed_index;
+    expire->items = g_renew(Brood__ExpireNames__Item *, expire->items, expire->n_items + 1);
+    expire->items[expire->n_items++] = item;
+}
+
+static Brood__Command *command_new(void)
+{
+    Brood__Command *command = g_new(Brood__Command, 1);
+    brood__command__init(command);
+    command->kind_case = BROOD__COMMAND__KIND_EXPIRE_NAMES;
+    command->expire_names = g_new(Brood__ExpireNames, 1);
+    brood__expire_names__init(command->expire_names);
+    return command;
+}
+
+void name_leases_look(struct name_leases *leases, const struct state *state, uint64_t now_ms,
+                      GPtrArray *commands)
+{
+    uint64_t gap_ms = leases->looked_ms != 0 ? now_ms - leases->looked_ms : 0;
+    if (gap_ms > JUMP_MS) leases->late_ms += gap_ms;
+    leases->looked_ms = now_ms;
+    struct look look = {.leases = leases, .now_ms = now_ms - leases->late_ms};
+    state_each_refreshed(state, leases->seen_index, take_note, &look);
+    Brood__Command *command = NULL;
+    for (;;) {
+        GTreeNode *first = g_tree_node_first(leases->due);
+        struct lease *lease = first != NULL ? g_tree_node_key(first) : NULL;
+        if (lease == NULL || lease->due_ms > look.now_ms) break;
+        if (state_name(state, lease->name) == NULL) { /* given up, or expired by now */
+            g_tree_remove(leases->due, lease);
+            g_hash_table_remove(leases->by_name, lease->name);
+            continue;
+        }
+        if (command == NULL) command = command_new();
+        add_item(command->expire_names, lease);
+        set_due(leases, lease, look.now_ms + TRY_AGAIN_MS);
+    }
+    if (command != NULL) g_ptr_array_add(commands, command);
+}

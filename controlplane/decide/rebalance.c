@@ -1,0 +1,196 @@
+/* rebalance.c — the leader's part in a rebalance: when the next child is moved. */
+#include "controlplane/decide/rebalance.h"
+#include "model/limits.h"
+#include <string.h>
+
+#define MOVE_MAX_MS 60000 /* one that takes longer holds the others up no more */
+#define BEGIN_MAX_MS 5000 /* so long after it was asked for it has begun, or was refused */
+#define PLAN_MAX 100      /* moves planned at once: later ones are better planned later */
+
+struct moving {
+    char *name, *from, *to;
+    uint64_t since_ms;
+};
+
+struct rebalance {
+    uint64_t asked_index; /* of what the plan is for; 0: none */
+    GQueue plan;          /* Brood__Move * */
+    GPtrArray *moving;    /* struct moving * */
+    char *after;       /* where the next plan goes on; NULL: it begins a pass over all children */
+    bool any;          /* this pass has found something to move */
+    GHashTable *tried; /* names: each is moved once at most, whatever comes of it */
+};
+
+static void move_free(void *data)
+{
+    brood__move__free_unpacked(data, NULL);
+}
+
+static void moving_free(void *data)
+{
+    struct moving *moving = data;
+    g_free(moving->name);
+    g_free(moving->from);
+    g_free(moving->to);
+    g_free(moving);
+}
+
+struct rebalance *rebalance_new(void)
+{
+    struct rebalance *rebalance = g_new0(struct rebalance, 1);
+    g_queue_init(&rebalance->plan);
+    rebalance->moving = g_ptr_array_new_with_free_func(moving_free);
+    rebalance->tried = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    return rebalance;
+}
+
+static void begin_anew(struct rebalance *rebalance, uint64_t asked_index)
+{
+    g_queue_clear_full(&rebalance->plan, move_free);
+    g_clear_pointer(&rebalance->after, g_free);
+    rebalance->asked_index = asked_index;
+    rebalance->any = false;
+    g_hash_table_remove_all(rebalance->tried);
+}
+
+void rebalance_clear(struct rebalance *rebalance)
+{
+    begin_anew(rebalance, 0);
+    g_ptr_array_set_size(rebalance->moving, 0);
+}
+
+void rebalance_free(struct rebalance *rebalance)
+{
+    if (rebalance == NULL) return;
+    rebalance_clear(rebalance);
+    g_ptr_array_unref(rebalance->moving);
+    g_hash_table_unref(rebalance->tried);
+    g_free(rebalance);
+}
+
+/* Has the move ended, one way or another? */
+static bool is_over(const struct state *state, const struct moving *moving, uint64_t now_ms)
+{
+    const struct child *child = state_child(state, moving->name);
+    uint64_t took_ms = now_ms - moving->since_ms;
+    if (child == NULL || child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
+        child->ended_at_ms != 0 || took_ms > MOVE_MAX_MS) {
+        return true;
+    }
+    if (child->node == NULL) return false;
+    if (strcmp(child->node, moving->from) == 0) /* it leaves, stays, or was never asked to */
+        return !rebalance_is_leaving(child) && took_ms > BEGIN_MAX_MS;
+    return child->state != BROOD__CHILD_STATE__STARTING;
+}
+
+static void drop_what_is_over(struct rebalance *rebalance, const struct state *state,
+                              uint64_t now_ms)
+{
+    for (guint i = 0; i < rebalance->moving->len;)
+        if (is_over(state, g_ptr_array_index(rebalance->moving, i), now_ms))
+            g_ptr_array_remove_index(rebalance->moving, i);
+        else i++;
+}
+
+static bool is_busy(const struct rebalance *rebalance, const char *from)
+{
+    for (guint i = 0; i < rebalance->moving->len; i++) {
+        const struct moving *moving = g_ptr_array_index(rebalance->moving, i);
+        if (strcmp(moving->from, from) == 0) return true;
+    }
+    return false;
+}
+
+static Brood__Command *command_new(Brood__Command__KindCase kind)
+{
+    Brood__Command *command = g_new(Brood__Command, 1);
+    brood__command__init(command);
+    command->kind_case = kind;
+    return command;
+}
+
+/* The request carries what it was decided on: it is refused when the child has changed since. */
+static void begin(struct rebalance *rebalance, const struct child *child, const Brood__Move *move,
+                  uint64_t now_ms, GPtrArray *commands)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_CHILD_REQUEST);
+    Brood__ChildRequest *request = command->child_request = g_new(Brood__ChildRequest, 1);
+    struct moving *moving = g_new(struct moving, 1);
+    brood__child_request__init(request);
+    request->name = g_strdup(move->name);
+    request->kind = BROOD__CHILD_REQUEST__KIND__MOVE;
+    request->node = g_strdup(move->to);
+    request->condition = g_new(Brood__Condition, 1);
+    brood__condition__init(request->condition);
+    request->condition->has_modify_index = true;
+    request->condition->modify_index = child->modify_index;
+    g_ptr_array_add(commands, command);
+    *moving = (struct moving){.name = g_strdup(move->name),
+                              .from = g_strdup(move->from),
+                              .to = g_strdup(move->to),
+                              .since_ms = now_ms};
+    g_ptr_array_add(rebalance->moving, moving);
+}
+
+static void begin_what_may(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
+                           GPtrArray *commands)
+{
+    for (GList *at = rebalance->plan.head, *next = NULL;
+         at != NULL && rebalance->moving->len < REBALANCE_IN_FLIGHT; at = next) {
+        Brood__Move *move = at->data;
+        next = at->next;
+        if (is_busy(rebalance, move->from)) continue;
+        const struct child *child = state_child(state, move->name);
+        if (child != NULL && rebalance_may_move(child) && strcmp(child->node, move->from) == 0)
+            begin(rebalance, child, move, now_ms, commands);
+        move_free(move);
+        g_queue_delete_link(&rebalance->plan, at);
+    }
+}
+
+/* False: there is nothing more to move. */
+static bool plan_anew(struct rebalance *rebalance, const struct state *state)
+{
+    struct rebalance_plan *plan =
+        rebalance_plan_new(state, rebalance->after, rebalance->tried, PLAN_MAX);
+    bool pass_over = plan->after == NULL;
+    bool any = plan->moves->len > 0 || rebalance->any;
+    while (plan->moves->len > 0) {
+        Brood__Move *move = g_ptr_array_steal_index(plan->moves, 0);
+        g_hash_table_add(rebalance->tried, g_strdup(move->name));
+        g_queue_push_tail(&rebalance->plan, move);
+    }
+    g_free(rebalance->after);
+    rebalance->after = g_steal_pointer(&plan->after);
+    rebalance->any = any && !pass_over;
+    rebalance_plan_free(plan);
+    return any || !pass_over;
+}
+
+static void add_done(const struct rebalance *rebalance, GPtrArray *commands)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_REBALANCE);
+    command->rebalance = g_new(Brood__Rebalance, 1);
+    brood__rebalance__init(command->rebalance);
+    command->rebalance->has_done = command->rebalance->has_asked_index = true;
+    command->rebalance->done = true;
+    command->rebalance->asked_index = rebalance->asked_index;
+    g_ptr_array_add(commands, command);
+}
+
+void rebalance_look(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
+                    GPtrArray *commands)
+{
+    uint64_t asked_index = state_rebalance_index(state);
+    if (asked_index != rebalance->asked_index) begin_anew(rebalance, asked_index);
+    if (asked_index == 0) return;
+    drop_what_is_over(rebalance, state, now_ms);
+    if (g_queue_is_empty(&rebalance->plan)) {
+        if (rebalance->moving->len > 0) return;
+        if (!plan_anew(rebalance, state)) {
+            add_done(rebalance, commands);
+            return;
+        }
+    }
+    begin_what_may(rebalance, state, now_ms, commands);
+}

@@ -1,0 +1,329 @@
+/* rebalance_moves.c — which children to move so that the nodes are even. */
+#include "controlplane/decide/rebalance.h"
+#include "controlplane/decide/scheduler.h"
+#include "model/arena.h"
+#include "model/limits.h"
+#include <string.h>
+
+/* How often a child with something to ask for is held against a node in one plan: some
+ * milliseconds, on the thread that everybody waits for. */
+#define LOOKS_MAX 50000
+
+struct place {
+    const struct node *node;
+    size_t children;    /* with those that are on their way to it, and as the plan has it so far */
+    GPtrArray *movable; /* const struct child *; NULL: not asked for yet */
+    guint next;         /* of these: the first that has not been looked at */
+    bool done;          /* it has none to give */
+};
+
+struct plan {
+    const struct state *state;
+    GPtrArray *places;   /* struct place *, in the order of names */
+    GHashTable *by_name; /* the same */
+    GHashTable *moved;   /* names in the plan */
+    struct rebalance_plan *result;
+    GHashTable *but; /* names that are left alone; NULL: none */
+    size_t limit, looks;
+};
+
+static void move_free(void *data)
+{
+    brood__move__free_unpacked(data, NULL);
+}
+
+static void place_free(void *data)
+{
+    struct place *place = data;
+    if (place->movable != NULL) g_ptr_array_unref(place->movable);
+    g_free(place);
+}
+
+static bool add_place(const struct node *node, void *data)
+{
+    struct plan *plan = data;
+    struct place *place = g_new0(struct place, 1);
+    place->node = node;
+    place->children = state_node_child_count(plan->state, node->name);
+    g_ptr_array_add(plan->places, place);
+    g_hash_table_insert(plan->by_name, node->name, place);
+    return true;
+}
+
+bool rebalance_is_leaving(const struct child *child)
+{
+    return child->want_down || child->handoff_index != 0;
+}
+
+/* One that is being moved counts where it goes. */
+static bool count_moving(const struct child *child, void *data)
+{
+    struct plan *plan = data;
+    struct place *goal = rebalance_is_leaving(child) && child->move_to != NULL
+                             ? g_hash_table_lookup(plan->by_name, child->move_to)
+                             : NULL;
+    if (goal == NULL) return true;
+    struct place *place = g_hash_table_lookup(plan->by_name, child->node);
+    place->children -= 1;
+    goal->children += 1;
+    return true;
+}
+
+bool rebalance_may_move(const struct child *child)
+{
+    return child->node != NULL && !rebalance_is_leaving(child) &&
+           child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           child->state == BROOD__CHILD_STATE__RUNNING &&
+           child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !child->held &&
+           child->spec->partition != BROOD__PARTITION_POLICY__HOLD;
+}
+
+static bool is_movable(const struct plan *plan, const struct child *child)
+{
+    return rebalance_may_move(child) &&
+           (plan->but == NULL || !g_hash_table_contains(plan->but, child->name));
+}
+
+struct movable {
+    const struct plan *plan;
+    GPtrArray *children;
+};
+
+static bool add_movable(const struct child *child, void *data)
+{
+    const struct movable *movable = data;
+    if (is_movable(movable->plan, child)) g_ptr_array_add(movable->children, (void *)child);
+    return true;
+}
+
+/* ------------------------------------------------------------------ one child */
+
+/* A child that is looked at, with what its spec says. */
+struct look {
+    const struct child *child;
+    const Brood__ChildSpec *spec; /* NULL: nothing about its placement */
+    Brood__Placement__Strategy strategy;
+    GHashTable *apart;
+    bool only_fit; /* evenness alone is no reason yet */
+};
+
+/* How well a place suits it: by what it asks for, then by its strategy. -1: not at all. */
+static int fitness(const struct look *look, const struct place *place)
+{
+    const char *constraint = NULL;
+    const char *refusal = state_node_refuses(place->node, look->spec, &constraint);
+    if (refusal != NULL && constraint != NULL) return -1;
+    return (int)scheduler_preferred(place->node, look->spec);
+}
+
+static bool is_open(const struct plan *plan, const struct look *look, const struct place *place)
+{
+    const char *node = place->node->name;
+    if (state_node_refuses(place->node, look->spec, NULL) != NULL ||
+        place->children >= LIMIT_NODE_CHILDREN ||
+        state_node_penalty(plan->state, node, look->child->name, state_at_ms(plan->state)) > 0) {
+        return false;
+    }
+    if (look->apart == NULL) return true;
+    if (g_hash_table_contains(look->apart, node)) return false;
+    for (guint i = 0; i < plan->result->moves->len; i++) { /* who is to come there */
+        const Brood__Move *move = g_ptr_array_index(plan->result->moves, i);
+        const struct child *other = state_child(plan->state, move->name);
+        if (strcmp(move->to, node) != 0) continue;
+        for (size_t j = 0; j < look->spec->placement->n_apart_from; j++)
+            if (apart_names(look->spec->placement->apart_from[j], other)) return false;
+    }
+    return true;
+}
+
+/* children ÷ weight of `a` against those of `b`, with so many more on each: < 0, 0, > 0. */
+static int compare_load(const struct place *a, size_t more_a, const struct place *b, size_t more_b)
+{
+    uint64_t left = (uint64_t)(a->children + more_a) * b->node->weight;
+    uint64_t right = (uint64_t)(b->children + more_b) * a->node->weight;
+    return left < right ? -1 : left > right;
+}
+
+/* Is `to` clearly better than `from`, where it is? Each such move brings the whole nearer to an
+ * end. */
+static bool improves(const struct look *look, const struct place *from, const struct place *to)
+{
+    int was = fitness(look, from), would_be = fitness(look, to);
+    if (would_be != was) return would_be > was;
+    switch (look->strategy) {
+    case BROOD__PLACEMENT__STRATEGY__RING:
+        return scheduler_ring_score(look->child->name, to->node) >
+               scheduler_ring_score(look->child->name, from->node);
+    case BROOD__PLACEMENT__STRATEGY__BINPACK: return compare_load(to, 0, from, 0) > 0;
+    default: return !look->only_fit && compare_load(from, 0, to, 1) > 0;
+    }
+}
+
+static bool is_better(const struct look *look, const struct place *a, const struct place *b)
+{
+    int left = fitness(look, a), right = fitness(look, b);
+    if (left != right) return left > right;
+    switch (look->strategy) {
+    case BROOD__PLACEMENT__STRATEGY__RING:
+        return scheduler_ring_score(look->child->name, a->node) >
+               scheduler_ring_score(look->child->name, b->node);
+    case BROOD__PLACEMENT__STRATEGY__BINPACK: return compare_load(a, 0, b, 0) > 0;
+    default: return compare_load(a, 1, b, 1) < 0;
+    }
+}
+
+static struct place *find_target(const struct plan *plan, const struct look *look,
+                                 const struct place *from)
+{
+    struct place *best = NULL;
+    for (guint i = 0; i < plan->places->len; i++) {
+        struct place *place = g_ptr_array_index(plan->places, i);
+        if (place == from || !improves(look, from, place) || !is_open(plan, look, place)) continue;
+        if (best == NULL || is_better(look, place, best)) best = place;
+    }
+    return best;
+}
+
+static void add_move(struct plan *plan, const struct child *child, struct place *from,
+                     struct place *to)
+{
+    Brood__Move *move = g_new(Brood__Move, 1);
+    brood__move__init(move);
+    move->name = g_strdup(child->name);
+    move->from = g_strdup(from->node->name);
+    move->to = g_strdup(to->node->name);
+    g_ptr_array_add(plan->result->moves, move);
+    from->children -= 1;
+    to->children += 1;
+    g_hash_table_add(plan->moved, child->name);
+}
+
+/* True when a move was found for it. */
+static bool try_child(struct plan *plan, const struct child *child, struct place *from,
+                      bool only_fit)
+{
+    struct arena arena;
+    struct look look = {.child = child, .only_fit = only_fit};
+    if (g_hash_table_contains(plan->moved, child->name)) return false;
+    arena_begin(&arena);
+    if (child->spec->constrained) {
+        look.spec = spec_unpack_in(child->spec, &arena.allocator);
+        if (look.spec->placement != NULL) look.strategy = look.spec->placement->strategy;
+    }
+    if (child->spec->apart) look.apart = state_apart_nodes(plan->state, child->name, look.spec);
+    struct place *to = find_target(plan, &look, from);
+    if (to != NULL) add_move(plan, child, from, to);
+    if (look.apart != NULL) g_hash_table_unref(look.apart);
+    arena_end(&arena);
+    return to != NULL;
+}
+
+/* ------------------------------------------------------------------ all of them */
+
+static bool is_full(const struct plan *plan)
+{
+    return plan->result->moves->len >= plan->limit;
+}
+
+/* Those that ask for something go where that is. */
+static bool visit_choosy(const struct child *child, void *data)
+{
+    struct plan *plan = data;
+    if (!child->spec->constrained || !is_movable(plan, child)) return true;
+    try_child(plan, child, g_hash_table_lookup(plan->by_name, child->node), true);
+    plan->looks += plan->places->len;
+    if (plan->looks < LOOKS_MAX && !is_full(plan)) return true;
+    plan->result->after = g_strdup(child->name);
+    return false;
+}
+
+static struct place *find_fullest(const struct plan *plan)
+{
+    struct place *fullest = NULL;
+    for (guint i = 0; i < plan->places->len; i++) {
+        struct place *place = g_ptr_array_index(plan->places, i);
+        if (place->done) continue;
+        if (fullest == NULL || compare_load(place, 0, fullest, 0) > 0) fullest = place;
+    }
+    return fullest;
+}
+
+static bool has_failed(const struct plan *plan, const struct child *child)
+{
+    for (guint i = 0; i < plan->places->len; i++) {
+        const struct place *place = g_ptr_array_index(plan->places, i);
+        if (state_node_penalty(plan->state, place->node->name, child->name,
+                               state_at_ms(plan->state)) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* One child off a node; false when it has none to give. */
+static bool give_one(struct plan *plan, struct place *place)
+{
+    if (place->movable == NULL) {
+        place->movable = g_ptr_array_new();
+        struct movable movable = {.plan = plan, .children = place->movable};
+        state_each_assigned(plan->state, place->node->name, 0, add_movable, &movable);
+    }
+    while (place->next < place->movable->len) {
+        const struct child *child = g_ptr_array_index(place->movable, place->next++);
+        bool choosy = child->spec->constrained;
+        if (g_hash_table_contains(plan->moved, child->name)) continue;
+        if (choosy && plan->looks >= LOOKS_MAX) {
+            plan->result->cut_short = true;
+            continue;
+        }
+        if (choosy) plan->looks += plan->places->len;
+        if (try_child(plan, child, place, false)) return true;
+        /* What keeps an ordinary one from a node keeps others too, unless it failed there. */
+        if (!choosy && !has_failed(plan, child)) return false;
+    }
+    return false;
+}
+
+static void even_out(struct plan *plan)
+{
+    for (;;) {
+        struct place *place = find_fullest(plan);
+        if (place == NULL) return;
+        if (is_full(plan)) {
+            plan->result->cut_short = true;
+            return;
+        }
+        place->done = !give_one(plan, place);
+    }
+}
+
+struct rebalance_plan *rebalance_plan_new(const struct state *state, const char *after,
+                                          GHashTable *but, size_t limit)
+{
+    struct plan plan = {.state = state, .but = but, .limit = MIN(limit, LIMIT_REBALANCE_MOVES)};
+    plan.result = g_new0(struct rebalance_plan, 1);
+    plan.result->moves = g_ptr_array_new_with_free_func(move_free);
+    plan.places = g_ptr_array_new_with_free_func(place_free);
+    plan.by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    plan.moved = g_hash_table_new(g_str_hash, g_str_equal);
+    state_each_node(state, NULL, add_place, &plan);
+    for (guint i = 0; i < plan.places->len; i++) {
+        const struct place *place = g_ptr_array_index(plan.places, i);
+        state_each_assigned(state, place->node->name, state_rebalance_index(state), count_moving,
+                            &plan);
+    }
+    state_each_child(state, after, visit_choosy, &plan);
+    if (plan.result->after == NULL) even_out(&plan);
+    g_ptr_array_unref(plan.places);
+    g_hash_table_unref(plan.by_name);
+    g_hash_table_unref(plan.moved);
+    return plan.result;
+}
+
+void rebalance_plan_free(struct rebalance_plan *plan)
+{
+    if (plan == NULL) return;
+    g_ptr_array_unref(plan->moves);
+    g_free(plan->after);
+    g_free(plan);
+}

@@ -1,0 +1,481 @@
+#include "controlplane/decide/reconciler.h"
+#include "controlplane/decide/brake.h"
+#include "controlplane/decide/scheduler.h"
+#include "model/limits.h"
+#include "raft_fsm/era.h"
+#include <string.h>
+
+/* So many children that fit nowhere are all looked at again whenever a place may be free; more of
+ * them, once a second. */
+#define LOOKED_AT_ONCE 64
+#define LOOK_AGAIN_MS 1000
+
+struct due {
+    uint64_t at_ms;
+    char *name;
+};
+
+struct reconciler {
+    GHashTable *listed;   /* names on the work list */
+    GQueue list;          /* the same, oldest first; keys of `listed` */
+    GTree *due;           /* struct due → itself: children that wait for a time */
+    GHashTable *due_of;   /* name → its struct due */
+    GHashTable *unplaced; /* names that fitted nowhere: looked at again when a node changes, or a
+                             place may be free */
+    bool freed;           /* one may be, and they were too many to be looked at */
+    uint64_t looked_ms;   /* when they last were for that */
+    GPtrArray *reasons;   /* Brood__Assign__Item *: why they fit nowhere, not yet said */
+    GHashTable *lost;     /* node → when it was called lost (uint64_t *), for one lease */
+    struct brake brake;
+};
+
+static int compare_due(const void *a, const void *b, void *data)
+{
+    const struct due *left = a, *right = b;
+    (void)data;
+    if (left->at_ms != right->at_ms) return left->at_ms < right->at_ms ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+static void due_free(void *data)
+{
+    struct due *due = data;
+    g_free(due->name);
+    g_free(due);
+}
+
+static void item_free(void *item)
+{
+    protobuf_c_message_free_unpacked(item, NULL);
+}
+
+struct reconciler *reconciler_new(void)
+{
+    struct reconciler *reconciler = g_new0(struct reconciler, 1);
+    reconciler->listed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    reconciler->due = g_tree_new_full(compare_due, NULL, due_free, NULL);
+    reconciler->due_of = g_hash_table_new(g_str_hash, g_str_equal);
+    reconciler->unplaced = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    reconciler->reasons = g_ptr_array_new_with_free_func(item_free);
+    reconciler->lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    g_queue_init(&reconciler->list);
+    return reconciler;
+}
+
+void reconciler_free(struct reconciler *reconciler)
+{
+    if (reconciler == NULL) return;
+    g_queue_clear(&reconciler->list);
+    g_hash_table_unref(reconciler->listed);
+    g_hash_table_unref(reconciler->due_of);
+    g_tree_unref(reconciler->due);
+    g_hash_table_unref(reconciler->unplaced);
+    g_ptr_array_unref(reconciler->reasons);
+    g_hash_table_unref(reconciler->lost);
+    g_free(reconciler);
+}
+
+/* ------------------------------------------------------------ the work list */
+
+static void list_child(struct reconciler *reconciler, const char *name)
+{
+    if (g_hash_table_contains(reconciler->listed, name)) return;
+    char *key = g_strdup(name);
+    g_hash_table_add(reconciler->listed, key);
+    g_queue_push_tail(&reconciler->list, key);
+}
+
+static void forget_due(struct reconciler *reconciler, const char *name)
+{
+    struct due *due = g_hash_table_lookup(reconciler->due_of, name);
+    if (due == NULL) return;
+    g_hash_table_remove(reconciler->due_of, name);
+    g_tree_remove(reconciler->due, due);
+}
+
+static void set_due(struct reconciler *reconciler, const char *name, uint64_t at_ms)
+{
+    forget_due(reconciler, name);
+    struct due *due = g_new(struct due, 1);
+    due->at_ms = at_ms;
+    due->name = g_strdup(name);
+    g_tree_insert(reconciler->due, due, due);
+    g_hash_table_insert(reconciler->due_of, due->name, due);
+}
+
+static bool wants_placement(const struct child *child)
+{
+    return child->node == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           child->ended_at_ms == 0 && child->turn != TURN_WAITS;
+}
+
+/* When the record of an ended child goes; 0: it stays. */
+static uint64_t forget_at_ms(const struct child *child)
+{
+    bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
+                    (child->state == BROOD__CHILD_STATE__FAILED &&
+                     child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY);
+    if (child->ended_at_ms == 0 || child->node != NULL || !for_good) return 0;
+    return child->ended_at_ms + (uint64_t)child->spec->retain_ms;
+}
+
+static bool rebuild_child(const struct child *child, void *data)
+{
+    if (wants_placement(child) || forget_at_ms(child) != 0) list_child(data, child->name);
+    return true;
+}
+
+void reconciler_rebuild(struct reconciler *reconciler, const struct state *state)
+{
+    g_queue_clear(&reconciler->list);
+    g_hash_table_remove_all(reconciler->listed);
+    g_hash_table_remove_all(reconciler->unplaced);
+    g_ptr_array_set_size(reconciler->reasons, 0);
+    g_hash_table_remove_all(reconciler->due_of);
+    g_tree_remove_all(reconciler->due);
+    state_each_child(state, NULL, rebuild_child, reconciler);
+}
+
+static void list_unplaced(struct reconciler *reconciler)
+{
+    GHashTableIter iterator;
+    void *name;
+    g_hash_table_iter_init(&iterator, reconciler->unplaced);
+    while (g_hash_table_iter_next(&iterator, &name, NULL))
+        list_child(reconciler, name);
+}
+
+/* A child leaves a node, or what others keep apart from. */
+static bool may_free_a_place(const struct event *event)
+{
+    if (event->previous_node == NULL) return false;
+    return event->node == NULL || strcmp(event->type, "group_left") == 0 ||
+           strcmp(event->type, "updated") == 0;
+}
+
+void reconciler_observe(struct reconciler *reconciler, const struct event *event)
+{
+    if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
+        /* A child that has a node is the agent's business; one without may need a place, or may
+         * have ended. */
+        if (event->node == NULL || g_hash_table_contains(reconciler->due_of, event->name))
+            list_child(reconciler, event->name);
+        guint waiting = g_hash_table_size(reconciler->unplaced);
+        if (waiting == 0 || !may_free_a_place(event)) return;
+        if (waiting <= LOOKED_AT_ONCE) list_unplaced(reconciler);
+        else reconciler->freed = true;
+    } else if (event->topic == BROOD__EVENT__TOPIC__NODE ||
+               event->topic == BROOD__EVENT__TOPIC__CLUSTER) {
+        list_unplaced(reconciler);
+    }
+}
+
+void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *command)
+{
+    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN)
+        for (size_t i = 0; i < command->assign->n_items; i++)
+            list_child(reconciler, command->assign->items[i]->name);
+    else if (command->kind_case == BROOD__COMMAND__KIND_FORGET)
+        for (size_t i = 0; i < command->forget->n_items; i++)
+            list_child(reconciler, command->forget->items[i]->name);
+}
+
+/* --------------------------------------------------------------- decisions */
+
+struct round {
+    struct reconciler *reconciler;
+    const struct state *state;
+    uint64_t at_ms;
+    struct scheduler *scheduler; /* made when the first child wants a place */
+    GPtrArray *assign, *forget;
+};
+
+/* It ran on a node that was lost: to place it is to move it. */
+static bool is_held_back(const struct reconciler *reconciler, const struct child *child)
+{
+    return reconciler->brake.until_ms != 0 &&
+           (child->failure == BROOD__CHILD_STATUS__FAILURE__FENCED ||
+            child->failure == BROOD__CHILD_STATUS__FAILURE__LOST);
+}
+
+static const struct node *choose(struct round *round, const struct child *child, char *reason,
+                                 size_t reason_size)
+{
+    if (is_held_back(round->reconciler, child)) {
+        g_strlcpy(reason,
+                  "more than half of the nodes are lost: nothing is moved until they return, for "
+                  "a minute at most",
+                  reason_size);
+        return NULL;
+    }
+    if (!state_may_place(round->state, child, reason, reason_size)) return NULL;
+    if (round->scheduler == NULL) round->scheduler = scheduler_new(round->state);
+    return scheduler_choose(round->scheduler, child, reason, reason_size);
+}
+
+static void decide_placement(struct round *round, const struct child *child)
+{
+    char reason[256];
+    /* No wait is longer than this: a later time is of a clock that was set back, or ran ahead on
+     * another server. */
+    bool sound = child->not_before_ms <= round->at_ms + LIMIT_RESTART_WAIT_MS;
+    /* A wait that was over once does not begin again when a clock is set back. */
+    bool waits = child->state == BROOD__CHILD_STATE__BACKOFF;
+    if (waits && child->not_before_ms > round->at_ms && sound) {
+        set_due(round->reconciler, child->name, child->not_before_ms);
+        return;
+    }
+    const struct node *node = choose(round, child, reason, sizeof reason);
+    if (node == NULL) {
+        g_hash_table_add(round->reconciler->unplaced, g_strdup(child->name));
+        if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
+            return;
+    }
+    Brood__Assign__Item *item = g_new(Brood__Assign__Item, 1);
+    brood__assign__item__init(item);
+    item->name = g_strdup(child->name);
+    item->generation = child->generation;
+    item->decided_at = child->modify_index;
+    if (node != NULL) {
+        item->node = g_strdup(node->name);
+        item->has_session = true;
+        item->session = node->session;
+    } else {
+        item->reason = g_strdup(reason);
+    }
+    g_ptr_array_add(node != NULL ? round->assign : round->reconciler->reasons, item);
+}
+
+static void decide_forget(struct round *round, const struct child *child, uint64_t at_ms)
+{
+    if (at_ms > round->at_ms) {
+        set_due(round->reconciler, child->name, at_ms);
+        return;
+    }
+    Brood__Forget__Item *item = g_new(Brood__Forget__Item, 1);
+    brood__forget__item__init(item);
+    item->name = g_strdup(child->name);
+    item->modify_index = child->modify_index;
+    g_ptr_array_add(round->forget, item);
+}
+
+static void decide(struct round *round, const char *name)
+{
+    const struct child *child = state_child(round->state, name);
+    g_hash_table_remove(round->reconciler->unplaced, name);
+    forget_due(round->reconciler, name);
+    if (child == NULL) return;
+    if (wants_placement(child)) decide_placement(round, child);
+    else if (forget_at_ms(child) != 0) decide_forget(round, child, forget_at_ms(child));
+}
+
+static Brood__Command *command_new(void)
+{
+    Brood__Command *command = g_new(Brood__Command, 1);
+    brood__command__init(command);
+    return command;
+}
+
+/* Hands the pointers of `items` over to a message; NULL where there are none. */
+static void *take_items(GPtrArray *items, size_t *count)
+{
+    *count = items->len;
+    return g_ptr_array_free(items, FALSE);
+}
+
+static void add_assign(GPtrArray *items, GPtrArray *commands)
+{
+    Brood__Command *command = command_new();
+    command->kind_case = BROOD__COMMAND__KIND_ASSIGN;
+    command->assign = g_new(Brood__Assign, 1);
+    brood__assign__init(command->assign);
+    command->assign->items = take_items(items, &command->assign->n_items);
+    g_ptr_array_add(commands, command);
+}
+
+static void add_commands(struct round *round, GPtrArray *commands)
+{
+    if (round->assign->len > 0) add_assign(round->assign, commands);
+    else g_ptr_array_unref(round->assign);
+    if (round->forget->len > 0) {
+        Brood__Command *command = command_new();
+        command->kind_case = BROOD__COMMAND__KIND_FORGET;
+        command->forget = g_new(Brood__Forget, 1);
+        brood__forget__init(command->forget);
+        command->forget->items = take_items(round->forget, &command->forget->n_items);
+        g_ptr_array_add(commands, command);
+    } else {
+        g_ptr_array_unref(round->forget);
+    }
+}
+
+void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands)
+{
+    if (reconciler->reasons->len == 0) return;
+    add_assign(reconciler->reasons, commands);
+    reconciler->reasons = g_ptr_array_new_with_free_func(item_free);
+}
+
+static void list_what_is_due(struct reconciler *reconciler, uint64_t at_ms)
+{
+    for (;;) {
+        GTreeNode *first = g_tree_node_first(reconciler->due);
+        struct due *due = first != NULL ? g_tree_node_key(first) : NULL;
+        if (due == NULL || due->at_ms > at_ms) return;
+        list_child(reconciler, due->name);
+        forget_due(reconciler, due->name);
+    }
+}
+
+void reconciler_step(struct reconciler *reconciler, const struct state *state, uint64_t at_ms,
+                     bool (*is_time_up)(void *data), void *data, GPtrArray *commands)
+{
+    list_what_is_due(reconciler, at_ms);
+    if (g_queue_is_empty(&reconciler->list)) return;
+    struct round round = {.reconciler = reconciler,
+                          .state = state,
+                          .at_ms = at_ms,
+                          .assign = g_ptr_array_new(),
+                          .forget = g_ptr_array_new()};
+    do {
+        const char *name = g_queue_pop_head(&reconciler->list);
+        decide(&round, name);
+        g_hash_table_remove(reconciler->listed, name); /* frees the name */
+    } while (!g_queue_is_empty(&reconciler->list) && (is_time_up == NULL || !is_time_up(data)));
+    scheduler_free(round.scheduler);
+    add_commands(&round, commands);
+}
+
+/* ------------------------------------------------------------------- nodes */
+
+struct watch {
+    struct reconciler *reconciler;
+    const struct state *state;
+    uint64_t now_ms;
+    bool held;
+    struct brake_count count;
+    GPtrArray *commands;
+};
+
+/* The node, when it counts as alive and this is its session's lease. */
+static const struct node *find_alive(const struct watch *watch, const char *name, uint64_t session)
+{
+    const struct node *node = state_node(watch->state, name);
+    bool alive = node != NULL && node->session == session &&
+                 node->state != BROOD__NODE_STATE__NODE_LOST &&
+                 node->state != BROOD__NODE_STATE__NODE_LEFT;
+    return alive ? node : NULL;
+}
+
+static void count_lease(const char *name, uint64_t session, enum lease_state lease, void *data)
+{
+    struct watch *watch = data;
+    if (find_alive(watch, name, session) == NULL) return;
+    watch->count.nodes += 1;
+    watch->count.missing += lease != LEASE_RUNS;
+    watch->count.over += lease == LEASE_OVER;
+}
+
+/* Those that were lost within the last lease, and have not come back. */
+static void count_lost(struct watch *watch, uint64_t lease_ms)
+{
+    GHashTableIter iterator;
+    void *name, *at_ms;
+    g_hash_table_iter_init(&iterator, watch->reconciler->lost);
+    while (g_hash_table_iter_next(&iterator, &name, &at_ms)) {
+        const struct node *node = state_node(watch->state, name);
+        bool is_recent = *(uint64_t *)at_ms + lease_ms > watch->now_ms;
+        if (!is_recent || node == NULL || node->state == BROOD__NODE_STATE__NODE_LEFT) {
+            g_hash_table_iter_remove(&iterator);
+        } else if (node->state == BROOD__NODE_STATE__NODE_LOST) {
+            watch->count.nodes += 1;
+            watch->count.missing += 1;
+        }
+    }
+}
+
+static void watch_lease(const char *name, uint64_t session, enum lease_state lease, void *data)
+{
+    const struct watch *watch = data;
+    const struct node *node = find_alive(watch, name, session);
+    Brood__NodeChange__Kind kind;
+    if (node == NULL) return;
+    if (lease == LEASE_OVER && !watch->held) {
+        kind = BROOD__NODE_CHANGE__KIND__LOST;
+        uint64_t *lost_ms = g_new(uint64_t, 1);
+        *lost_ms = watch->now_ms;
+        g_hash_table_insert(watch->reconciler->lost, g_strdup(name), lost_ms);
+    } else if (lease != LEASE_RUNS && node->state == BROOD__NODE_STATE__NODE_READY) {
+        kind = BROOD__NODE_CHANGE__KIND__SILENT;
+    } else if (lease == LEASE_RUNS && node->state == BROOD__NODE_STATE__NODE_SILENT &&
+               !state_node_is_awaited(watch->state, node)) {
+        kind = BROOD__NODE_CHANGE__KIND__HEARD;
+    } else {
+        return;
+    }
+    Brood__Command *command = command_new();
+    command->kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
+    command->node_change = g_new(Brood__NodeChange, 1);
+    brood__node_change__init(command->node_change);
+    command->node_change->name = g_strdup(name);
+    command->node_change->kind = kind;
+    command->node_change->has_session = true;
+    command->node_change->session = session;
+    g_ptr_array_add(watch->commands, command);
+}
+
+void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *state,
+                            struct leases *leases, uint64_t now_ms, GPtrArray *commands)
+{
+    struct watch watch = {
+        .reconciler = reconciler, .state = state, .now_ms = now_ms, .commands = commands};
+    leases_look(leases, now_ms, count_lease, &watch);
+    count_lost(&watch, (uint64_t)state_settings(state).lease_ms);
+    bool was_held = reconciler->brake.until_ms != 0;
+    watch.held = brake_look(&reconciler->brake, now_ms, &watch.count);
+    leases_look(leases, now_ms, watch_lease, &watch);
+    bool look_again = reconciler->freed && now_ms >= reconciler->looked_ms + LOOK_AGAIN_MS;
+    if (look_again) {
+        reconciler->freed = false;
+        reconciler->looked_ms = now_ms;
+    }
+    if (look_again || (was_held && !watch.held)) list_unplaced(reconciler);
+}
+
+/* --------------------------------------------------------------- questions */
+
+uint64_t reconciler_held_until_ms(const struct reconciler *reconciler)
+{
+    return reconciler->brake.until_ms;
+}
+
+bool reconciler_has_work(const struct reconciler *reconciler)
+{
+    return !g_queue_is_empty((GQueue *)&reconciler->list);
+}
+
+uint64_t reconciler_deadline_ms(const struct reconciler *reconciler)
+{
+    GTreeNode *first = g_tree_node_first(reconciler->due);
+    return first != NULL ? ((const struct due *)g_tree_node_key(first))->at_ms : UINT64_MAX;
+}
+
+static int compare_strings(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+GPtrArray *reconciler_work(const struct reconciler *reconciler)
+{
+    GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
+    for (const GList *at = reconciler->list.head; at != NULL; at = at->next)
+        g_ptr_array_add(names, g_strdup(at->data));
+    for (GTreeNode *at = g_tree_node_first(reconciler->due); at != NULL;
+         at = g_tree_node_next(at)) {
+        const struct due *due = g_tree_node_key(at);
+        if (!g_hash_table_contains(reconciler->listed, due->name))
+            g_ptr_array_add(names, g_strdup(due->name));
+    }
+    g_ptr_array_sort(names, compare_strings);
+    return names;
+}

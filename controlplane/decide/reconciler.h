@@ -1,0 +1,53 @@
+/* reconciler.h — work list + state + leases + now → commands to propose. Pure.
+ *
+ * Cost follows what changed: children are looked at because an event named them, or because a time
+ * that they wait for has come. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_RECONCILER_H
+#define BROOD_CONTROLPLANE_DECIDE_RECONCILER_H
+
+#include "controlplane/decide/leases.h"
+#include "raft_fsm/state.h"
+
+struct reconciler;
+struct reconciler *reconciler_new(void);
+void reconciler_free(struct reconciler *reconciler);
+
+/* Puts on the work list whatever may need work in this state: after an election or a restore.
+ * O(state). */
+void reconciler_rebuild(struct reconciler *reconciler, const struct state *state);
+/* Puts on it what an event concerns. */
+void reconciler_observe(struct reconciler *reconciler, const struct event *event);
+/* Puts children on it again whose placement was proposed, and may have been refused as decided on
+ * old news. */
+void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *command);
+
+/* Decides about the children of the work list, and what has become due by `at_ms` (the state's kind
+ * of time: milliseconds since 1970), until the list is empty or `is_time_up`, which is asked after
+ * each child; NULL: it never is. What a child costs grows with the nodes, so only the caller's
+ * clock can bound a round. Appends commands (Brood__Command *, to be freed with
+ * brood__command__free_unpacked). */
+void reconciler_step(struct reconciler *reconciler, const struct state *state, uint64_t at_ms,
+                     bool (*is_time_up)(void *data), void *data, GPtrArray *commands);
+
+/* Why children that were looked at fit nowhere, as one command; none when there is nothing to say.
+ * Kept apart from the placements, because it may wait a little: said for each child by itself it
+ * would stand in the way of the next write. */
+void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands);
+
+/* What the leases say of nodes, as commands: silent, heard again, lost. While the brake holds
+ * (brake.h) no node is called lost, and no child of a lost one is placed. `now_ms` is
+ * CLOCK_BOOTTIME. */
+void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *state,
+                            struct leases *leases, uint64_t now_ms, GPtrArray *commands);
+/* Until when moves are held, as far as is known; 0: they are not. */
+uint64_t reconciler_held_until_ms(const struct reconciler *reconciler);
+
+/* The names on the work list and those that wait for a time, sorted; for tests, which compare a
+ * rebuilt one with a kept one. */
+GPtrArray *reconciler_work(const struct reconciler *reconciler);
+/* Is there anything on the work list now? */
+bool reconciler_has_work(const struct reconciler *reconciler);
+/* When the next time comes that a child waits for (of at_ms); UINT64_MAX: none. */
+uint64_t reconciler_deadline_ms(const struct reconciler *reconciler);
+
+#endif

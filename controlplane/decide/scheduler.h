@@ -1,0 +1,31 @@
+/* scheduler.h — one child → the best node, or why none fits. Pure. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_SCHEDULER_H
+#define BROOD_CONTROLPLANE_DECIDE_SCHEDULER_H
+
+#include "raft_fsm/state.h"
+
+/* The nodes as one round of decisions sees them: counts grow with each choice, so that many
+ * children decided together are spread as if they had come one by one. Borrows the state, which
+ * must not change meanwhile. Making one costs O(nodes), a choice too. */
+struct scheduler;
+struct scheduler *scheduler_new(const struct state *state);
+void scheduler_free(struct scheduler *scheduler);
+
+/* Chooses in this order: where a move asks for; never where the child is moved away from, unless
+ * nothing else fits; where it failed least lately (penalties.h); where it ran last (not on a ring);
+ * most of placement.prefer; what the strategy says (see brood.proto; counts are divided by the
+ * nodes' weights); first by name. NULL when no node fits; `reason` (size at least 256) then counts
+ * the nodes refused per reason. The child must live as long as the scheduler. */
+const struct node *scheduler_choose(struct scheduler *scheduler, const struct child *child,
+                                    char *reason, size_t reason_size);
+
+/* What scheduler_choose would do now, and why not each other node; nothing is chosen. The caller
+ * frees it with brood__placing__free_unpacked. */
+Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child *child);
+
+/* How well a node suits a name on a ring; the highest has it. */
+double scheduler_ring_score(const char *name, const struct node *node);
+/* How many of placement.prefer hold on the node; `spec` NULL: 0. */
+unsigned scheduler_preferred(const struct node *node, const Brood__ChildSpec *spec);
+
+#endif

@@ -1,0 +1,89 @@
+/* waiters.h — readers that wait for something to happen, and which of them to wake.
+ *
+ * A waiter says what it is interested in and up to which revision it has seen it. Events, a new
+ * revision or the time are brought in; the waiters to wake come out, and are then no longer in the
+ * table. Pure; one thread. The cost of an event follows from how many wait for its name and for
+ * lists, not from how many wait. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_WAITERS_H
+#define BROOD_CONTROLPLANE_DECIDE_WAITERS_H
+
+#include "raft_fsm/events.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+enum waiter_kind {
+    WAITER_TIME,        /* for nothing but its deadline */
+    WAITER_REVISION,    /* until the state has reached `after` */
+    WAITER_CHILD,       /* anything about the child `name`, or what is registered under it */
+    WAITER_NODE,        /* about the node `name`, how many children it has among it */
+    WAITER_SUPERVISOR,  /* about the supervisor `name`, its counts among it */
+    WAITER_ASSIGNMENTS, /* what the node `name` is to run */
+    WAITER_CHILDREN,    /* a list of children: the filters below */
+    WAITER_NODES,       /* the list of nodes */
+    WAITER_SUPERVISORS, /* the list of supervisors */
+    WAITER_CLUSTER,     /* the cluster's settings and members */
+    WAITER_EVENTS,      /* any event of `topics` (and of `name`, where it is set) */
+};
+
+/* Strings are borrowed for as long as the waiter is in a table. */
+struct waiter_interest {
+    enum waiter_kind kind;
+    const char *name;
+    /* Filters of WAITER_CHILDREN; all that are set must hold before or after the event. */
+    const char *supervisor, *prefix, *node, *group;
+    int state;       /* Brood__ChildState, -1: any */
+    unsigned topics; /* bit 1 << Brood__Event__Topic */
+};
+
+/* The groups of the child that an event is about; `known` false: they could not be told, so that
+ * every group may be concerned. */
+struct waiter_groups {
+    bool known;
+    const char *const *names;
+    size_t count;
+};
+
+/* Does the event change what an interest shows? */
+bool waiter_interest_matches(const struct waiter_interest *interest, const struct event *event,
+                             const struct waiter_groups *groups);
+
+struct waiter {
+    struct waiter_interest interest;
+    uint64_t after; /* events up to this index are known already; WAITER_REVISION: the revision
+                       waited for */
+    uint64_t deadline_ms; /* on the caller's clock; UINT64_MAX: none */
+    void *data;           /* the caller's */
+    /* Private to waiters.c. */
+    struct waiter *previous, *next;
+    uint64_t number;
+    bool added;
+};
+
+struct waiters;
+struct waiters *waiters_new(void);
+/* There must be none left in it. */
+void waiters_free(struct waiters *waiters);
+
+/* The waiter is the caller's, and stays where it is until it has been woken or removed. */
+void waiters_add(struct waiters *waiters, struct waiter *waiter);
+/* Nothing happens when it is not in the table. */
+void waiters_remove(struct waiters *waiters, struct waiter *waiter);
+size_t waiters_count(const struct waiters *waiters);
+/* Does anyone wait for a group, so that an event's groups are worth being looked up? */
+bool waiters_want_groups(const struct waiters *waiters);
+
+/* Each appends the waiters to wake to `woken`, in the order in which they came, and takes them out
+ * of the table. */
+void waiters_wake_event(struct waiters *waiters, const struct event *event,
+                        const struct waiter_groups *groups, GPtrArray *woken);
+/* All of a kind: what they show has changed in a way that no event tells. */
+void waiters_wake_kind(struct waiters *waiters, enum waiter_kind kind, GPtrArray *woken);
+void waiters_wake_revision(struct waiters *waiters, uint64_t revision, GPtrArray *woken);
+void waiters_wake_due(struct waiters *waiters, uint64_t now_ms, GPtrArray *woken);
+void waiters_wake_all(struct waiters *waiters, GPtrArray *woken);
+
+/* When the next one is due; UINT64_MAX: none. */
+uint64_t waiters_deadline_ms(const struct waiters *waiters);
+
+#endif

@@ -1,0 +1,49 @@
+/* guard_switch.h — each countermeasure against libraft asks here whether it stands. In the
+ * program it always does: the question is answered by the compiler. Only test programs are built
+ * with BROOD_GUARD_REMOVABLE: there the environment variable BROOD_TEST_WITHOUT_GUARD takes one of
+ * them out, or "all", and the hazard's own tests must fail then (tests/guard_removed).
+ *
+ * The numbers are those of docs/decisions/0002-libraft-guarded.md. */
+#ifndef BROOD_CONTROLPLANE_GUARD_SWITCH_H
+#define BROOD_CONTROLPLANE_GUARD_SWITCH_H
+
+#include <stdbool.h>
+
+#define RAFT_GUARD_HAZARDS(each)                                                                   \
+    each(H1) each(H2) each(H3) each(H4) each(H5) each(H6) each(H7) each(H8) each(H9) each(H10)     \
+        each(H11) each(H13) each(H14) each(H15) each(H16) each(H17) each(H18) each(H19) each(H20)  \
+            each(H21) each(H22) each(H23)
+
+enum raft_guard_hazard {
+    RAFT_GUARD_H1,  /* a command whose length is no multiple of 8 is lost at a restart */
+    RAFT_GUARD_H2,  /* after a failed write replicas diverge */
+    RAFT_GUARD_H3,  /* entries of older terms are committed by counting copies */
+    RAFT_GUARD_H4,  /* nothing is committed while writes keep coming */
+    RAFT_GUARD_H5,  /* a failed installation of a snapshot is acknowledged later */
+    RAFT_GUARD_H6,  /* closing a leader with several writes pending crashes */
+    RAFT_GUARD_H7,  /* a write that ends after an election is told to the wrong leader */
+    RAFT_GUARD_H8,  /* a peer that takes nothing fills the leader's memory */
+    RAFT_GUARD_H9,  /* whoever connects crashes a server, or moves its term */
+    RAFT_GUARD_H10, /* a configuration that nobody committed lives on */
+    RAFT_GUARD_H11, /* the deletion of entries is forgotten while a snapshot is written */
+    RAFT_GUARD_H13, /* a write of an earlier leadership commits by itself */
+    RAFT_GUARD_H14, /* a left-over tail is acknowledged, though nobody compared it */
+    RAFT_GUARD_H15, /* a follower whose log begins after the snapshot is never helped */
+    RAFT_GUARD_H16, /* a leader whose disk hangs leads on, and commits nothing */
+    RAFT_GUARD_H17, /* an entry that was deleted while it was written comes back: a crash */
+    RAFT_GUARD_H18, /* the whole log is appended behind a snapshot's */
+    RAFT_GUARD_H19, /* new members that are stored during an election are never heeded */
+    RAFT_GUARD_H20, /* who is installing a snapshot is elected by the members before it */
+    RAFT_GUARD_H21, /* closing while the log is shortened crashes */
+    RAFT_GUARD_H22, /* who makes a snapshot drops the leader's, and waits long for the next */
+    RAFT_GUARD_H23, /* who hands over votes twice in a term */
+    RAFT_GUARD_HAZARD_COUNT
+};
+
+#ifdef BROOD_GUARD_REMOVABLE
+bool raft_guard_stands(enum raft_guard_hazard hazard);
+#else
+#define raft_guard_stands(hazard) ((void)(hazard), true)
+#endif
+
+#endif

@@ -1,0 +1,301 @@
+/* peer_connection.c — one connection's handles, and how bytes are read and written, plain or TLS.
+ */
+#include "controlplane/peers/peer_internal.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#define KEEPALIVE_S 5
+
+/* ---- handles */
+
+void peer_connection_released(struct peer_connection *connection)
+{
+    g_assert(connection->handles > 0);
+    if (--connection->handles > 0) return;
+    peer_tls_free(connection->tls);
+    peer_credentials_unref(connection->credentials);
+    if (connection->writing.sealed != NULL) g_byte_array_unref(connection->writing.sealed);
+    peer_stream_forget(connection);
+}
+
+static void on_tcp_closed(uv_handle_t *handle)
+{
+    struct peer_connection *connection = handle->data;
+    raft_free(handle);
+    connection->tcp = NULL;
+    peer_connection_released(connection);
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    peer_connection_released(handle->data);
+}
+
+void peer_connection_close(struct peer_connection *connection)
+{
+    if (connection->closing) return;
+    connection->closing = true;
+    uv_close((uv_handle_t *)&connection->timer, on_timer_closed);
+    if (connection->tcp != NULL) uv_close((uv_handle_t *)connection->tcp, on_tcp_closed);
+    peer_pump_close(connection);
+}
+
+void peer_connection_refuse(struct peer_connection *connection, enum peer_refusal refusal)
+{
+    if (connection->closing) return;
+    peer_stream_log(connection, true, refusal, NULL);
+    peer_connection_close(connection);
+}
+
+/* What tells the peer why: it fits into the socket's buffer, or is not told. */
+static void write_last(struct peer_connection *connection, const uint8_t *bytes, size_t size)
+{
+    uv_buf_t last = uv_buf_init((char *)bytes, (unsigned)size);
+    uv_try_write((uv_stream_t *)connection->tcp, &last, 1);
+}
+
+void peer_connection_refuse_tls(struct peer_connection *connection)
+{
+    const struct peer_tls_end *end = peer_tls_end(connection->tls);
+    GByteArray *alert = peer_tls_take(connection->tls);
+    bool by_peer = end->by_peer;
+    if (connection->closing) return;
+    if (end->plain && connection->role == PEER_ACCEPTOR) {
+        struct peer_challenge challenge = {.refusal = end->refusal};
+        peer_challenge_encode(&challenge, connection->challenge_bytes);
+        write_last(connection, connection->challenge_bytes, PEER_CHALLENGE_SIZE);
+    } else if (end->plain) {
+        by_peer = true; /* this is what it has answered */
+    } else if (alert != NULL) {
+        write_last(connection, alert->data, alert->len);
+    }
+    if (alert != NULL) g_byte_array_unref(alert);
+    peer_stream_log(connection, !by_peer, end->refusal,
+                    end->detail[0] != '\0' ? end->detail : NULL);
+    peer_connection_close(connection);
+}
+
+void peer_connection_let_go(struct peer_connection *connection)
+{
+    connection->tcp = NULL;
+    connection->handles--; /* the timer is one more, so that it is not the last */
+    peer_connection_close(connection);
+}
+
+static void on_deadline(uv_timer_t *timer)
+{
+    struct peer_connection *connection = timer->data;
+    if (connection->look != 0) {
+        peer_handshake_go_on(connection);
+        return;
+    }
+    /* A server that does not answer is known by its heartbeats, not by a line here. */
+    if (connection->role == PEER_ACCEPTOR) peer_connection_refuse(connection, PEER_REFUSED_SILENCE);
+    else peer_connection_close(connection);
+}
+
+struct peer_connection *peer_connection_new(struct peer_stream *stream, enum peer_role role)
+{
+    struct peer_connection *connection = g_new0(struct peer_connection, 1);
+    connection->stream = stream;
+    connection->role = role;
+    connection->tcp = raft_malloc(sizeof *connection->tcp);
+    if (connection->tcp == NULL) g_error("no memory for a connection");
+    uv_tcp_init(stream->loop, connection->tcp);
+    uv_timer_init(stream->loop, &connection->timer);
+    connection->tcp->data = connection;
+    connection->timer.data = connection;
+    connection->handles = 2;
+    peer_connection_expect(connection, PEER_HANDSHAKE_MS);
+    g_ptr_array_add(stream->connections, connection);
+    return connection;
+}
+
+void peer_connection_expect(struct peer_connection *connection, uint64_t limit_ms)
+{
+    uv_timer_start(&connection->timer, on_deadline, limit_ms, 0);
+}
+
+/* Nagle's algorithm holds small messages back until the last one is acknowledged, which the peer's
+ * kernel delays by 40 ms. libraft queues all that a peer has not acknowledged, again with each
+ * heartbeat, without a bound: so a peer that takes nothing must be given up. And it must be soon:
+ * the kernel repeats what is lost after 0.2, 0.4, 0.8, 1.6 s, while a new connection would have
+ * served. Where an option is refused the connection still serves. */
+void peer_connection_set_options(struct peer_connection *connection)
+{
+    uv_os_fd_t descriptor;
+    unsigned unheard_ms = PEER_UNHEARD_MS;
+    uv_tcp_nodelay(connection->tcp, 1);
+    uv_tcp_keepalive(connection->tcp, 1, KEEPALIVE_S);
+    if (raft_guard_stands(RAFT_GUARD_H8) &&
+        uv_fileno((uv_handle_t *)connection->tcp, &descriptor) == 0) {
+        setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &unheard_ms, sizeof unheard_ms);
+    }
+}
+
+/* ---- reading */
+
+static void read_on(struct peer_connection *connection);
+static void secure_on(struct peer_connection *connection);
+
+static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
+{
+    struct peer_connection *connection = handle->data;
+    (void)suggested;
+    if (connection->tls != NULL) {
+        *room = uv_buf_init((char *)peer_tls_room(connection->tls), PEER_TLS_CHUNK);
+    } else {
+        *room = uv_buf_init((char *)connection->reading.bytes + connection->reading.got,
+                            (unsigned)(connection->reading.most - connection->reading.got));
+    }
+}
+
+static void ended(struct peer_connection *connection)
+{
+    bool cut = connection->reading.got > 0 && connection->pump == NULL;
+    if (cut && connection->role == PEER_ACCEPTOR)
+        peer_connection_refuse(connection, PEER_REFUSED_CUT);
+    else peer_connection_close(connection);
+}
+
+static void on_bytes(uv_stream_t *tcp, ssize_t size, const uv_buf_t *room)
+{
+    struct peer_connection *connection = tcp->data;
+    (void)room;
+    if (size == 0) return;
+    if (size < 0) {
+        ended(connection);
+        return;
+    }
+    uv_read_stop(tcp);
+    if (connection->tls == NULL) connection->reading.got += (size_t)size;
+    else peer_tls_received(connection->tls, (size_t)size);
+    if (connection->secured != NULL) secure_on(connection);
+    else read_on(connection);
+}
+
+static void await_bytes(struct peer_connection *connection)
+{
+    int status = uv_read_start((uv_stream_t *)connection->tcp, on_room, on_bytes);
+    if (status != 0) peer_connection_close(connection);
+}
+
+/* Takes what TLS has; false: more must be received, or the connection has ended. */
+static bool read_sealed(struct peer_connection *connection)
+{
+    size_t size = 0;
+    uint8_t *at = connection->reading.bytes + connection->reading.got;
+    size_t most = connection->reading.most - connection->reading.got;
+    switch (peer_tls_read(connection->tls, at, most, &size)) {
+    case PEER_TLS_DONE: connection->reading.got += size; return true;
+    case PEER_TLS_MORE: await_bytes(connection); return false;
+    case PEER_TLS_END: ended(connection); return false;
+    case PEER_TLS_FAILED: break;
+    }
+    peer_connection_refuse_tls(connection);
+    return false;
+}
+
+static void read_on(struct peer_connection *connection)
+{
+    while (connection->reading.got < connection->reading.least) {
+        if (connection->tls == NULL) {
+            await_bytes(connection);
+            return;
+        }
+        if (!read_sealed(connection)) return;
+    }
+    peer_read_done done = connection->reading.done;
+    connection->reading.done = NULL;
+    done(connection, connection->reading.got);
+}
+
+void peer_connection_read(struct peer_connection *connection, uint8_t *bytes, size_t least,
+                          size_t most, peer_read_done done)
+{
+    if (connection->closing) return;
+    g_assert(connection->reading.done == NULL && least > 0);
+    connection->reading.bytes = bytes;
+    connection->reading.least = least;
+    connection->reading.most = most;
+    connection->reading.got = 0;
+    connection->reading.done = done;
+    read_on(connection);
+}
+
+/* ---- writing */
+
+static void on_written(uv_write_t *request, int status)
+{
+    struct peer_connection *connection = request->data;
+    peer_done done = connection->writing.done;
+    connection->writing.done = NULL;
+    g_clear_pointer(&connection->writing.sealed, g_byte_array_unref);
+    if (connection->closing) return;
+    if (status != 0) peer_connection_close(connection);
+    else if (done != NULL) done(connection);
+}
+
+static void write_bytes(struct peer_connection *connection, const uint8_t *bytes, size_t size)
+{
+    uv_buf_t buffer = uv_buf_init((char *)bytes, (unsigned)size);
+    connection->writing.request.data = connection;
+    int status = uv_write(&connection->writing.request, (uv_stream_t *)connection->tcp, &buffer, 1,
+                          on_written);
+    if (status != 0) peer_connection_close(connection);
+}
+
+void peer_connection_write(struct peer_connection *connection, const uint8_t *bytes, size_t size,
+                           peer_done done)
+{
+    if (connection->closing) return;
+    g_assert(connection->writing.done == NULL && connection->writing.sealed == NULL);
+    connection->writing.done = done;
+    if (connection->tls != NULL) {
+        if (!peer_tls_write(connection->tls, bytes, size)) {
+            peer_connection_refuse_tls(connection);
+            return;
+        }
+        connection->writing.sealed = peer_tls_take(connection->tls);
+        bytes = connection->writing.sealed->data;
+        size = connection->writing.sealed->len;
+    }
+    write_bytes(connection, bytes, size);
+}
+
+/* ---- securing */
+
+static void on_secured(struct peer_connection *connection)
+{
+    peer_done done = connection->secured;
+    connection->secured = NULL;
+    done(connection);
+}
+
+static void secure_on(struct peer_connection *connection)
+{
+    enum peer_tls_status status = peer_tls_handshake(connection->tls);
+    if (status == PEER_TLS_FAILED || status == PEER_TLS_END) {
+        peer_connection_refuse_tls(connection);
+        return;
+    }
+    GByteArray *out = peer_tls_take(connection->tls);
+    if (out != NULL) {
+        connection->writing.sealed = out;
+        connection->writing.done = status == PEER_TLS_DONE ? on_secured : secure_on;
+        write_bytes(connection, out->data, out->len);
+    } else if (status == PEER_TLS_DONE) {
+        on_secured(connection);
+    } else {
+        await_bytes(connection);
+    }
+}
+
+void peer_connection_secure(struct peer_connection *connection, peer_done done)
+{
+    connection->secured = done;
+    secure_on(connection);
+}

@@ -1,0 +1,41 @@
+/* peer_credentials.h — what the files of peer_options hold: the secrets and the certificate by
+ * which the servers of a cluster know each other. They are read as a whole and never change; when a
+ * file does, they are read again (credential_watch.h). Any thread. */
+#ifndef BROOD_CONTROLPLANE_PEERS_PEER_CREDENTIALS_H
+#define BROOD_CONTROLPLANE_PEERS_PEER_CREDENTIALS_H
+
+#include "controlplane/peers/peer_options.h"
+#include <glib.h>
+#include <stdint.h>
+
+/* Fewer could be found by trying, by one who has heard a single handshake. */
+#define PEER_SECRET_MIN 32
+#define PEER_SECRET_MAX 4096 /* of all secrets together */
+
+struct peer_credentials {
+    gatomicrefcount references;
+    GPtrArray *secrets; /* GBytes *: the first one proves, each is accepted; NULL: none */
+    /* GnuTLS's gnutls_certificate_credentials_t and gnutls_priority_t; NULL: no TLS. */
+    struct gnutls_certificate_credentials_st *certificate;
+    struct gnutls_priority_st *priority;
+    int64_t good_until; /* seconds since 1970: the certificate, and who has signed it; 0: no TLS */
+    uint8_t digest[32]; /* of all that was read */
+};
+
+/* Reads all files. An error says in one sentence which one is not good, and why: it cannot be read,
+ * every user may read the secret, the key is another certificate's, the certificate is not for this
+ * server, has expired, or is none that the other servers would accept.
+ *
+ * `former`: what was read before, or NULL. When the files hold the same it is returned again. What
+ * replaces a secret by another must end with a newline: else it may be half written.
+ *
+ * ownership  the caller has a reference to what is returned */
+struct peer_credentials *peer_credentials_read(const struct peer_options *options,
+                                               struct peer_credentials *former, GError **error);
+struct peer_credentials *peer_credentials_ref(struct peer_credentials *credentials);
+void peer_credentials_unref(struct peer_credentials *credentials); /* NULL is taken */
+
+/* One secret a line; empty lines do not count. Pure. */
+GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error);
+
+#endif

@@ -1,0 +1,42 @@
+/* peer_frame.h — reads along what a peer sends, before libraft does, whose parser trusts every
+ * length that it is told. Pure; keeps no more than one header of a snapshot. */
+#ifndef BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
+#define BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* What follows the header of one message. libraft puts all entries that a peer lacks into a single
+ * message, and a whole snapshot: less than this would leave a big cluster's straggler behind for
+ * ever. */
+#define PEER_PAYLOAD_MAX (1024ull * 1024 * 1024)
+#define PEER_ENTRIES_MAX                                                                           \
+    (2u * 1000 * 1000) /* of one message: --snapshot-threshold and -trailing                       \
+                        */
+#define PEER_SNAPSHOT_HEADER_MAX (16u * 1024) /* room for the addresses of 60 members */
+
+enum peer_frame_part {
+    PEER_FRAME_PREAMBLE,
+    PEER_FRAME_WHOLE,   /* a header that is looked at in one piece */
+    PEER_FRAME_COUNT,   /* the fixed part of entries' header */
+    PEER_FRAME_ENTRY,   /* one entry's header */
+    PEER_FRAME_REST,    /* what the header has behind that */
+    PEER_FRAME_PAYLOAD, /* bytes that mean nothing to libraft's parser */
+    PEER_FRAME_BROKEN
+};
+
+struct peer_frame {
+    enum peer_frame_part part;
+    uint64_t type, header;     /* of the message */
+    uint64_t entries, payload; /* still to come */
+    size_t wanted, gathered;
+    uint8_t bytes[PEER_SNAPSHOT_HEADER_MAX];
+};
+
+void peer_frame_begin(struct peer_frame *frame);
+/* The next `size` bytes of the stream. False: they end a header that libraft must not see, or the
+ * stream was broken before; hand none of them on. Before that nothing harmful was complete. */
+bool peer_frame_check(struct peer_frame *frame, const uint8_t *bytes, size_t size);
+
+#endif

@@ -1,0 +1,264 @@
+#include "controlplane/peers/peer_hello.h"
+#include "base/address.h"
+#include <glib.h>
+#include <string.h>
+
+enum kind { KIND_HELLO = 1, KIND_CHALLENGE, KIND_PROVE, KIND_VERDICT };
+
+static const uint8_t magic[] = {'b', 'r', 'o', 'o', 'd', '-', 'p', 'r'};
+
+static const char *const texts[PEER_REFUSALS] = {
+    [PEER_ACCEPTED] = "is welcome",
+    [PEER_REFUSED_PROTOCOL] = "does not speak the servers' protocol",
+    [PEER_REFUSED_VERSION] = "speaks another version of the servers' protocol",
+    [PEER_REFUSED_CLUSTER] = "belongs to another cluster",
+    [PEER_REFUSED_SAME_ID] = "has this server's own id",
+    [PEER_REFUSED_OTHER_ID] = "looks for a server of another id at this address",
+    [PEER_REFUSED_ADDRESS] = "names another address than the cluster has for its id",
+    [PEER_REFUSED_MODE] = "differs in having a --peer-secret-file",
+    [PEER_REFUSED_PROOF] = "does not know the cluster's secret",
+    [PEER_REFUSED_TLS] = "failed the TLS handshake",
+    [PEER_REFUSED_NAME] = "has a certificate that is not for its id (server-ID.brood)",
+    [PEER_REFUSED_SILENCE] = "did not introduce itself in time",
+    [PEER_REFUSED_CUT] = "ended the connection in the middle of a message",
+    [PEER_REFUSED_CROWD] = "is one of too many that have not introduced themselves",
+    [PEER_REFUSED_FRAME] = "sent what is no message of Raft's",
+    [PEER_REFUSED_STUCK] = "has taken nothing for too long",
+    [PEER_REFUSED_TLS_MODE] = "differs in having --tls-cert, --tls-key and --tls-ca: all servers "
+                              "of a cluster have them, or none",
+    [PEER_REFUSED_AUTHORITY] = "has a certificate that no authority in --tls-ca has signed",
+    [PEER_REFUSED_EXPIRED] = "has a certificate, or an authority, that has expired or is not valid "
+                             "yet",
+    [PEER_REFUSED_PURPOSE] = "has a certificate that is not good for both ends of a connection "
+                             "(extendedKeyUsage=serverAuth,clientAuth)",
+};
+
+const char *peer_refusal_text(enum peer_refusal refusal)
+{
+    return (unsigned)refusal < PEER_REFUSALS ? texts[refusal] : "is refused for an unknown reason";
+}
+
+/* ---- bytes */
+
+static void put_number(uint8_t *at, uint64_t value, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        at[i] = (uint8_t)(value >> (8 * i));
+}
+
+static uint64_t get_number(const uint8_t *at, size_t size)
+{
+    uint64_t value = 0;
+    for (size_t i = size; i > 0; i--)
+        value = value << 8 | at[i - 1];
+    return value;
+}
+
+static uint8_t *put_bytes(uint8_t *at, const void *bytes, size_t size)
+{
+    memcpy(at, bytes, size);
+    return at + size;
+}
+
+static const uint8_t *get_bytes(const uint8_t *at, void *bytes, size_t size)
+{
+    memcpy(bytes, at, size);
+    return at + size;
+}
+
+static uint8_t *put_number64(uint8_t *at, uint64_t value)
+{
+    put_number(at, value, 8);
+    return at + 8;
+}
+
+static const uint8_t *get_number64(const uint8_t *at, uint64_t *value)
+{
+    *value = get_number(at, 8);
+    return at + 8;
+}
+
+static bool is_zero(const uint8_t *at, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        if (at[i] != 0) return false;
+    return true;
+}
+
+static uint8_t *put_header(uint8_t *at, enum kind kind)
+{
+    memcpy(at, magic, sizeof magic);
+    put_number(at + 8, PEER_PROTOCOL_VERSION, 4);
+    put_number(at + 12, kind, 4);
+    return at + PEER_HEADER_SIZE;
+}
+
+static enum peer_refusal check_header(const uint8_t *at, enum kind kind)
+{
+    if (memcmp(at, magic, sizeof magic) != 0) return PEER_REFUSED_PROTOCOL;
+    if (get_number(at + 8, 4) != PEER_PROTOCOL_VERSION) return PEER_REFUSED_VERSION;
+    return get_number(at + 12, 4) == kind ? PEER_ACCEPTED : PEER_REFUSED_PROTOCOL;
+}
+
+bool peer_message_begins(const uint8_t *bytes, size_t size)
+{
+    return size >= sizeof magic && memcmp(bytes, magic, sizeof magic) == 0;
+}
+
+bool peer_tls_begins(const uint8_t *bytes, size_t size)
+{
+    return size >= 2 && bytes[0] == 22 /* a handshake's record */ && bytes[1] == 3;
+}
+
+/* ---- the cluster */
+
+void peer_cluster_digest(const char *text, uint8_t cluster[PEER_CLUSTER_SIZE])
+{
+    memset(cluster, 0, PEER_CLUSTER_SIZE);
+    if (text == NULL || text[0] == '\0') return;
+    gsize size = PEER_CLUSTER_SIZE;
+    GChecksum *checksum = g_checksum_new(G_CHECKSUM_SHA256);
+    g_checksum_update(checksum, (const guchar *)text, -1);
+    g_checksum_get_digest(checksum, cluster, &size);
+    g_checksum_free(checksum);
+}
+
+bool peer_cluster_is_known(const uint8_t cluster[PEER_CLUSTER_SIZE])
+{
+    return !is_zero(cluster, PEER_CLUSTER_SIZE);
+}
+
+static bool same_cluster(const uint8_t *a, const uint8_t *b)
+{
+    return !peer_cluster_is_known(a) || !peer_cluster_is_known(b) ||
+           memcmp(a, b, PEER_CLUSTER_SIZE) == 0;
+}
+
+/* ---- HELLO */
+
+void peer_hello_encode(const struct peer_hello *hello, uint8_t bytes[PEER_HELLO_SIZE])
+{
+    uint8_t *at = put_header(bytes, KIND_HELLO);
+    size_t size = strlen(hello->address);
+    g_assert(size < PEER_ADDRESS_SIZE);
+    at = put_number64(at, hello->from);
+    at = put_number64(at, hello->to);
+    at = put_bytes(at, hello->cluster, PEER_CLUSTER_SIZE);
+    at = put_bytes(at, hello->nonce, PEER_NONCE_SIZE);
+    at = put_number64(at, hello->proves);
+    memset(at, 0, PEER_ADDRESS_SIZE);
+    memcpy(at, hello->address, size);
+}
+
+static bool get_address(const uint8_t *at, char address[PEER_ADDRESS_SIZE])
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    const uint8_t *end = memchr(at, '\0', PEER_ADDRESS_SIZE);
+    if (end == NULL || !is_zero(end, (size_t)(at + PEER_ADDRESS_SIZE - end))) return false;
+    for (const uint8_t *byte = at; byte < end; byte++)
+        if (!g_ascii_isalnum(*byte) && strchr(".:-_[]%", *byte) == NULL) return false;
+    memcpy(address, at, PEER_ADDRESS_SIZE);
+    return address_split(address, host, port);
+}
+
+enum peer_refusal peer_hello_decode(const uint8_t *bytes, struct peer_hello *hello)
+{
+    struct peer_hello read = {0};
+    uint64_t proves;
+    enum peer_refusal refusal = check_header(bytes, KIND_HELLO);
+    if (refusal != PEER_ACCEPTED) return refusal;
+    const uint8_t *at = bytes + PEER_HEADER_SIZE;
+    at = get_number64(at, &read.from);
+    at = get_number64(at, &read.to);
+    at = get_bytes(at, read.cluster, PEER_CLUSTER_SIZE);
+    at = get_bytes(at, read.nonce, PEER_NONCE_SIZE);
+    at = get_number64(at, &proves);
+    if (read.from == 0 || read.to == 0 || proves > 1 || !get_address(at, read.address))
+        return PEER_REFUSED_PROTOCOL;
+    read.proves = proves == 1;
+    *hello = read;
+    return PEER_ACCEPTED;
+}
+
+enum peer_refusal peer_hello_judge(const struct peer_self *self, const struct peer_hello *hello,
+                                   const char *expected)
+{
+    if (!same_cluster(self->cluster, hello->cluster)) return PEER_REFUSED_CLUSTER;
+    if (hello->to != self->id) return PEER_REFUSED_OTHER_ID;
+    if (hello->from == self->id) return PEER_REFUSED_SAME_ID;
+    if (hello->proves != self->proves) return PEER_REFUSED_MODE;
+    if (expected != NULL && strcmp(expected, hello->address) != 0) return PEER_REFUSED_ADDRESS;
+    return PEER_ACCEPTED;
+}
+
+/* ---- CHALLENGE */
+
+void peer_challenge_encode(const struct peer_challenge *challenge,
+                           uint8_t bytes[PEER_CHALLENGE_SIZE])
+{
+    uint8_t *at = put_header(bytes, KIND_CHALLENGE);
+    at = put_number64(at, challenge->refusal);
+    at = put_number64(at, challenge->from);
+    at = put_number64(at, challenge->to);
+    at = put_bytes(at, challenge->cluster, PEER_CLUSTER_SIZE);
+    put_bytes(at, challenge->nonce, PEER_NONCE_SIZE);
+}
+
+enum peer_refusal peer_challenge_decode(const uint8_t *bytes, struct peer_challenge *challenge)
+{
+    struct peer_challenge read = {0};
+    uint64_t number;
+    enum peer_refusal refusal = check_header(bytes, KIND_CHALLENGE);
+    if (refusal != PEER_ACCEPTED) return refusal;
+    const uint8_t *at = get_number64(bytes + PEER_HEADER_SIZE, &number);
+    if (number >= PEER_REFUSALS) return PEER_REFUSED_PROTOCOL;
+    read.refusal = (enum peer_refusal)number;
+    at = get_number64(at, &read.from);
+    at = get_number64(at, &read.to);
+    at = get_bytes(at, read.cluster, PEER_CLUSTER_SIZE);
+    get_bytes(at, read.nonce, PEER_NONCE_SIZE);
+    if (read.refusal == PEER_ACCEPTED && (read.from == 0 || read.to == 0))
+        return PEER_REFUSED_PROTOCOL;
+    *challenge = read;
+    return PEER_ACCEPTED;
+}
+
+enum peer_refusal peer_challenge_judge(const struct peer_self *self, uint64_t to,
+                                       const struct peer_challenge *challenge)
+{
+    if (!same_cluster(self->cluster, challenge->cluster)) return PEER_REFUSED_CLUSTER;
+    if (challenge->from != to || challenge->to != self->id) return PEER_REFUSED_PROTOCOL;
+    return PEER_ACCEPTED;
+}
+
+/* ---- PROOF and VERDICT */
+
+void peer_prove_encode(const uint8_t proof[PEER_PROOF_SIZE], uint8_t bytes[PEER_PROVE_SIZE])
+{
+    put_bytes(put_header(bytes, KIND_PROVE), proof, PEER_PROOF_SIZE);
+}
+
+enum peer_refusal peer_prove_decode(const uint8_t *bytes, uint8_t proof[PEER_PROOF_SIZE])
+{
+    enum peer_refusal refusal = check_header(bytes, KIND_PROVE);
+    if (refusal == PEER_ACCEPTED) memcpy(proof, bytes + PEER_HEADER_SIZE, PEER_PROOF_SIZE);
+    return refusal;
+}
+
+void peer_verdict_encode(const struct peer_verdict *verdict, uint8_t bytes[PEER_VERDICT_SIZE])
+{
+    uint8_t *at = put_number64(put_header(bytes, KIND_VERDICT), verdict->refusal);
+    put_bytes(at, verdict->proof, PEER_PROOF_SIZE);
+}
+
+enum peer_refusal peer_verdict_decode(const uint8_t *bytes, struct peer_verdict *verdict)
+{
+    uint64_t number;
+    enum peer_refusal refusal = check_header(bytes, KIND_VERDICT);
+    if (refusal != PEER_ACCEPTED) return refusal;
+    const uint8_t *at = get_number64(bytes + PEER_HEADER_SIZE, &number);
+    if (number >= PEER_REFUSALS) return PEER_REFUSED_PROTOCOL;
+    verdict->refusal = (enum peer_refusal)number;
+    memcpy(verdict->proof, at, PEER_PROOF_SIZE);
+    return PEER_ACCEPTED;
+}

@@ -1,0 +1,137 @@
+/* peer_internal.h — what the files of peer_stream share: the transport and its connections.
+ *
+ * A connection lives through: dialling (outbound), TLS, the introduction, and then either it hands
+ * its stream to libraft and ends, or it pumps until one side ends. It is freed when its last handle
+ * has closed; until then every step looks at `closing` first. */
+#ifndef BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
+#define BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
+
+#include "controlplane/guard_switch.h"
+#include "controlplane/peers/credential_watch.h"
+#include "controlplane/peers/peer_frame.h"
+#include "controlplane/peers/peer_hello.h"
+#include "controlplane/peers/peer_proof.h"
+#include "controlplane/peers/peer_stream.h"
+#include "controlplane/peers/peer_tls.h"
+
+struct peer_stream {
+    struct raft_uv_transport transport;
+    uv_loop_t *loop;
+    struct peer_hooks hooks;
+    struct peer_self self;
+    char *address;
+    struct credential_watch *watch; /* of the secrets and the certificate */
+    uv_tcp_t listener;
+    bool listening, watching, closing;
+    unsigned lookups;       /* of names, going on */
+    GPtrArray *connections; /* the oldest first */
+    raft_uv_accept_cb accepted;
+    raft_uv_transport_close_cb closed;
+    char fault[256];
+    GHashTable *refusals; /* guint64 id → why: peer_stream_refusal */
+    /* For a log that does not fill a disk. */
+    uint64_t told_ms[2][PEER_REFUSALS];
+    unsigned untold[2][PEER_REFUSALS];
+};
+
+struct peer_connection;
+typedef void (*peer_read_done)(struct peer_connection *connection, size_t size);
+typedef void (*peer_done)(struct peer_connection *connection);
+
+struct peer_pump;
+
+struct peer_connection {
+    struct peer_stream *stream;
+    enum peer_role role;
+    bool closing;
+    unsigned handles; /* that are still open, and the lookup */
+
+    uv_tcp_t *tcp; /* by raft_malloc; NULL when libraft has it */
+    uv_timer_t timer;
+    char place[PEER_ADDRESS_SIZE]; /* where the peer is, for the log */
+
+    /* Of the connector. */
+    uv_getaddrinfo_t lookup;
+    uv_connect_t dial;
+    struct raft_uv_connect *request; /* NULL: answered */
+    raft_uv_connect_cb connected;
+
+    /* What is being read and written. */
+    struct {
+        uint8_t *bytes;
+        size_t least, most, got;
+        peer_read_done done; /* NULL: nothing is awaited */
+    } reading;
+    struct {
+        uv_write_t request;
+        GByteArray *sealed; /* what TLS has made of it */
+        peer_done done;
+    } writing;
+    uint64_t look;                        /* at the files, that is waited for; 0: none */
+    struct peer_credentials *credentials; /* as they were then */
+    GBytes *secret;                       /* of these, the one that is proved */
+    struct peer_tls *tls;                 /* NULL: plain */
+    peer_done secured;
+
+    /* The introduction, as sent and received. */
+    uint64_t id; /* the peer's */
+    struct peer_hello hello;
+    uint8_t hello_bytes[PEER_HELLO_SIZE], challenge_bytes[PEER_CHALLENGE_SIZE];
+    uint8_t prove_bytes[PEER_PROVE_SIZE], verdict_bytes[PEER_VERDICT_SIZE];
+
+    struct peer_pump *pump; /* NULL: not pumping */
+};
+
+/* ---- peer_connection.c */
+
+/* Both start with a timer that ends the connection after PEER_HANDSHAKE_MS. */
+struct peer_connection *peer_connection_new(struct peer_stream *stream, enum peer_role role);
+/* Sets that timer anew. */
+void peer_connection_expect(struct peer_connection *connection, uint64_t limit_ms);
+/* Ends it; the rest happens from the loop. May be called again. */
+void peer_connection_close(struct peer_connection *connection);
+/* The same, with a line in the log about the peer. */
+void peer_connection_refuse(struct peer_connection *connection, enum peer_refusal refusal);
+/* The same for what TLS has found: who refuses whom, and why, is known to both sides. */
+void peer_connection_refuse_tls(struct peer_connection *connection);
+/* One more handle belongs to the connection; on closing it must call peer_connection_released. */
+void peer_connection_released(struct peer_connection *connection);
+/* libraft has taken `tcp`. */
+void peer_connection_let_go(struct peer_connection *connection);
+void peer_connection_set_options(struct peer_connection *connection);
+
+/* Reads at least `least` and at most `most` bytes, exactly what the other side has written when
+ * these are equal; of a plain connection no byte more is taken from the socket. `bytes` must stay.
+ * One read at a time. When the connection ends first it is closed, and `done` not called. */
+void peer_connection_read(struct peer_connection *connection, uint8_t *bytes, size_t least,
+                          size_t most, peer_read_done done);
+/* Writes all; `bytes` must stay until `done`. One write at a time. */
+void peer_connection_write(struct peer_connection *connection, const uint8_t *bytes, size_t size,
+                           peer_done done);
+/* Performs the TLS handshake, before anything is read or written. */
+void peer_connection_secure(struct peer_connection *connection, peer_done done);
+
+/* ---- peer_handshake.c: introduces, then hands over. */
+void peer_handshake_begin(struct peer_connection *connection);
+/* The files have been read again, or that takes too long. */
+void peer_handshake_go_on(struct peer_connection *connection);
+
+/* ---- peer_pump.c */
+
+/* Starts to pump, and returns the end for libraft; NULL: there are no descriptors left. */
+uv_stream_t *peer_pump_begin(struct peer_connection *connection);
+void peer_pump_close(struct peer_connection *connection);
+
+/* ---- peer_stream.c */
+
+/* The connection is gone and is to be freed. */
+void peer_stream_forget(struct peer_connection *connection);
+/* The peer may talk to libraft: hands the stream over. */
+void peer_stream_hand_over(struct peer_connection *connection);
+/* ---- peer_refusals.c */
+
+/* A line about a refusal, once a minute for each reason; `by_us` false: the peer refuses us. */
+void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_refusal refusal,
+                     const char *detail);
+
+#endif

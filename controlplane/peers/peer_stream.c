@@ -1,0 +1,432 @@
+#include "controlplane/peers/peer_stream.h"
+#include "base/address.h"
+#include "controlplane/peers/peer_internal.h"
+
+#include <netdb.h>
+#include <netinet/in.h>
+#include <string.h>
+
+#define PEER_STREAM_ERROR g_quark_from_static_string("brood-peer-stream")
+/* A name is looked up by a thread of libuv's pool, of which libraft needs the others for its files.
+ */
+#define LOOKUPS_MAX 1
+
+static struct peer_stream *stream_of(struct raft_uv_transport *transport)
+{
+    return (struct peer_stream *)((char *)transport - offsetof(struct peer_stream, transport));
+}
+
+/* ---- the end of connections */
+
+static void maybe_closed(struct peer_stream *stream)
+{
+    if (!stream->closing || stream->listening || stream->watching || stream->connections->len > 0 ||
+        stream->closed == NULL) {
+        return;
+    }
+    raft_uv_transport_close_cb closed = stream->closed;
+    stream->closed = NULL;
+    closed(&stream->transport);
+}
+
+void peer_stream_forget(struct peer_connection *connection)
+{
+    struct peer_stream *stream = connection->stream;
+    g_ptr_array_remove(stream->connections, connection);
+    if (connection->request != NULL) {
+        connection->connected(connection->request, NULL,
+                              stream->closing ? RAFT_CANCELED : RAFT_NOCONNECTION);
+    }
+    g_free(connection);
+    maybe_closed(stream);
+}
+
+/* ---- handing over */
+
+/* A peer uses one connection at a time. What it has said on those before may still be on its way (a
+ * snapshot that is lost is sent again after half a minute only), so a few of them may come to their
+ * end. Returns how many pump for any peer. */
+static unsigned close_oldest(struct peer_connection *connection)
+{
+    const struct peer_stream *stream = connection->stream;
+    struct peer_connection *oldest = NULL;
+    unsigned pumps = 0, of_this_peer = 0;
+    for (guint i = 0; i < stream->connections->len; i++) {
+        struct peer_connection *other = stream->connections->pdata[i];
+        if (other->role != PEER_ACCEPTOR || other->pump == NULL || other->closing) continue;
+        pumps++;
+        if (other->id != connection->id) continue;
+        of_this_peer++;
+        if (oldest == NULL) oldest = other;
+    }
+    if (of_this_peer >= PEER_PUMPS_OF_ONE_MAX) peer_connection_close(oldest);
+    return pumps;
+}
+
+/* libraft is given the socket itself where all that it reads comes from one that has proved to know
+ * the secret; a connector's bytes are libraft's own. */
+static bool needs_pump(const struct peer_connection *connection)
+{
+    return connection->tls != NULL ||
+           (connection->role == PEER_ACCEPTOR && !connection->stream->self.proves);
+}
+
+void peer_stream_hand_over(struct peer_connection *connection)
+{
+    struct peer_stream *stream = connection->stream;
+    uv_stream_t *given = (uv_stream_t *)connection->tcp;
+    uv_timer_stop(&connection->timer);
+    if (connection->role == PEER_CONNECTOR) g_hash_table_remove(stream->refusals, &connection->id);
+    if (needs_pump(connection)) {
+        if (connection->role == PEER_ACCEPTOR && close_oldest(connection) >= PEER_PUMPS_MAX) {
+            peer_connection_refuse(connection, PEER_REFUSED_CROWD);
+            return;
+        }
+        given = peer_pump_begin(connection);
+        if (given == NULL) {
+            peer_connection_close(connection);
+            return;
+        }
+    } else {
+        peer_connection_let_go(connection);
+    }
+    if (connection->role == PEER_ACCEPTOR) {
+        stream->accepted(&stream->transport, connection->id, connection->hello.address, given);
+    } else {
+        struct raft_uv_connect *request = connection->request;
+        connection->request = NULL;
+        connection->connected(request, given, 0);
+    }
+}
+
+/* ---- accepting */
+
+static void make_room(struct peer_stream *stream)
+{
+    struct peer_connection *oldest = NULL;
+    unsigned count = 0;
+    for (guint i = 0; i < stream->connections->len; i++) {
+        struct peer_connection *other = stream->connections->pdata[i];
+        if (other->role != PEER_ACCEPTOR || other->pump != NULL || other->closing) continue;
+        if (oldest == NULL) oldest = other;
+        count++;
+    }
+    if (count >= PEER_HALF_OPEN_MAX) peer_connection_refuse(oldest, PEER_REFUSED_CROWD);
+}
+
+static void name_place(struct peer_connection *connection)
+{
+    struct sockaddr_storage address;
+    int size = sizeof address;
+    char host[64] = "unknown";
+    uint16_t port = 0;
+    if (uv_tcp_getpeername(connection->tcp, (struct sockaddr *)&address, &size) == 0) {
+        if (address.ss_family == AF_INET6) {
+            const struct sockaddr_in6 *six = (const struct sockaddr_in6 *)(const void *)&address;
+            uv_ip6_name(six, host, sizeof host);
+            port = ntohs(six->sin6_port);
+        } else {
+            const struct sockaddr_in *four = (const struct sockaddr_in *)(const void *)&address;
+            uv_ip4_name(four, host, sizeof host);
+            port = ntohs(four->sin_port);
+        }
+    }
+    g_snprintf(connection->place, sizeof connection->place, "%s port %u", host, port);
+}
+
+static void on_connection(uv_stream_t *listener, int status)
+{
+    struct peer_stream *stream = listener->data;
+    if (status != 0 || stream->closing) return;
+    make_room(stream);
+    struct peer_connection *connection = peer_connection_new(stream, PEER_ACCEPTOR);
+    if (uv_accept(listener, (uv_stream_t *)connection->tcp) != 0) {
+        peer_connection_close(connection);
+        return;
+    }
+    peer_connection_set_options(connection);
+    name_place(connection);
+    peer_handshake_begin(connection);
+}
+
+static bool is_loopback(const struct sockaddr *address)
+{
+    if (address->sa_family == AF_INET) {
+        const struct sockaddr_in *four = (const struct sockaddr_in *)(const void *)address;
+        return ntohl(four->sin_addr.s_addr) >> 24 == 127;
+    }
+    const struct sockaddr_in6 *six = (const struct sockaddr_in6 *)(const void *)address;
+    return IN6_IS_ADDR_LOOPBACK(&six->sin6_addr);
+}
+
+/* Do its peers have to prove who they are? */
+static bool is_guarded(const struct peer_stream *stream)
+{
+    return stream->self.proves || credential_watch_current(stream->watch)->certificate != NULL;
+}
+
+static bool listen_at(struct peer_stream *stream, const struct sockaddr *address)
+{
+    if (!is_guarded(stream) && !is_loopback(address)) {
+        g_snprintf(stream->fault, sizeof stream->fault,
+                   "%s is not a loopback address, and there is neither a secret nor TLS",
+                   stream->address);
+        return false;
+    }
+    int status = uv_tcp_bind(&stream->listener, address, 0);
+    if (status == 0)
+        status = uv_listen((uv_stream_t *)&stream->listener, PEER_BACKLOG, on_connection);
+    if (status == 0) return true;
+    g_snprintf(stream->fault, sizeof stream->fault, "listen on %s: %s", stream->address,
+               uv_strerror(status));
+    return false;
+}
+
+static int look_up(struct peer_stream *stream, uv_getaddrinfo_t *lookup, const char *address,
+                   uv_getaddrinfo_cb done)
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    struct addrinfo hints = {
+        .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+    if (!address_split(address, host, port)) return UV_EINVAL;
+    return uv_getaddrinfo(stream->loop, lookup, done, host, port, &hints);
+}
+
+static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_cb accepted)
+{
+    struct peer_stream *stream = stream_of(transport);
+    uv_getaddrinfo_t lookup;
+    stream->accepted = accepted;
+    int status = look_up(stream, &lookup, stream->address, NULL); /* waits: nothing runs yet */
+    if (status != 0) {
+        g_snprintf(stream->fault, sizeof stream->fault, "find the address of %s: %s",
+                   stream->address, uv_strerror(status));
+        return RAFT_IOERR;
+    }
+    uv_tcp_init(stream->loop, &stream->listener);
+    stream->listener.data = stream;
+    stream->listening = stream->watching = true;
+    credential_watch_open(stream->watch, stream->loop);
+    bool listens = listen_at(stream, lookup.addrinfo->ai_addr);
+    uv_freeaddrinfo(lookup.addrinfo);
+    if (listens) return 0;
+    g_strlcpy(transport->errmsg, stream->fault, sizeof transport->errmsg);
+    return RAFT_IOERR;
+}
+
+/* ---- connecting */
+
+static void on_dialled(uv_connect_t *dial, int status)
+{
+    struct peer_connection *connection = dial->data;
+    if (connection->closing) return;
+    if (status != 0) {
+        peer_connection_close(connection);
+        return;
+    }
+    peer_connection_expect(connection, PEER_HANDSHAKE_MS);
+    peer_connection_set_options(connection);
+    peer_handshake_begin(connection);
+}
+
+static void dial(struct peer_connection *connection, const struct sockaddr *address)
+{
+    connection->dial.data = connection;
+    peer_connection_expect(connection, PEER_DIAL_MS);
+    if (uv_tcp_connect(&connection->dial, connection->tcp, address, on_dialled) != 0)
+        peer_connection_close(connection);
+}
+
+/* Of several addresses any may be the one that answers: libraft tries again soon. */
+static const struct addrinfo *choose(const struct addrinfo *found)
+{
+    int count = 0;
+    for (const struct addrinfo *each = found; each != NULL; each = each->ai_next)
+        count++;
+    for (int skipped = g_random_int_range(0, count); skipped > 0; skipped--)
+        found = found->ai_next;
+    return found;
+}
+
+static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *found)
+{
+    struct peer_connection *connection = lookup->data;
+    connection->lookup.data = NULL;
+    connection->stream->lookups--;
+    if (!connection->closing) {
+        if (status == 0 && found != NULL) dial(connection, choose(found)->ai_addr);
+        else peer_connection_close(connection);
+    }
+    uv_freeaddrinfo(found);
+    peer_connection_released(connection);
+}
+
+/* Numbers need no lookup. */
+static bool dial_number(struct peer_connection *connection, const char *address)
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    struct sockaddr_in four;
+    struct sockaddr_in6 six;
+    if (!address_split(address, host, port)) return false;
+    int number = (int)g_ascii_strtoll(port, NULL, 10);
+    if (uv_ip4_addr(host, number, &four) == 0) dial(connection, (const struct sockaddr *)&four);
+    else if (uv_ip6_addr(host, number, &six) == 0) dial(connection, (const struct sockaddr *)&six);
+    else return false;
+    return true;
+}
+
+static int transport_connect(struct raft_uv_transport *transport, struct raft_uv_connect *request,
+                             raft_id id, const char *address, raft_uv_connect_cb connected)
+{
+    struct peer_stream *stream = stream_of(transport);
+    struct peer_connection *connection = peer_connection_new(stream, PEER_CONNECTOR);
+    connection->request = request;
+    connection->connected = connected;
+    connection->id = id;
+    g_snprintf(connection->place, sizeof connection->place, "server %" G_GUINT64_FORMAT " at %s",
+               (guint64)id, address);
+    if (dial_number(connection, address)) return 0;
+    connection->lookup.data = connection;
+    if (stream->lookups < LOOKUPS_MAX &&
+        look_up(stream, &connection->lookup, address, on_looked_up) == 0) {
+        stream->lookups++;
+        connection->handles++;
+        return 0;
+    }
+    connection->lookup.data = NULL;
+    /* Told to libraft from the loop, as every failure: of one that is told at once it would not
+     * shorten its queue. */
+    peer_connection_close(connection);
+    return 0;
+}
+
+/* ---- opening and closing */
+
+static int transport_init(struct raft_uv_transport *transport, raft_id id, const char *address)
+{
+    (void)address; /* the stream has had it from the start */
+    stream_of(transport)->self.id = id;
+    return 0;
+}
+
+static void on_listener_closed(uv_handle_t *handle)
+{
+    struct peer_stream *stream = handle->data;
+    stream->listening = false;
+    maybe_closed(stream);
+}
+
+static void on_watch_closed(void *data)
+{
+    struct peer_stream *stream = data;
+    stream->watching = false;
+    maybe_closed(stream);
+}
+
+static void transport_close(struct raft_uv_transport *transport, raft_uv_transport_close_cb closed)
+{
+    struct peer_stream *stream = stream_of(transport);
+    stream->closing = true;
+    stream->closed = closed;
+    if (stream->listening) uv_close((uv_handle_t *)&stream->listener, on_listener_closed);
+    if (stream->watching) credential_watch_close(stream->watch, on_watch_closed);
+    for (guint i = 0; i < stream->connections->len; i++) {
+        struct peer_connection *connection = stream->connections->pdata[i];
+        peer_connection_close(connection);
+        if (connection->lookup.data != NULL) uv_cancel((uv_req_t *)&connection->lookup);
+    }
+    maybe_closed(stream);
+}
+
+static const char *no_address(void *data, uint64_t id)
+{
+    (void)data, (void)id;
+    return NULL;
+}
+
+/* The files have been read: who waits for that goes on. */
+static void on_looked(void *data)
+{
+    const struct peer_stream *stream = data;
+    for (guint i = 0; i < stream->connections->len; i++) {
+        struct peer_connection *connection = stream->connections->pdata[i];
+        if (connection->look != 0 && !connection->closing &&
+            credential_watch_has_looked(stream->watch, connection->look)) {
+            peer_handshake_go_on(connection);
+        }
+    }
+}
+
+static bool load(struct peer_stream *stream, const struct peer_options *options, GError **error)
+{
+    stream->watch = credential_watch_new(options, on_looked, stream, error);
+    if (stream->watch == NULL) return false;
+    stream->self.proves = options->secret_file != NULL;
+    if (is_guarded(stream)) return true;
+    if (!address_is_loopback(stream->address)) {
+        g_set_error(error, PEER_STREAM_ERROR, 0,
+                    "anyone who reaches %s could take part in the cluster: give all servers the "
+                    "same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca",
+                    stream->address);
+        return false;
+    }
+    g_warning("no --peer-secret-file: every user of this machine can take part in the cluster");
+    return true;
+}
+
+struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
+                                     const struct peer_options *options,
+                                     const struct peer_hooks *hooks, GError **error)
+{
+    struct peer_stream *stream = g_new0(struct peer_stream, 1);
+    stream->loop = loop;
+    stream->address = g_strdup(address);
+    stream->connections = g_ptr_array_new();
+    stream->refusals = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
+    if (hooks != NULL) stream->hooks = *hooks;
+    if (stream->hooks.address_of == NULL) stream->hooks.address_of = no_address;
+    peer_cluster_digest(options->cluster, stream->self.cluster);
+    stream->transport.impl = stream;
+    stream->transport.init = transport_init;
+    stream->transport.listen = transport_listen;
+    stream->transport.connect = transport_connect;
+    stream->transport.close = transport_close;
+    if (strlen(address) >= PEER_ADDRESS_SIZE)
+        g_set_error(error, PEER_STREAM_ERROR, 0, "the address %s is too long", address);
+    else if (load(stream, options, error)) return stream;
+    peer_stream_free(stream);
+    return NULL;
+}
+
+struct raft_uv_transport *peer_stream_transport(struct peer_stream *stream)
+{
+    return &stream->transport;
+}
+
+void peer_stream_read_files(struct peer_stream *stream)
+{
+    if (stream != NULL && stream->watching && !stream->closing)
+        credential_watch_look(stream->watch);
+}
+
+int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fault)
+{
+    *fault = stream == NULL ? NULL : credential_watch_fault(stream->watch);
+    return stream == NULL ? 0 : credential_watch_current(stream->watch)->good_until;
+}
+
+const char *peer_stream_fault(const struct peer_stream *stream)
+{
+    return stream->fault;
+}
+
+void peer_stream_free(struct peer_stream *stream)
+{
+    if (stream == NULL) return;
+    g_assert(stream->connections->len == 0);
+    g_ptr_array_unref(stream->connections);
+    g_hash_table_unref(stream->refusals);
+    credential_watch_free(stream->watch);
+    g_free(stream->address);
+    g_free(stream);
+}

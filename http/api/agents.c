@@ -1,0 +1,190 @@
+/* agents.c — the agents' own routes: register, renew, what to run, and how it goes. */
+#include "controlplane/decide/agent_answers.h"
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "http/writing.h"
+#include "model/limits.h"
+#include "model/spec.h"
+
+#include <string.h>
+
+static bool check_name(struct request *request)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    if (name_check(request->arguments[0], "", &fault)) return true;
+    response_fault(request, &fault);
+    return false;
+}
+
+/* ------------------------------------------------------------------ registration */
+
+static void register_done(struct request *request, struct apply_result *result)
+{
+    Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
+    const struct state *state = NULL;
+    struct cluster_settings settings;
+    g_auto(GStrv) servers = NULL;
+
+    if (request->dry_run) {
+        response_empty(request, MHD_HTTP_NO_CONTENT);
+        return;
+    }
+    if (result->registered != NULL) answer = *result->registered;
+    state = operations_read_lock(request->thread->operations);
+    settings = state_settings(state);
+    servers = agent_answers_servers(state);
+    operations_read_unlock(request->thread->operations);
+    answer.has_index = true;
+    answer.index = result->revision;
+    answer.has_lease_ms = answer.has_kill_budget_ms = true;
+    answer.lease_ms = settings.lease_ms;
+    answer.kill_budget_ms = settings.kill_budget_ms;
+    answer.servers = servers;
+    answer.n_servers = g_strv_length(servers);
+    response_message(request, MHD_HTTP_OK, &answer.base);
+}
+
+/* Was the agent that holds the name heard after the machine of this one was started? */
+static bool heard_since_boot(struct request *request, int64_t uptime_ms)
+{
+    const struct node *node =
+        state_node(operations_read_lock(request->thread->operations), request->arguments[0]);
+    bool heard =
+        node != NULL && operations_may_have_heard(request->thread->operations, node, uptime_ms);
+    operations_read_unlock(request->thread->operations);
+    return heard;
+}
+
+static bool check_registration(const Brood__AgentRegistration *registration, struct fault *fault)
+{
+    if (registration->id == NULL || registration->boot_id == NULL) {
+        return fault_set(fault, FAULT_INVALID, registration->id == NULL ? "/id" : "/boot_id",
+                         "an agent must say its id and its boot_id");
+    }
+    if (registration->n_former > LIMIT_AGENT_STARTS) {
+        return fault_set(fault, FAULT_INVALID, "/former", "'former' has at most %d starts",
+                         LIMIT_AGENT_STARTS);
+    }
+    if (registration->weight < 1 || registration->weight > LIMIT_NODE_WEIGHT) {
+        return fault_set(fault, FAULT_INVALID, "/weight", "a node's weight is from 1 to %d",
+                         LIMIT_NODE_WEIGHT);
+    }
+    return labels_check(registration->labels, registration->n_labels, "/labels", fault);
+}
+
+void agents_register(struct request *request)
+{
+    Brood__Command command = BROOD__COMMAND__INIT;
+    Brood__RegisterNode registration = BROOD__REGISTER_NODE__INIT;
+    struct fault fault = {.code = FAULT_NONE};
+
+    if (!check_name(request)) return;
+    registration.registration =
+        request_decode_tolerant(request, &brood__agent_registration__descriptor);
+    if (registration.registration == NULL) return;
+    if (!check_registration(registration.registration, &fault)) {
+        response_fault(request, &fault);
+    } else {
+        registration.name = (char *)request->arguments[0];
+        registration.has_heard_since_boot = true;
+        registration.heard_since_boot =
+            heard_since_boot(request, registration.registration->uptime_ms);
+        command.kind_case = BROOD__COMMAND__KIND_REGISTER_NODE;
+        command.register_node = &registration;
+        writing_propose(request, &command, register_done);
+    }
+    brood__agent_registration__free_unpacked(registration.registration, NULL);
+}
+
+/* ------------------------------------------------------------------ leases */
+
+static void lease_done(struct request *request, struct operation *operation)
+{
+    Brood__LeaseGrant answer = BROOD__LEASE_GRANT__INIT;
+    g_auto(GStrv) servers = NULL;
+
+    if (operation->result.fault.code != FAULT_NONE) {
+        response_fault(request, &operation->result.fault);
+        return;
+    }
+    servers = agent_answers_servers(operations_read_lock(request->thread->operations));
+    operations_read_unlock(request->thread->operations);
+    answer.has_lease_ms = answer.has_kill_budget_ms = answer.has_assignments_index = true;
+    answer.lease_ms = operation->lease_ms;
+    answer.kill_budget_ms = operation->kill_budget_ms;
+    answer.assignments_index = operation->assignments_index;
+    answer.servers = servers;
+    answer.n_servers = g_strv_length(servers);
+    response_message(request, MHD_HTTP_OK, &answer.base);
+}
+
+void agents_lease(struct request *request)
+{
+    Brood__LeaseRequest *body = NULL;
+
+    if (!check_name(request)) return;
+    body = request_decode_tolerant(request, &brood__lease_request__descriptor);
+    if (body == NULL) return;
+    if (!body->has_session)
+        response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
+    else request_renew(request, request->arguments[0], body, lease_done);
+    brood__lease_request__free_unpacked(body, NULL);
+}
+
+/* ------------------------------------------------------------------ assignments */
+
+bool agents_assignments_interest(struct request *request, struct waiter_interest *interest)
+{
+    interest->kind = WAITER_ASSIGNMENTS;
+    interest->name = request->arguments[0];
+    return true;
+}
+
+void agents_assignments(struct request *request)
+{
+    struct agent_assignments taken;
+
+    agent_assignments_take(&taken, request_read_lock(request), request->arguments[0],
+                           request->index);
+    request_read_unlock(request);
+    if (taken.known) {
+        Brood__Assignments *answer = agent_assignments_answer(&taken);
+        response_message(request, MHD_HTTP_OK, &answer->base);
+        brood__assignments__free_unpacked(answer, NULL);
+    } else {
+        response_problem(request, FAULT_NOT_FOUND, "", "this server knows no node '%s'",
+                         request->arguments[0]);
+    }
+    agent_assignments_clear(&taken);
+}
+
+/* ------------------------------------------------------------------ reports */
+
+static void report_done(struct request *request, struct apply_result *result)
+{
+    char *text = g_strdup_printf("{\"index\":%" G_GUINT64_FORMAT "}", result->revision);
+    response_json(request, MHD_HTTP_OK, text, strlen(text));
+}
+
+void agents_report(struct request *request)
+{
+    Brood__Command command = BROOD__COMMAND__INIT;
+    Brood__Report report = BROOD__REPORT__INIT;
+
+    if (!check_name(request)) return;
+    report.report = request_decode_tolerant(request, &brood__agent_report__descriptor);
+    if (report.report == NULL) return;
+    if (report.report->n_children > LIMIT_REPORT_CHILDREN) {
+        response_problem(request, FAULT_INVALID, "/children", "a report has at most %d statuses",
+                         LIMIT_REPORT_CHILDREN);
+    } else if (!report.report->has_session) {
+        response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
+    } else {
+        report.node = (char *)request->arguments[0];
+        command.kind_case = BROOD__COMMAND__KIND_REPORT;
+        command.report = &report;
+        writing_propose(request, &command, report_done);
+    }
+    brood__agent_report__free_unpacked(report.report, NULL);
+}

@@ -1,0 +1,124 @@
+#include "http/api/alarms.h"
+#include "http/http_thread.h"
+
+#include <string.h>
+#include <time.h>
+
+#define PEERS_MAX 16
+#define CONTACT_MAX_MS 5000 /* a follower that has not heard its leader for longer says so */
+#define WAITED_MIN_MS 3000  /* of an agent, for one thing */
+
+struct alarms {
+    struct http_thread *thread;
+    alarm_function *each;
+    void *data;
+};
+
+static void raise_alarm(const struct alarms *alarms, const char *code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+static void raise_alarm(const struct alarms *alarms, const char *code, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *text = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    alarms->each(code, text, alarms->data);
+}
+
+/* ------------------------------------------------------------------ servers */
+
+static void of_this_server(const struct alarms *alarms, const struct server_status *status)
+{
+    char text[200];
+    if (status->failed) raise_alarm(alarms, "server_failed", "%s", status->failure);
+    if (status->disk.level != DISK_ENOUGH) {
+        operations_describe_disk(&status->disk, text, sizeof text);
+        raise_alarm(alarms, "disk_low", "%s", text);
+    }
+    if (operations_describe_certificate(status, time(NULL), text, sizeof text))
+        raise_alarm(alarms, "certificate_expires", "%s", text);
+    if (status->credentials_fault[0] != '\0') {
+        raise_alarm(alarms, "credentials_refused",
+                    "server %" G_GUINT64_FORMAT " keeps to its former certificate and secrets, "
+                    "since the new files are not good: %s",
+                    status->id, status->credentials_fault);
+    }
+    if (status->copies.trouble[0] != '\0') {
+        raise_alarm(alarms, "snapshot_failed", "no copy of the state could be kept: %s",
+                    status->copies.trouble);
+    }
+    if (status->leader_id == 0) raise_alarm(alarms, "no_leader", "no leader is known");
+    if (!status->leads && status->last_contact_ms > CONTACT_MAX_MS) {
+        raise_alarm(alarms, "leader_silent", "this server has not heard the leader for %d seconds",
+                    CONTACT_MAX_MS / 1000);
+    }
+}
+
+static void of_other_servers(const struct alarms *alarms)
+{
+    struct server_peer peers[PEERS_MAX];
+    size_t count = operations_peers(alarms->thread->operations, peers, PEERS_MAX);
+
+    for (size_t i = 0; i < count; i++) {
+        if (peers[i].reachable) continue;
+        raise_alarm(alarms, "server_unreachable",
+                    "server %" G_GUINT64_FORMAT " (%s) does not answer%s%s", peers[i].id,
+                    peers[i].role, peers[i].refusal[0] != '\0' ? ": " : "", peers[i].refusal);
+    }
+}
+
+/* ------------------------------------------------------------------ nodes */
+
+struct bad_nodes {
+    unsigned lost, aside;
+    const struct node *first_aside;
+};
+
+static bool count_bad_node(const struct node *node, void *data)
+{
+    struct bad_nodes *bad = data;
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
+        node->state == BROOD__NODE_STATE__NODE_LOST) {
+        bad->lost += 1;
+    }
+    bad->aside += node->aside_reason != NULL;
+    if (bad->first_aside == NULL && node->aside_reason != NULL) bad->first_aside = node;
+    return true;
+}
+
+/* Its agent gets on, but a part of it waits: a start, or what is to be written. */
+static bool of_waiting_agent(const struct node *node, void *data)
+{
+    const struct alarms *alarms = data;
+    const struct agent_trouble *trouble =
+        operations_agent_trouble(alarms->thread->operations, node);
+    if (trouble == NULL || node->aside_reason != NULL || trouble->waited_ms < WAITED_MIN_MS)
+        return true;
+    g_autofree char *what = agent_trouble_describe(trouble);
+    raise_alarm(alarms, "agent_waits", "node %s: %s", node->name, what);
+    return true;
+}
+
+void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
+                 void *data)
+{
+    const struct server_status *status = &thread->status;
+    struct alarms alarms = {.thread = thread, .each = each, .data = data};
+    struct bad_nodes bad = {0};
+
+    of_this_server(&alarms, status);
+    if (status->leads) of_other_servers(&alarms);
+    if (status->leads && status->moves_held_ms > 0) {
+        raise_alarm(&alarms, "moves_held",
+                    "more than half of the nodes were lost at once: moves are held for another "
+                    "%" G_GUINT64_FORMAT " s",
+                    (status->moves_held_ms + 999) / 1000);
+    }
+    state_each_node(state, NULL, count_bad_node, &bad);
+    if (bad.lost > 0) raise_alarm(&alarms, "nodes_lost", "%u nodes are silent or lost", bad.lost);
+    if (bad.aside > 0) {
+        raise_alarm(&alarms, "nodes_set_aside", "nodes that are set aside: %u; %s: %s", bad.aside,
+                    bad.first_aside->name, bad.first_aside->aside_reason);
+    }
+    if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);
+}

@@ -1,0 +1,277 @@
+#include "http/api/child_wait.h"
+
+#include "http/api/children.h"
+#include "http/api/render.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "model/limits.h"
+#include "raft_fsm/era.h"
+
+#include <string.h>
+
+#define TIMEOUT_DEFAULT_MS 30000
+/* One that no node has is as a rule about to be placed: the leader says within this that it cannot
+ * be. */
+#define PLACING_MS 1000
+/* What ends sooner was not started well: a setting is wrong, or a file is missing. */
+#define STABLE_DEFAULT_MS 1000
+
+struct waiting {
+    struct child_wait wait;
+    const char *name;
+    uint64_t create_index; /* of the child waited for: another one may take its name */
+    uint64_t generation;   /* of its spec as this request wrote it; 0: it wrote nothing */
+    uint64_t over_epoch;   /* in which it had ended before this was asked; 0: it had not */
+    uint64_t fence;        /* of the process that was seen running last … */
+    uint64_t running_ms;   /* … since when; so by the clock of its node at the first look */
+    bool looked;
+    uint64_t readied; /* the process that was given time to become ready */
+    uint64_t began_ms, deadline_ms;
+    uint64_t limit_ms;    /* the deadline, or later while the child has its own time */
+    uint64_t unplaced_ms; /* since when it has no node, with a reason; 0: it has, or had none */
+    unsigned status;
+    void (*reached)(struct request *request, unsigned status);
+};
+
+bool child_wait_parse(struct request *request, struct child_wait *wait)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    const char *until = request_parameter(request, "wait");
+
+    *wait = (struct child_wait){.until = CHILD_WAIT_NOT,
+                                .timeout_ms = TIMEOUT_DEFAULT_MS,
+                                .patient = request_parameter(request, "timeout_ms") == NULL,
+                                .stable_ms = STABLE_DEFAULT_MS};
+    if (!target_number(&request->target, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms,
+                       &fault) ||
+        !target_number(&request->target, "stable_ms", 0, LIMIT_WAIT_MS, &wait->stable_ms, &fault)) {
+        response_fault(request, &fault);
+        return false;
+    }
+    if (until == NULL) return true;
+    if (request->method == HTTP_DELETE) {
+        wait->until = CHILD_WAIT_GONE;
+    } else if (strcmp(until, "running") == 0) {
+        wait->until = CHILD_WAIT_RUNNING;
+    } else if (strcmp(until, "stopped") == 0) {
+        wait->until = CHILD_WAIT_STOPPED;
+    } else {
+        response_problem(request, FAULT_INVALID, "/wait",
+                         "query parameter 'wait' must be 'running' or 'stopped'");
+        return false;
+    }
+    return true;
+}
+
+enum verdict { VERDICT_NOT_YET, VERDICT_UNPLACED, VERDICT_REACHED, VERDICT_NEVER };
+
+static enum verdict judge(const struct waiting *waiting, const struct child *child)
+{
+    enum child_wait_until until = waiting->wait.until;
+    bool over = child->state == BROOD__CHILD_STATE__STOPPED ||
+                child->state == BROOD__CHILD_STATE__COMPLETED ||
+                child->state == BROOD__CHILD_STATE__FAILED;
+
+    switch (until) {
+    case CHILD_WAIT_NOT: return VERDICT_REACHED;
+    case CHILD_WAIT_RUNNING:
+        if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&
+            child->handoff_index == 0) { /* one that is asked for its state is about to move */
+            return VERDICT_REACHED;
+        }
+        if (child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED)
+            return VERDICT_NEVER;
+        if (child->node != NULL || child->turn != TURN_NONE) return VERDICT_NOT_YET;
+        if (child->state == BROOD__CHILD_STATE__COMPLETED && child->epoch != waiting->over_epoch)
+            return VERDICT_REACHED; /* it ran, and is done already */
+        /* What was written here has spent its restart_limit, or can start nowhere. One that is
+         * moved during its back-off has not: it waits for the rest of it. */
+        if (over || (child->state == BROOD__CHILD_STATE__BACKOFF && child->exhausted > 0 &&
+                     waiting->generation != 0)) {
+            return VERDICT_NEVER;
+        }
+        return child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0'
+                   ? VERDICT_UNPLACED
+                   : VERDICT_NOT_YET;
+    case CHILD_WAIT_STOPPED:
+        if (child->node == NULL && over) return VERDICT_REACHED;
+        /* One that is not restarted for ever may end by itself. */
+        return child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+                       child->spec->restart == BROOD__RESTART_POLICY__PERMANENT &&
+                       child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down
+                   ? VERDICT_NEVER
+                   : VERDICT_NOT_YET;
+    case CHILD_WAIT_GONE: return VERDICT_NOT_YET;
+    }
+    return VERDICT_NOT_YET;
+}
+
+static void answer_not_reached(struct request *request, const struct waiting *waiting,
+                               struct child *child, struct node *node, bool never)
+{
+    struct fault fault = {.code = never ? FAULT_CONFLICT : FAULT_TIMEOUT};
+    size_t size = 0;
+    g_autofree char *text = render_child_text(child, node, &size);
+    const char *reason = child->reason[0] != '\0' ? child->reason : "it gives no reason";
+
+    if (!never && judge(waiting, child) == VERDICT_REACHED) { /* but see settle */
+        g_snprintf(fault.detail, sizeof fault.detail,
+                   "'%s' is running, but had not done so for %" G_GUINT64_FORMAT
+                   " ms (stable_ms) after %" G_GUINT64_FORMAT " ms",
+                   waiting->name, waiting->wait.stable_ms, waiting->wait.timeout_ms);
+    } else if (never) {
+        g_snprintf(fault.detail, sizeof fault.detail, "'%s' is %s: %s", waiting->name,
+                   render_child_state(child->state), reason);
+    } else {
+        g_snprintf(fault.detail, sizeof fault.detail,
+                   "'%s' is still %s after %" G_GUINT64_FORMAT " ms: %s", waiting->name,
+                   render_child_state(child->state), waiting->wait.timeout_ms, reason);
+    }
+    request->etag = child->modify_index;
+    response_fault_with(request, &fault, "child", text);
+}
+
+static void answer_gone(struct request *request, const struct waiting *waiting)
+{
+    if (waiting->wait.until == CHILD_WAIT_GONE) waiting->reached(request, MHD_HTTP_NO_CONTENT);
+    else children_answer_none(request, waiting->name);
+}
+
+/* Settles whether one without a node stays so, and when to look again at the latest. */
+static enum verdict weigh(struct request *request, struct waiting *waiting, enum verdict verdict)
+{
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    if (verdict != VERDICT_UNPLACED) {
+        waiting->unplaced_ms = 0;
+        request->waiter.deadline_ms = waiting->limit_ms;
+        return verdict;
+    }
+    if (waiting->unplaced_ms == 0) waiting->unplaced_ms = now_ms;
+    request->waiter.deadline_ms = MIN(waiting->limit_ms, waiting->unplaced_ms + PLACING_MS);
+    return now_ms >= request->waiter.deadline_ms ? VERDICT_NEVER : VERDICT_NOT_YET;
+}
+
+/* How long a stop takes is for the child's shutdown_ms to say, how long a start for its readiness.
+ * One that was not ready in time is tried again on the time of who waits. */
+static void be_patient(const struct request *request, struct waiting *waiting,
+                       const struct child *child)
+{
+    uint64_t fence = child_fence(child), last_ms = waiting->began_ms + LIMIT_WAIT_MS;
+    uint64_t until_ms = http_thread_now_ms(request->thread) + waiting->wait.timeout_ms;
+    bool starts = child->state == BROOD__CHILD_STATE__STARTING && child->pid > 0;
+    bool stops = child->state == BROOD__CHILD_STATE__STOPPING && !child->unkillable;
+
+    if (starts && waiting->readied == 0) waiting->readied = fence;
+    if (waiting->wait.patient && stops && waiting->readied == 0)
+        waiting->deadline_ms = MIN(until_ms, last_ms);
+    bool is_own = waiting->wait.patient && starts && fence == waiting->readied;
+    waiting->limit_ms = is_own ? last_ms : waiting->deadline_ms;
+}
+
+/* One that runs may still be one that ends at once. A readiness of its spec's own says more. */
+static enum verdict settle(struct request *request, struct waiting *waiting,
+                           const struct child *child)
+{
+    uint64_t now_ms = http_thread_now_ms(request->thread), stable_ms = waiting->wait.stable_ms;
+    if (waiting->wait.until != CHILD_WAIT_RUNNING || child->spec->has_readiness ||
+        child->state != BROOD__CHILD_STATE__RUNNING) {
+        return VERDICT_REACHED;
+    }
+    if (waiting->fence != child_fence(child)) {
+        uint64_t wall_ms = (uint64_t)g_get_real_time() / 1000;
+        uint64_t before_ms = waiting->looked || wall_ms < child->started_at_ms
+                                 ? 0
+                                 : MIN(wall_ms - child->started_at_ms, stable_ms);
+        waiting->fence = child_fence(child);
+        waiting->running_ms = now_ms - MIN(before_ms, now_ms);
+    }
+    if (now_ms >= waiting->running_ms + stable_ms) return VERDICT_REACHED;
+    request->waiter.deadline_ms = MIN(waiting->limit_ms, waiting->running_ms + stable_ms);
+    return VERDICT_NOT_YET;
+}
+
+static void answer_changed(struct request *request, const struct waiting *waiting)
+{
+    response_problem(request, FAULT_CONFLICT, "",
+                     "'%s' was changed by another request before this one had what it waited for",
+                     waiting->name);
+}
+
+/* Looks at the child; answers, or goes on waiting. */
+static void look(struct request *request, enum wake_reason reason)
+{
+    struct waiting *waiting = request->data;
+    (void)reason;
+    const struct state *state = request_read_lock(request);
+    const struct child *found = state_child(state, waiting->name);
+    const struct node *place = NULL;
+    struct child *child = NULL;
+    struct node *node = NULL;
+    enum verdict verdict = VERDICT_NOT_YET;
+    bool held = false;
+
+    if (found != NULL && waiting->create_index == 0) {
+        waiting->create_index = found->create_index;
+        waiting->over_epoch = found->ended_at_ms != 0 ? found->epoch : 0;
+    }
+    if (found != NULL && found->create_index == waiting->create_index) {
+        child = child_ref(found);
+        held = !state_may_place(state, found, NULL, 0); /* that passes */
+        place = child->node == NULL ? NULL : state_node(state, child->node);
+        node = place == NULL ? NULL : node_ref(place);
+    }
+    request_read_unlock(request);
+    if (child == NULL) {
+        answer_gone(request, waiting);
+        return;
+    }
+    be_patient(request, waiting, child);
+    verdict = judge(waiting, child);
+    if (held && verdict == VERDICT_UNPLACED) verdict = VERDICT_NOT_YET;
+    verdict = weigh(request, waiting, verdict);
+    if (verdict == VERDICT_REACHED) verdict = settle(request, waiting, child);
+    waiting->looked = true;
+    if (waiting->generation != 0 && child->generation != waiting->generation) {
+        answer_changed(request, waiting);
+    } else if (verdict == VERDICT_REACHED) {
+        waiting->reached(request, waiting->status);
+    } else if (verdict == VERDICT_NEVER ||
+               http_thread_now_ms(request->thread) >= waiting->limit_ms) {
+        answer_not_reached(request, waiting, child, node, verdict == VERDICT_NEVER);
+    } else {
+        request->waiter.after = request->shown_index;
+        request_wait(request, look);
+    }
+    child_unref(child);
+    if (node != NULL) node_unref(node);
+}
+
+static void free_waiting(struct request *request)
+{
+    g_free(request->data);
+}
+
+void child_wait_start(struct request *request, const struct child_wait *wait, const char *name,
+                      const struct child *written, unsigned status,
+                      void (*reached)(struct request *request, unsigned status))
+{
+    struct waiting *waiting = g_new0(struct waiting, 1);
+
+    g_assert(request->data == NULL);
+    waiting->wait = *wait;
+    waiting->name = name;
+    waiting->status = status;
+    waiting->reached = reached;
+    if (written != NULL) {
+        waiting->create_index = written->create_index;
+        waiting->generation = wait->until == CHILD_WAIT_RUNNING ? written->generation : 0;
+        waiting->over_epoch = written->ended_at_ms != 0 ? written->epoch : 0;
+    }
+    request->data = waiting;
+    request->data_free = free_waiting;
+    request->waiter.interest =
+        (struct waiter_interest){.kind = WAITER_CHILD, .name = name, .state = -1};
+    waiting->began_ms = http_thread_now_ms(request->thread);
+    waiting->deadline_ms = waiting->began_ms + wait->timeout_ms;
+    look(request, WAKE_EVENT);
+}

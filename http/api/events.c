@@ -1,0 +1,291 @@
+/* events.c — what happened, as a stream that can be resumed: server-sent events, or one JSON
+ * document a line.
+ *
+ * A reader is pulled along at its own pace: it is bounded by the ring, and dropped when it falls
+ * out of it. */
+#include "http/api/children.h"
+#include "http/api/handlers.h"
+#include "http/api/render.h"
+#include "http/http_thread.h"
+#include "http/problem.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "model/json.h"
+#include "model/limits.h"
+
+#include <string.h>
+
+#define HEARTBEAT_MS 15000
+#define EVENTS_AT_ONCE 256
+#define BLOCK_BYTES 16384
+
+struct stream {
+    bool sse, follow, over;
+    unsigned topics;
+    const char *name;
+    uint64_t index; /* everything up to it has been sent */
+    GString *out;
+    size_t sent; /* of `out` */
+};
+
+/* ------------------------------------------------------------------ filling */
+
+/* Appends references to the next events that are asked for, whole commands at a time. False: some
+ * have gone from the ring unseen. */
+static bool take_events(struct request *request, struct stream *stream, GPtrArray *events)
+{
+    struct waiter_interest interest = {WAITER_EVENTS, .name = stream->name,
+                                       .topics = stream->topics};
+    const struct events *ring = state_events(operations_read_lock(request->thread->operations));
+    bool whole = events_reach_back_to(ring, stream->index);
+    uint64_t end = events_end_position(ring);
+
+    for (uint64_t position = events_after(ring, stream->index); whole && position < end;
+         position++) {
+        const struct event *event = events_at(ring, position);
+        if (events->len >= EVENTS_AT_ONCE && event->index != stream->index) break;
+        stream->index = event->index;
+        if (waiter_interest_matches(&interest, event, NULL))
+            g_ptr_array_add(events, event_ref(event));
+    }
+    operations_read_unlock(request->thread->operations);
+    return whole;
+}
+
+/* Only the last event of a command carries its index as the id, so that whoever resumes there has
+ * seen all of the command. */
+static void append_event(struct stream *stream, const struct event *event, bool last_of_index)
+{
+    size_t size = 0;
+    g_autofree char *text = render_event(event, &size);
+
+    if (stream->sse) {
+        if (last_of_index)
+            g_string_append_printf(stream->out, "id: %" G_GUINT64_FORMAT "\n", event->index);
+        g_string_append(stream->out, "data: ");
+    }
+    g_string_append_len(stream->out, text, (gssize)size);
+    g_string_append(stream->out, stream->sse ? "\n\n" : "\n");
+}
+
+static void fill(struct request *request, struct stream *stream)
+{
+    g_autoptr(GPtrArray) events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
+
+    g_string_truncate(stream->out, 0);
+    stream->sent = 0;
+    if (!take_events(request, stream, events)) { /* too slow */
+        if (stream->sse) g_string_append(stream->out, ": too slow, events were missed\n\n");
+        stream->over = true;
+        return;
+    }
+    for (guint i = 0; i < events->len; i++) {
+        const struct event *event = events->pdata[i];
+        const struct event *next = i + 1 < events->len ? events->pdata[i + 1] : NULL;
+        append_event(stream, event, next == NULL || next->index != event->index);
+    }
+    if (events->len == 0 && !stream->follow) stream->over = true;
+}
+
+static void stream_woken(struct request *request, enum wake_reason reason)
+{
+    struct stream *stream = request->data;
+    if (reason == WAKE_TIME && stream->sse) g_string_append(stream->out, ": still here\n\n");
+    request_resume_stream(request);
+}
+
+static void wait_for_events(struct request *request, struct stream *stream)
+{
+    request->waiter.interest =
+        (struct waiter_interest){WAITER_EVENTS, .name = stream->name, .topics = stream->topics};
+    request->waiter.after = stream->index;
+    /* Also without a word: what does not concern this reader goes by, and out of the ring. */
+    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + HEARTBEAT_MS;
+    request_wait(request, stream_woken);
+    request_suspend_stream(request);
+}
+
+static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size_max)
+{
+    struct request *request = data;
+    struct stream *stream = request->data;
+    size_t size = 0;
+    (void)position;
+
+    if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (stream->sent == stream->out->len && !stream->over) fill(request, stream);
+    size = MIN(size_max, stream->out->len - stream->sent);
+    if (size > 0) {
+        memcpy(out, stream->out->str + stream->sent, size);
+        stream->sent += size;
+        return (ssize_t)size;
+    }
+    if (stream->over || request->thread->closing) return MHD_CONTENT_READER_END_OF_STREAM;
+    wait_for_events(request, stream);
+    return 0;
+}
+
+/* ------------------------------------------------------------------ asking */
+
+static bool parse_topics(const char *text, unsigned *topics, struct fault *fault)
+{
+    /* In the order of Event.Topic; of deployments nothing is told yet. */
+    static const char *const names[] = {"child",      "node",       "cluster",
+                                        "supervisor", "deployment", "name"};
+    g_auto(GStrv) words = NULL;
+
+    if (text == NULL || *text == '\0') {
+        *topics = ~0u;
+        return true;
+    }
+    words = g_strsplit(text, ",", -1);
+    for (char **word = words; *word != NULL; word++) {
+        size_t i = 0;
+        while (i < G_N_ELEMENTS(names) && strcmp(names[i], *word) != 0)
+            i++;
+        if (i == G_N_ELEMENTS(names)) {
+            return fault_set(fault, FAULT_INVALID, "/topic",
+                             "query parameter 'topic' takes child, node, cluster, supervisor, "
+                             "deployment and name, not '%s'",
+                             *word);
+        }
+        *topics |= 1u << i;
+    }
+    return true;
+}
+
+static bool parse(struct request *request, struct stream *stream, uint64_t *after, bool *has_after,
+                  struct fault *fault)
+{
+    const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
+    const char *last = request_header(request, "Last-Event-ID");
+
+    stream->sse = accept != NULL && strstr(accept, "text/event-stream") != NULL;
+    stream->follow = true;
+    stream->name = request_parameter(request, "name");
+    *has_after = request_parameter(request, "after") != NULL;
+    if (!target_number(&request->target, "after", 0, UINT64_MAX, after, fault) ||
+        !target_flag(&request->target, "follow", &stream->follow, fault) ||
+        !parse_topics(request_parameter(request, "topic"), &stream->topics, fault)) {
+        return false;
+    }
+    if (last != NULL && g_ascii_isdigit(*last)) { /* a browser that connects again */
+        *after = g_ascii_strtoull(last, NULL, 10);
+        *has_after = true;
+    }
+    return true;
+}
+
+static void free_stream(struct request *request)
+{
+    struct stream *stream = request->data;
+    g_string_free(stream->out, TRUE);
+    g_free(stream);
+}
+
+static void answer_stream(struct request *request, const struct stream *asked)
+{
+    struct stream *stream = g_memdup2(asked, sizeof *asked);
+    struct MHD_Response *response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, BLOCK_BYTES,
+                                                                      read_stream, request, NULL);
+
+    stream->out = g_string_sized_new(1024);
+    if (stream->sse) g_string_append(stream->out, "retry: 1000\n\n");
+    request->data = stream;
+    request->data_free = free_stream;
+    request->answered_with_stream = true;
+    request->waited = true;
+    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE,
+                            stream->sse ? "text/event-stream" : "application/x-ndjson");
+    response_add_headers(request, response);
+    request_answer(request, MHD_HTTP_OK, response);
+}
+
+/* `after` is none that is still to come. */
+static void open_stream(struct request *request)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    struct stream stream = {.topics = 0};
+    uint64_t after = 0;
+    bool has_after = false;
+
+    parse(request, &stream, &after, &has_after, &fault); /* it was good before */
+    const struct events *ring = state_events(request_read_lock(request));
+    uint64_t oldest = events_oldest_index(ring);
+    if (has_after && !events_reach_back_to(ring, after)) {
+        fault_set(&fault, FAULT_GONE, "/after",
+                  "events are kept from after index %" G_GUINT64_FORMAT " on", oldest);
+    }
+    request_read_unlock(request);
+    if (fault.code != FAULT_NONE) {
+        g_autofree char *number = g_strdup_printf("%" G_GUINT64_FORMAT, oldest);
+        response_fault_with(request, &fault, "oldest_index", number);
+        return;
+    }
+    stream.index = has_after ? after : oldest;
+    answer_stream(request, &stream);
+}
+
+void events_get(struct request *request)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    struct stream stream = {.topics = 0};
+    uint64_t after = 0;
+    bool has_after = false;
+
+    if (!parse(request, &stream, &after, &has_after, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
+    if (reading_refuses_lost(request, after, "/after")) return;
+    reading_check_index(request, after, "/after", open_stream);
+}
+
+/* ------------------------------------------------------------------ a child's own */
+
+void children_events(struct request *request)
+{
+    const char *name = request->arguments[0];
+    struct fault fault = {.code = FAULT_NONE};
+    g_autoptr(GPtrArray) events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
+    GString *out = g_string_new("{\"items\":[");
+    uint64_t after = 0, limit = LIMIT_LIST_DEFAULT;
+    size_t size = 0;
+    const struct state *state = NULL;
+    const struct events *ring = NULL;
+    bool known = false;
+
+    if (!target_number(&request->target, "after", 0, UINT64_MAX, &after, &fault) ||
+        !target_number(&request->target, "limit", 1, LIMIT_LIST_MAX, &limit, &fault)) {
+        g_string_free(out, TRUE);
+        response_fault(request, &fault);
+        return;
+    }
+    if (reading_refuses_lost(request, after, "/after")) {
+        g_string_free(out, TRUE);
+        return;
+    }
+    state = request_read_lock(request);
+    ring = state_events(state);
+    known = state_child(state, name) != NULL;
+    for (uint64_t end = events_end_position(ring), first = events_after(ring, after);
+         end > first && events->len < limit; end--) {
+        const struct event *event = events_at(ring, end - 1);
+        if (event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0)
+            g_ptr_array_add(events, event_ref(event));
+    }
+    request_read_unlock(request);
+    if (!known && events->len == 0) {
+        g_string_free(out, TRUE);
+        children_answer_none(request, name);
+        return;
+    }
+    for (guint i = events->len; i > 0; i--) {
+        g_autofree char *text = render_event(events->pdata[i - 1], &size);
+        g_string_append_len(out, text, (gssize)size);
+        if (i > 1) g_string_append_c(out, ',');
+    }
+    g_string_append(out, "],\"next_cursor\":null}");
+    size = out->len;
+    response_json(request, MHD_HTTP_OK, g_string_free(out, FALSE), size);
+}

@@ -1,0 +1,52 @@
+/* health.c — is the process alive, and may it be sent requests? */
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+
+#include <string.h>
+
+#define CONTACT_MAX_MS 5000
+
+void health_live(struct request *request)
+{
+    response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_strdup("ok\n"), 3);
+}
+
+static bool append_check(GString *out, const char *name, bool good, const char *why)
+{
+    g_string_append_printf(out, "[%c] %s: %s\n", good ? '+' : '-', name, good ? "ok" : why);
+    return good;
+}
+
+void health_ready(struct request *request)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    const struct server_status *status = http_thread_status(request->thread);
+    GString *out = g_string_new(NULL);
+    bool without_leader = false, ready = true;
+    size_t size = 0;
+
+    if (!target_flag(&request->target, "noleader", &without_leader, &fault)) {
+        g_string_free(out, TRUE);
+        response_fault(request, &fault);
+        return;
+    }
+    ready = append_check(out, "disk", !status->failed, status->failure);
+    if (status->disk.level != DISK_ENOUGH) {
+        char why[200]; /* reads and leases go on: it stays ready */
+        operations_describe_disk(&status->disk, why, sizeof why);
+        g_string_append_printf(out, "[!] room: %s\n", why);
+    }
+    if (!without_leader) {
+        bool known = status->leader_id != 0;
+        ready = append_check(out, "leader", known, "none is known") && ready;
+        ready =
+            append_check(out, "contact", status->leads || status->last_contact_ms <= CONTACT_MAX_MS,
+                         "the leader has not been heard for 5 seconds") &&
+            ready;
+    }
+    g_string_append(out, ready ? "ready\n" : "not ready\n");
+    size = out->len;
+    response_text(request, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+                  "text/plain; charset=utf-8", g_string_free(out, FALSE), size);
+}

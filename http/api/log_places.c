@@ -1,0 +1,60 @@
+#include "http/api/log_places.h"
+
+#include <string.h>
+
+static const char *node_of_child(const struct child *child)
+{
+    return child->node != NULL ? child->node : child->previous_node;
+}
+
+static const char *node_of_event(const struct event *event)
+{
+    return event->node != NULL ? event->node : event->previous_node;
+}
+
+static bool is_about(const struct event *event, const char *name)
+{
+    return event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0;
+}
+
+const char *log_place_of(const struct state *state, const struct child *child, uint64_t epoch)
+{
+    const struct events *ring = state_events(state);
+    uint64_t position = events_end_position(ring);
+
+    if (epoch == 0 || epoch == child->epoch) return node_of_child(child);
+    while (position > events_first_position(ring)) {
+        const struct event *event = events_at(ring, --position);
+        if (event->epoch == epoch && is_about(event, child->name) && node_of_event(event) != NULL)
+            return node_of_event(event);
+    }
+    return node_of_child(child);
+}
+
+enum log_turn log_place_next(const struct state *state, const char *name, uint64_t created,
+                             uint64_t epoch, struct log_place *next)
+{
+    const struct child *child = state_child(state, name);
+    const struct events *ring = state_events(state);
+    bool same = child != NULL && child->create_index == created;
+
+    if (same && child->epoch <= epoch) {
+        return LOG_TURN_NONE;
+    } /* as nearly always */
+    for (uint64_t position = events_after(ring, MAX(created, epoch));
+         position < events_end_position(ring); position++) {
+        const struct event *event = events_at(ring, position);
+        if (!is_about(event, name)) continue;
+        if (event->epoch > epoch && event->incarnation > 0 && node_of_event(event) != NULL) {
+            *next = (struct log_place){event->epoch, node_of_event(event)};
+            return LOG_TURN_EPOCH;
+        }
+        if (event->state < 0) return LOG_TURN_REMOVED;
+    }
+    if (!same) {
+        return LOG_TURN_REMOVED;
+    } /* and the event has gone from the ring */
+    if (child->incarnation == 0 || node_of_child(child) == NULL) return LOG_TURN_NONE;
+    *next = (struct log_place){child->epoch, node_of_child(child)};
+    return LOG_TURN_EPOCH;
+}

@@ -1,0 +1,28 @@
+/* log_places.h — where a child's output is: on the nodes that ran its epochs. Pure; for callers
+ * that hold the state's read lock. What they get is borrowed from the state. */
+#ifndef BROOD_HTTP_API_LOG_PLACES_H
+#define BROOD_HTTP_API_LOG_PLACES_H
+
+#include "raft_fsm/state.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The node that ran an epoch of the child (0: its newest), as far as the child's record and the
+ * events tell; else the one where it ran last. NULL: it has run nowhere. */
+const char *log_place_of(const struct state *state, const struct child *child, uint64_t epoch);
+
+enum log_turn {
+    LOG_TURN_NONE,    /* there is no later epoch yet */
+    LOG_TURN_EPOCH,   /* one has been started: its place is set */
+    LOG_TURN_REMOVED, /* the child is no more; another of its name does not count */
+};
+struct log_place {
+    uint64_t epoch;
+    const char *node;
+};
+/* What came after `epoch` of the child `name` that was created at the index `created`. Short-lived
+ * epochs are not passed over, as long as the events reach back to them. */
+enum log_turn log_place_next(const struct state *state, const char *name, uint64_t created,
+                             uint64_t epoch, struct log_place *next);
+
+#endif

@@ -1,0 +1,454 @@
+/* logs.c — a child's output, passed on from its node's agent, at the pace of whoever reads it.
+ *
+ * A follower goes with the child: an agent ends its answer once an epoch is over and all of it has
+ * been told; then the next epoch is asked for, where it runs, from its first line on. */
+#include "http/api/children.h"
+#include "http/api/handlers.h"
+#include "http/api/log_places.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+
+#include <string.h>
+
+#define BUFFER_BYTES ((size_t)256 * 1024) /* held here before the agent is made to wait */
+#define LINE_BYTES                                                                                 \
+    ((size_t)16 * 1024) /* of one server-sent event; a longer line is cut in parts                 \
+                         */
+#define BLOCK_BYTES 16384
+#define CONNECT_MS 2000
+#define SILENCE_MS 2000 /* of an agent whose child has moved on, until it is taken for lost */
+#define RETRY_MS 1000   /* before an agent is asked again whose connection broke */
+#define TAIL_DEFAULT 100
+#define TAIL_ALL 1000000000
+
+struct log_stream {
+    bool sse, started, over, paused;
+    bool broken;      /* what has come is not all */
+    GString *out;     /* to send */
+    size_t sent;      /* of `out` */
+    GString *line;    /* the beginning of a line whose end has not come; SSE only */
+    GString *problem; /* the body of an answer that is no success */
+
+    char *node, *path;    /* whose agent is asked, and for what */
+    uint64_t asked_epoch; /* 0: none was asked for */
+    bool may_be_empty;    /* its answer begins before anything has come */
+    bool goes_on;         /* follows from epoch to epoch */
+    bool timestamps, positions;
+    uint64_t created, epoch; /* which child, and what has been asked for of it */
+    bool told;               /* something has come from this agent */
+    bool in_line;            /* … that ended within a line */
+    bool lost;               /* its connection broke: it comes back, or the child runs elsewhere */
+    uint64_t retry_ms;       /* … and is asked for again at this time */
+    bool moved;              /* the child has moved on: what comes now is the rest */
+    uint64_t heard_ms;       /* … and came last at this time */
+};
+
+/* ------------------------------------------------------------------ towards the client */
+
+static void append_line(struct log_stream *log)
+{
+    g_string_append(log->out, "data: ");
+    g_string_append_len(log->out, log->line->str, (gssize)log->line->len);
+    g_string_append(log->out, "\n\n");
+    g_string_truncate(log->line, 0);
+}
+
+static void append(struct log_stream *log, const char *bytes, size_t size)
+{
+    if (log->sent == log->out->len) {
+        g_string_truncate(log->out, 0);
+        log->sent = 0;
+    }
+    if (!log->sse) {
+        g_string_append_len(log->out, bytes, (gssize)size);
+        return;
+    }
+    for (size_t i = 0; i < size; i++) {
+        if (bytes[i] == '\n' || log->line->len >= LINE_BYTES) append_line(log);
+        if (bytes[i] != '\n' && bytes[i] != '\r') g_string_append_c(log->line, bytes[i]);
+    }
+}
+
+static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_max)
+{
+    struct request *request = data;
+    struct log_stream *log = request->data;
+    size_t size = MIN(size_max, log->out->len - log->sent);
+    (void)position;
+
+    if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (size > 0) {
+        memcpy(out, log->out->str + log->sent, size);
+        log->sent += size;
+        if (log->paused && log->out->len - log->sent < BUFFER_BYTES / 2 && request->call != NULL) {
+            log->paused = false;
+            log->heard_ms = http_thread_now_ms(request->thread); /* its silence was ours */
+            client_resume(request->call);
+        }
+        return (ssize_t)size;
+    }
+    if (log->broken) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (log->over) return MHD_CONTENT_READER_END_OF_STREAM;
+    if (request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
+    request_suspend_stream(request);
+    return 0;
+}
+
+static void go_on(struct request *request, enum wake_reason reason);
+
+static void start_answer(struct request *request, struct log_stream *log)
+{
+    struct MHD_Response *response =
+        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, BLOCK_BYTES, read_log, request, NULL);
+
+    log->started = true;
+    request->answered_with_stream = true;
+    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE,
+                            log->sse ? "text/event-stream" : "text/plain; charset=utf-8");
+    MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+    response_add_headers(request, response);
+    request_answer(request, MHD_HTTP_OK, response);
+    if (log->goes_on) go_on(request, WAKE_EVENT);
+}
+
+/* ------------------------------------------------------------------ from the agent */
+
+static void on_header(struct client_call *call, const char *line, void *data)
+{
+    struct request *request = data;
+    struct log_stream *log = request->data;
+    (void)line;
+    if (request->call == NULL || client_call_status(call) != MHD_HTTP_OK) return;
+    if (log->lost && log->told) { /* it is back, and does not know what we have of it */
+        log->broken = true;
+        request_resume_stream(request);
+    }
+    log->lost = false;
+    if (!log->started && log->may_be_empty) start_answer(request, log);
+}
+
+static bool on_body(struct client_call *call, const char *bytes, size_t size, void *data)
+{
+    struct request *request = data;
+    struct log_stream *log = request->data;
+
+    if (request->call == NULL || log->broken) return true;
+    if (client_call_status(call) != MHD_HTTP_OK) {
+        if (log->problem->len < BUFFER_BYTES)
+            g_string_append_len(log->problem, bytes, (gssize)size);
+        return true;
+    }
+    if (!log->started) start_answer(request, log);
+    if (log->out->len - log->sent > BUFFER_BYTES) {
+        log->paused = true;
+        return false;
+    }
+    log->told = true;
+    log->in_line = bytes[size - 1] != '\n';
+    log->heard_ms = http_thread_now_ms(request->thread);
+    append(log, bytes, size);
+    request_resume_stream(request);
+    return true;
+}
+
+/* The agent's answer has ended before anything of it was passed on. */
+static void answer_without_output(struct request *request, struct log_stream *log,
+                                  const struct client_answer *answer)
+{
+    if (answer->outcome != CLIENT_ANSWERED) {
+        response_problem(request, FAULT_UNAVAILABLE, "", "the agent cannot be reached: %s",
+                         answer->error);
+    } else if (answer->status != MHD_HTTP_OK && answer->status != MHD_HTTP_NOT_FOUND) {
+        response_problem(request, FAULT_UNAVAILABLE, "", "the agent answered %u: %.200s",
+                         answer->status, log->problem->str);
+    } else if (log->asked_epoch > 0) {
+        response_problem(request, FAULT_NOT_FOUND, "/epoch",
+                         "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'",
+                         log->node, log->asked_epoch, request->arguments[0]);
+    } else if (log->goes_on) { /* it is about to be started there */
+        start_answer(request, log);
+    } else {
+        response_problem(request, FAULT_NOT_FOUND, "", "the agent has no output of '%s'",
+                         request->arguments[0]);
+    }
+}
+
+static bool has_agent(const struct node *node)
+{
+    return node != NULL && node->http != NULL && *node->http != '\0';
+}
+
+static void log_done(const struct client_answer *answer, void *data)
+{
+    struct request *request = data;
+    struct log_stream *log = request->data;
+
+    if (request->call == NULL) return;
+    request->call = NULL;
+    if (!log->started) {
+        answer_without_output(request, log, answer);
+        return;
+    }
+    log->lost = answer->outcome != CLIENT_ANSWERED;
+    if (log->line->len > 0) append_line(log);
+    if (log->goes_on) {
+        log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
+        request_resume_stream(request);
+        go_on(request, WAKE_EVENT);
+        return;
+    }
+    log->over = true;
+    log->broken = log->lost;
+    request_resume_stream(request);
+}
+
+/* An agent that was started again may listen elsewhere. False: its node is not known any more. */
+static bool ask_agent(struct request *request, const struct log_stream *log)
+{
+    static const char *const headers[] = {"Accept: text/plain", NULL};
+    const struct node *node =
+        state_node(operations_read_lock(request->thread->operations), log->node);
+    g_autofree char *url =
+        has_agent(node) ? g_strdup_printf("http://%s%s", node->http, log->path) : NULL;
+
+    operations_read_unlock(request->thread->operations);
+    if (url == NULL) return false;
+    request->call = client_send(request->thread->client, &(struct client_request){
+                                                             .method = "GET",
+                                                             .url = url,
+                                                             .headers = headers,
+                                                             .connect_timeout_ms = CONNECT_MS,
+                                                             .data = request,
+                                                             .on_header = on_header,
+                                                             .on_body = on_body,
+                                                             .done = log_done,
+                                                         });
+    return true;
+}
+
+/* ------------------------------------------------------------------ from epoch to epoch */
+
+static const char *parameter_stream(const struct request *request)
+{
+    const char *stream = request_parameter(request, "stream");
+    return stream == NULL ? "both" : stream;
+}
+
+/* What comes after the epoch that was asked for last. Nodes that are no longer known are passed
+ * over. */
+static enum log_turn take_turn(struct request *request, struct log_stream *log)
+{
+    const char *name = request->arguments[0];
+    const struct state *state = operations_read_lock(request->thread->operations);
+    struct log_place next = {.epoch = log->epoch};
+    enum log_turn turn;
+
+    do {
+        turn = log_place_next(state, name, log->created, next.epoch, &next);
+    } while (turn == LOG_TURN_EPOCH && !has_agent(state_node(state, next.node)));
+    if (turn == LOG_TURN_EPOCH && request->call == NULL) {
+        log->epoch = next.epoch;
+        g_free(log->node);
+        g_free(log->path);
+        log->node = g_strdup(next.node);
+        log->path = g_strdup_printf("/v1/children/%s/logs?stream=%s&tail=%d"
+                                    "&epoch=%" G_GUINT64_FORMAT "&follow%s%s",
+                                    name, parameter_stream(request), TAIL_ALL, next.epoch,
+                                    log->timestamps ? "&timestamps" : "",
+                                    log->positions ? "&positions" : "");
+    }
+    request->waiter.after = state_revision(state);
+    operations_read_unlock(request->thread->operations);
+    return turn;
+}
+
+static void begin_epoch(struct request *request, struct log_stream *log)
+{
+    if (log->line->len > 0) append_line(log);
+    if (log->in_line && !log->sse) append(log, "\n", 1);
+    log->told = log->in_line = log->moved = log->paused = false;
+    log->lost = !ask_agent(request, log);
+    log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
+}
+
+/* The child has moved on, and its former agent has not ended its answer yet. Is it lost? */
+static bool is_silent(struct log_stream *log, uint64_t now_ms)
+{
+    if (!log->moved || log->paused) log->heard_ms = now_ms;
+    log->moved = true;
+    return now_ms >= log->heard_ms + SILENCE_MS;
+}
+
+/* Something has happened to the child, its agent's answer has ended, or it is time to look again.
+ */
+static void go_on(struct request *request, enum wake_reason reason)
+{
+    struct log_stream *log = request->data;
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    enum log_turn turn = take_turn(request, log);
+    (void)reason;
+
+    waiters_remove(request->thread->waiters, &request->waiter);
+    request->waiter.deadline_ms = UINT64_MAX;
+    if (turn != LOG_TURN_NONE && request->call != NULL) {
+        if (is_silent(log, now_ms)) {
+            struct client_call *call = request->call;
+            request->call = NULL; /* so that its end means nothing */
+            client_cancel(call);
+            turn = take_turn(request, log);
+        } else {
+            request->waiter.deadline_ms = log->heard_ms + SILENCE_MS;
+        }
+    }
+    if (request->call == NULL && turn == LOG_TURN_REMOVED) {
+        log->over = true;
+        request_resume_stream(request);
+        return;
+    }
+    if (request->call == NULL && turn == LOG_TURN_EPOCH) {
+        begin_epoch(request, log);
+    } else if (request->call == NULL && log->lost) {
+        if (now_ms >= log->retry_ms) {
+            ask_agent(request, log);
+            log->retry_ms = now_ms + RETRY_MS;
+        }
+        request->waiter.deadline_ms = log->retry_ms;
+    }
+    request->waiter.interest =
+        (struct waiter_interest){WAITER_CHILD, .name = request->arguments[0], .state = -1};
+    request_wait(request, go_on);
+}
+
+static void free_log(struct request *request)
+{
+    struct log_stream *log = request->data;
+    g_string_free(log->out, TRUE);
+    g_string_free(log->line, TRUE);
+    g_string_free(log->problem, TRUE);
+    g_free(log->node);
+    g_free(log->path);
+    g_free(log);
+}
+
+/* ------------------------------------------------------------------ asking */
+
+struct log_question {
+    uint64_t tail, epoch;
+    bool follow, timestamps, positions;
+    uint64_t from_epoch, from_ms; /* goes on with what was written there and then; 0: it does not */
+};
+
+/* "812.1732304929123", as `positions` has it before a line. */
+static bool parse_position(const char *text, struct log_question *question, struct fault *fault)
+{
+    g_auto(GStrv) parts = g_strsplit(text != NULL ? text : "0.0", ".", 2);
+    if (g_ascii_string_to_unsigned(parts[0], 10, 0, G_MAXINT64, &question->from_epoch, NULL) &&
+        parts[1] != NULL &&
+        g_ascii_string_to_unsigned(parts[1], 10, 0, G_MAXINT64, &question->from_ms, NULL)) {
+        return true;
+    }
+    return fault_set(fault, FAULT_INVALID, "/from",
+                     "query parameter 'from' must be a line's position, such as "
+                     "812.1732304929123");
+}
+
+/* Checked here, so that it says the same everywhere. */
+static bool parse(const struct request *request, struct log_question *question, struct fault *fault)
+{
+    const char *stream = parameter_stream(request);
+
+    if (strcmp(stream, "stdout") != 0 && strcmp(stream, "stderr") != 0 &&
+        strcmp(stream, "both") != 0) {
+        return fault_set(fault, FAULT_INVALID, "/stream",
+                         "query parameter 'stream' must be 'stdout', 'stderr' or 'both'");
+    }
+    return target_number(&request->target, "tail", 0, 1000000, &question->tail, fault) &&
+           target_number(&request->target, "epoch", 0, UINT64_MAX, &question->epoch, fault) &&
+           target_flag(&request->target, "follow", &question->follow, fault) &&
+           target_flag(&request->target, "timestamps", &question->timestamps, fault) &&
+           target_flag(&request->target, "positions", &question->positions, fault) &&
+           parse_position(request_parameter(request, "from"), question, fault);
+}
+
+static char *first_path(const struct request *request, const struct log_question *question,
+                        const struct log_stream *log)
+{
+    GString *path = g_string_new(NULL);
+
+    g_string_append_printf(path, "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT,
+                           request->arguments[0], parameter_stream(request),
+                           question->from_epoch > 0 ? TAIL_ALL : question->tail);
+    if (question->from_epoch > 0) {
+        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT "&from_ms=%" G_GUINT64_FORMAT,
+                               question->from_epoch, question->from_ms);
+    } else if (question->epoch > 0) {
+        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, question->epoch);
+    } else { /* what another child of this name wrote, which was removed, is not this one's */
+        g_string_append_printf(path, "&since=%" G_GUINT64_FORMAT, log->created);
+        if (question->follow) g_string_append_printf(path, "&until=%" G_GUINT64_FORMAT, log->epoch);
+    }
+    if (question->follow) g_string_append(path, "&follow");
+    if (question->timestamps) g_string_append(path, "&timestamps");
+    if (question->positions) g_string_append(path, "&positions");
+    return g_string_free(path, FALSE);
+}
+
+/* Asks the agent that has the child's output. */
+static void ask_first(struct request *request, const struct log_question *question,
+                      struct log_stream *log)
+{
+    const char *name = request->arguments[0];
+    const struct state *state = request_read_lock(request);
+    const struct child *child = state_child(state, name);
+    /* What is gone on with may be of another child, which had the name before. */
+    bool known =
+        child != NULL && (question->from_epoch == 0 || question->from_epoch > child->create_index);
+    uint64_t epoch = question->from_epoch > 0 ? question->from_epoch : question->epoch;
+    const char *node_name = known ? log_place_of(state, child, epoch) : NULL;
+
+    if (node_name != NULL && has_agent(state_node(state, node_name))) {
+        bool started = child->incarnation > 0 || child->node == NULL;
+        log->created = child->create_index;
+        log->epoch = started ? child->epoch : child->epoch - 1;
+        if (question->from_epoch > 0) log->epoch = question->from_epoch;
+        /* Of an epoch that is over, nothing means that it is not known here. */
+        log->may_be_empty = question->epoch == 0 || (question->follow && child->node != NULL &&
+                                                     question->epoch == child->epoch);
+        log->node = g_strdup(node_name);
+        log->path = first_path(request, question, log);
+    }
+    request_read_unlock(request);
+    if (log->path != NULL && ask_agent(request, log)) return;
+    if (!known) {
+        children_answer_none(request, name);
+    } else {
+        response_problem(request, FAULT_CONFLICT, "",
+                         "'%s' has run on no node that is known, so there is no output", name);
+    }
+}
+
+void logs_get(struct request *request)
+{
+    const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
+    struct fault fault = {.code = FAULT_NONE};
+    struct log_question question = {.tail = TAIL_DEFAULT};
+    struct log_stream *log = NULL;
+
+    if (!parse(request, &question, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
+    log = g_new0(struct log_stream, 1);
+    log->sse = accept != NULL && strstr(accept, "text/event-stream") != NULL;
+    log->out = g_string_new(NULL);
+    log->line = g_string_new(NULL);
+    log->problem = g_string_new(NULL);
+    log->asked_epoch = question.epoch;
+    log->goes_on = question.follow && question.epoch == 0;
+    log->timestamps = question.timestamps;
+    log->positions = question.positions;
+    request->data = log;
+    request->data_free = free_log;
+    request->waited = request->endless = true;
+    ask_first(request, &question, log);
+}

@@ -1,0 +1,72 @@
+/* manifests.c — POST /v1/apply: a manifest of many children as one command, all or nothing. */
+#include "http/api/handlers.h"
+#include "http/response.h"
+#include "http/writing.h"
+#include "model/json.h"
+#include "model/spec.h"
+
+#include <string.h>
+
+static void apply_done(struct request *request, struct apply_result *result)
+{
+    GString *text = g_string_new("{\"plan\":[");
+    size_t size = 0;
+
+    for (guint i = 0; result->plan != NULL && i < result->plan->len; i++) {
+        const Brood__PlanStep *step = result->plan->pdata[i];
+        g_autofree char *step_text = json_encode_text(&step->base, &size);
+        if (i > 0) g_string_append_c(text, ',');
+        g_string_append_len(text, step_text, (gssize)size);
+    }
+    g_string_append(text, "],\"left_over\":[");
+    for (guint i = 0; result->left_over != NULL && i < result->left_over->len; i++) {
+        g_string_append_printf(text, "%s\"%s\"", i > 0 ? "," : "",
+                               (const char *)result->left_over->pdata[i]);
+    }
+    g_string_append_printf(text, "],\"supervisor_action\":\"%s\",\"index\":%" G_GUINT64_FORMAT "}",
+                           result->supervisor_action != NULL ? result->supervisor_action : "none",
+                           result->revision);
+    size = text->len;
+    response_json(request, MHD_HTTP_OK, g_string_free(text, FALSE), size);
+}
+
+static bool read_manifest(struct request *request, struct manifest *manifest)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    cJSON *body = json_parse(request->body == NULL ? "" : request->body->str,
+                             request->body == NULL ? 0 : request->body->len, &fault);
+    bool read = body != NULL && manifest_from_json(body, manifest, &fault);
+
+    cJSON_Delete(body);
+    if (!read) response_fault(request, &fault);
+    return read;
+}
+
+void apply_post(struct request *request)
+{
+    Brood__Command command = BROOD__COMMAND__INIT;
+    Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
+    struct fault fault = {.code = FAULT_NONE};
+    struct manifest manifest;
+    uint64_t if_index = 0;
+
+    if (!target_number(&request->target, "if_index", 0, UINT64_MAX, &if_index, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
+    if (!read_manifest(request, &manifest)) return;
+    apply.supervisor = manifest.supervisor;
+    apply.supervisor_spec = manifest.supervisor_spec;
+    apply.children = manifest.children;
+    apply.n_children = manifest.count;
+    apply.has_prune = true;
+    apply.prune = manifest.prune;
+    apply.has_adopt = true;
+    apply.adopt = manifest.adopt;
+    apply.has_if_index = request_parameter(request, "if_index") != NULL;
+    apply.if_index = if_index;
+    command.kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
+    command.apply_manifest = &apply;
+    writing_propose(request, &command, apply_done);
+    manifest_clear(&manifest);
+}

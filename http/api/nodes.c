@@ -1,0 +1,175 @@
+/* nodes.c — the machines: list, read, labels, drain, and proof that one is dead. */
+#include "http/api/handlers.h"
+#include "http/api/render.h"
+#include "http/http_thread.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "http/writing.h"
+#include "model/limits.h"
+#include "model/spec.h"
+
+#include <string.h>
+
+bool nodes_interest(struct request *request, struct waiter_interest *interest)
+{
+    (void)request;
+    interest->kind = WAITER_NODES;
+    return true;
+}
+
+bool node_interest(struct request *request, struct waiter_interest *interest)
+{
+    interest->kind = WAITER_NODE;
+    interest->name = request->arguments[0];
+    return true;
+}
+
+struct listing {
+    struct list *list;
+    const struct state *state;
+    struct operations *operations;
+};
+
+/* With the read lock held. */
+static char *render(struct operations *operations, const struct state *state,
+                    const struct node *node, size_t *size)
+{
+    const struct agent_trouble *trouble = operations_agent_trouble(operations, node);
+    g_autofree char *why = trouble != NULL ? agent_trouble_describe(trouble) : NULL;
+    return render_node(node, state_node_state_name(state, node), why,
+                       state_node_child_count(state, node->name),
+                       state_node_penalty(state, node->name, NULL, state_at_ms(state)),
+                       operations_lease_remaining_ms(operations, node->name, node->session), size);
+}
+
+/* There are few nodes, so they are rendered under the lock. */
+static bool list_one(const struct node *node, void *data)
+{
+    struct listing *listing = data;
+    g_autofree char *text = NULL;
+    size_t size = 0;
+
+    if (!list_has_room(listing->list)) return false;
+    text = render(listing->operations, listing->state, node, &size);
+    list_add(listing->list, node->name, text, size);
+    return true;
+}
+
+void nodes_list(struct request *request)
+{
+    struct list list;
+    struct listing listing = {.list = &list, .operations = request->thread->operations};
+
+    if (!list_open(&list, request)) return;
+    listing.state = request_read_lock(request);
+    state_each_node(listing.state, list.after, list_one, &listing);
+    request_read_unlock(request);
+    list_answer(&list);
+}
+
+void nodes_get(struct request *request)
+{
+    const char *name = request->arguments[0];
+    const struct state *state = request_read_lock(request);
+    const struct node *node = state_node(state, name);
+    char *text = NULL;
+    size_t size = 0;
+
+    if (node != NULL) {
+        text = render(request->thread->operations, state, node, &size);
+        request->etag = node->modify_index;
+    }
+    request_read_unlock(request);
+    if (text == NULL) response_problem(request, FAULT_NOT_FOUND, "", "there is no node '%s'", name);
+    else response_json(request, MHD_HTTP_OK, text, size);
+}
+
+/* ------------------------------------------------------------------ writes */
+
+static void change_done(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    if (request->method == HTTP_DELETE) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else nodes_get(request);
+}
+
+static void change(struct request *request, Brood__NodeChange *asked)
+{
+    Brood__Command command = BROOD__COMMAND__INIT;
+    Brood__Condition condition;
+
+    if (!writing_condition(request, &condition, &asked->condition)) return;
+    asked->name = (char *)request->arguments[0];
+    command.kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
+    command.node_change = asked;
+    writing_propose(request, &command, change_done);
+}
+
+void nodes_patch(struct request *request)
+{
+    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    struct fault fault = {.code = FAULT_NONE};
+
+    asked.kind = BROOD__NODE_CHANGE__KIND__PATCH;
+    asked.patch = request_decode(request, &brood__node_patch__descriptor);
+    if (asked.patch == NULL) return;
+    if (labels_check(asked.patch->labels, asked.patch->n_labels, "/labels", &fault))
+        change(request, &asked);
+    else response_fault(request, &fault);
+    brood__node_patch__free_unpacked(asked.patch, NULL);
+}
+
+void nodes_delete(struct request *request)
+{
+    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    asked.kind = BROOD__NODE_CHANGE__KIND__REMOVE_NODE;
+    if (request_check_empty(request)) change(request, &asked);
+}
+
+void nodes_drain(struct request *request)
+{
+    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    Brood__DrainRequest *body = request_decode(request, &brood__drain_request__descriptor);
+
+    if (body == NULL) return;
+    if (body->has_deadline_ms && body->deadline_ms < 0) {
+        response_problem(request, FAULT_INVALID, "/deadline_ms",
+                         "'deadline_ms' cannot be negative");
+    } else {
+        asked.kind = BROOD__NODE_CHANGE__KIND__DRAIN;
+        asked.has_deadline_ms = body->has_deadline_ms;
+        asked.deadline_ms = body->deadline_ms;
+        change(request, &asked);
+    }
+    brood__drain_request__free_unpacked(body, NULL);
+}
+
+void nodes_undrain(struct request *request)
+{
+    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    asked.kind = BROOD__NODE_CHANGE__KIND__UNDRAIN;
+    if (request_check_empty(request)) change(request, &asked);
+}
+
+static bool check_words(struct request *request, const char *field, const char *words)
+{
+    if (words == NULL || strlen(words) <= LIMIT_TEXT_BYTES) return true;
+    response_problem(request, FAULT_INVALID, field, "'%s' has at most %d bytes", field + 1,
+                     LIMIT_TEXT_BYTES);
+    return false;
+}
+
+void nodes_confirm_dead(struct request *request)
+{
+    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    Brood__ConfirmDeadRequest *body =
+        request_decode(request, &brood__confirm_dead_request__descriptor);
+
+    if (body == NULL) return;
+    if (check_words(request, "/by", body->by) && check_words(request, "/reason", body->reason)) {
+        asked.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
+        asked.confirmed = body;
+        change(request, &asked);
+    }
+    brood__confirm_dead_request__free_unpacked(body, NULL);
+}

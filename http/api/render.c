@@ -1,0 +1,379 @@
+#include "http/api/render.h"
+
+#include "model/json.h"
+#include "model/spec.h"
+
+#include <string.h>
+
+/* What a record keeps of its rendering, in one piece of memory that g_free takes back with it. A
+ * child shows its node's address and containment, which may change without it: `place` tells
+ * whether they are still the same. */
+struct kept {
+    size_t size;
+    uint64_t place;
+    char text[];
+};
+
+static uint64_t place_of(const struct node *node)
+{
+    if (node == NULL) return 0;
+    return ((uint64_t)g_str_hash(node->address) << 2 | (uint64_t)node->containment << 1) | 1;
+}
+
+typedef char *(*renderer)(const struct child *child, const struct node *node, size_t *size);
+
+static const char *render_kept(char *const *slot, const struct child *child,
+                               const struct node *node, renderer render, size_t *size, bool *kept)
+{
+    char **place = (char **)slot; /* the record is constant but for what it keeps */
+    const struct kept *known = (const void *)g_atomic_pointer_get(place);
+    struct kept *next = NULL;
+    char *text = NULL;
+
+    *kept = true;
+    if (known != NULL && known->place == place_of(node)) {
+        *size = known->size;
+        return known->text;
+    }
+    text = render(child, node, size);
+    *kept = false;
+    if (known != NULL) {
+        return text;
+    } /* others may be reading what is kept */
+    next = g_malloc(sizeof *next + *size + 1);
+    next->size = *size;
+    next->place = place_of(node);
+    memcpy(next->text, text, *size + 1);
+    if (!g_atomic_pointer_compare_and_exchange(place, NULL, (char *)next)) {
+        g_free(next);
+        return text;
+    }
+    g_free(text);
+    *kept = true;
+    return next->text;
+}
+
+/* ------------------------------------------------------------------ children */
+
+/* The ports as messages, in `entries` (of child->port_count) and `pointers` to them. */
+static void fill_ports(const struct child *child, Brood__PortEntry *entries,
+                       Brood__PortEntry **pointers)
+{
+    for (size_t i = 0; i < child->port_count; i++) {
+        brood__port_entry__init(&entries[i]);
+        entries[i].key = child->ports[i].label;
+        entries[i].value = child->ports[i].number;
+        pointers[i] = &entries[i];
+    }
+}
+
+static void fill_exit(const struct child *child, Brood__LastExit *message)
+{
+    brood__last_exit__init(message);
+    message->has_code = child->exit_code >= 0;
+    message->code = child->exit_code;
+    message->signal = child->exit_signal;
+    message->has_oom = true;
+    message->oom = child->exit_oom;
+    message->has_at = child->exit_at_ms != 0;
+    message->at = child->exit_at_ms;
+}
+
+static void fill_place(const struct child *child, const struct node *node, Brood__Child *message)
+{
+    message->node = child->node;
+    message->has_epoch = child->epoch != 0;
+    message->epoch = child->epoch;
+    message->has_incarnation = child->incarnation != 0;
+    message->incarnation = child->incarnation;
+    message->has_fence = child_fence(child) != 0;
+    message->fence = child_fence(child);
+    message->has_pid = child->pid != 0;
+    message->pid = child->pid;
+    message->has_started_at = child->started_at_ms != 0;
+    message->started_at = child->started_at_ms;
+    message->has_restart_at = child->restart_at_ms != 0;
+    message->restart_at = child->restart_at_ms;
+    if (child->node != NULL && node != NULL) {
+        message->address = node->address;
+        message->has_containment = true;
+        message->containment = node->containment;
+    }
+}
+
+char *render_child_text(const struct child *child, const struct node *node, size_t *size)
+{
+    Brood__Child message = BROOD__CHILD__INIT;
+    Brood__LastExit last_exit;
+    Brood__ChildSpec *spec = spec_unpack(child->spec);
+    g_autoptr(GPtrArray) groups = child_groups(child);
+    g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
+    g_autofree Brood__PortEntry **pointers = g_new(Brood__PortEntry *, child->port_count + 1);
+    char *text = NULL;
+
+    spec_fill_defaults(spec);
+    fill_ports(child, ports, pointers);
+    message.spec = spec;
+    message.has_generation = true;
+    message.generation = child->generation;
+    message.desired =
+        (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
+    message.has_state = true;
+    message.state = child->state;
+    message.reason = child->reason;
+    fill_place(child, node, &message);
+    message.n_ports = child->port_count;
+    message.ports = pointers;
+    message.has_restarts = true;
+    message.restarts = child_restarts(child);
+    if (child->has_exit) {
+        fill_exit(child, &last_exit);
+        message.last_exit = &last_exit;
+    }
+    message.has_ready = true;
+    message.ready = child->ready;
+    if (child->status_text != NULL) message.status_text = child->status_text;
+    message.has_create_index = message.has_modify_index = true;
+    message.create_index = child->create_index;
+    message.modify_index = child->modify_index;
+    message.limits_in_force = child->limits_in_force;
+    message.n_limits_in_force =
+        child->limits_in_force != NULL ? g_strv_length(child->limits_in_force) : 0;
+    message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
+    message.failure = child->failure;
+    message.has_unkillable = child->unkillable;
+    message.unkillable = child->unkillable;
+    message.tried_nodes = child->tried_nodes;
+    message.n_tried_nodes = child->tried_nodes != NULL ? g_strv_length(child->tried_nodes) : 0;
+    message.n_groups = groups->len;
+    message.groups = (char **)groups->pdata;
+    message.handoff = (char *)(child->handoff_index != 0      ? "asked"
+                               : child->handoff_state != NULL ? "exported"
+                                                              : NULL);
+    message.handoff_reason = child->handoff_trouble;
+    text = json_encode_text(&message.base, size);
+    brood__child_spec__free_unpacked(spec, NULL);
+    return text;
+}
+
+char *render_name_text(const struct child *child, const struct node *node, size_t *size)
+{
+    Brood__Name message = BROOD__NAME__INIT;
+    g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
+    g_autofree Brood__PortEntry **pointers = g_new(Brood__PortEntry *, child->port_count + 1);
+
+    fill_ports(child, ports, pointers);
+    message.name = child->name;
+    message.node = child->node;
+    message.address = child->node != NULL && node != NULL ? node->address : NULL;
+    message.n_ports = child->port_count;
+    message.ports = pointers;
+    message.has_epoch = child->epoch != 0;
+    message.epoch = child->epoch;
+    message.has_fence = child_fence(child) != 0;
+    message.fence = child_fence(child);
+    message.has_pid = child->pid != 0;
+    message.pid = child->pid;
+    message.has_state = true;
+    message.state = child->state;
+    message.has_ready = true;
+    message.ready = child->ready;
+    Brood__ChildSpec *spec = spec_unpack(child->spec);
+    message.n_meta = spec->n_meta;
+    message.meta = spec->meta;
+    char *text = json_encode_text(&message.base, size);
+    brood__child_spec__free_unpacked(spec, NULL);
+    return text;
+}
+
+char *render_external_name(const struct name_record *record, size_t *size)
+{
+    Brood__Name message = BROOD__NAME__INIT;
+
+    message.name = record->name;
+    message.address = record->spec->address;
+    message.n_ports = record->spec->n_ports;
+    message.ports = record->spec->ports;
+    message.n_meta = record->spec->n_meta;
+    message.meta = record->spec->meta;
+    message.has_ttl_ms = message.has_external = true;
+    message.ttl_ms = record->spec->ttl_ms;
+    message.external = true;
+    /* Whoever registered it says so, by refreshing it. */
+    message.has_state = message.has_ready = true;
+    message.state = BROOD__CHILD_STATE__RUNNING;
+    message.ready = true;
+    return json_encode_text(&message.base, size);
+}
+
+const char *render_child(const struct child *child, const struct node *node, size_t *size,
+                         bool *kept)
+{
+    return render_kept(&child->rendered_child, child, node, render_child_text, size, kept);
+}
+
+const char *render_name(const struct child *child, const struct node *node, size_t *size,
+                        bool *kept)
+{
+    return render_kept(&child->rendered_name, child, node, render_name_text, size, kept);
+}
+
+/* ------------------------------------------------------------------ the others */
+
+char *render_node(const struct node *node, const char *state_name, const char *trouble,
+                  size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size)
+{
+    Brood__Node message = BROOD__NODE__INIT;
+
+    message.name = node->name;
+    message.id = node->id;
+    message.address = node->address;
+    message.http = node->http;
+    message.n_labels = node->label_count;
+    message.labels = node->labels;
+    message.state = (char *)state_name;
+    bool aside = node->aside_reason != NULL;
+    message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
+    if (trouble != NULL && message.reason[0] == '\0') message.reason = (char *)trouble;
+    message.has_eligible = message.has_set_aside = message.has_penalty = true;
+    message.eligible = node->eligible && !aside && !node->draining;
+    message.set_aside = aside;
+    message.penalty = penalty;
+    message.has_lease_remaining_ms = lease_remaining_ms >= 0;
+    message.lease_remaining_ms = lease_remaining_ms;
+    message.has_children = true;
+    message.children = (uint32_t)child_count;
+    message.version = node->version;
+    message.has_containment = true;
+    message.containment = node->containment;
+    message.boot_id = node->boot_id;
+    message.has_weight = true;
+    message.weight = node->weight;
+    message.has_session = true;
+    message.session = node->session;
+    message.has_create_index = message.has_modify_index = true;
+    message.create_index = node->create_index;
+    message.modify_index = node->modify_index;
+    return json_encode_text(&message.base, size);
+}
+
+struct count_entries {
+    Brood__CountEntry *entries;
+    Brood__CountEntry **pointers;
+    size_t count;
+};
+
+static void add_count(struct count_entries *counts, const char *key, size_t value)
+{
+    Brood__CountEntry *entry = &counts->entries[counts->count];
+    brood__count_entry__init(entry);
+    entry->key = (char *)key;
+    entry->value = (uint32_t)value;
+    counts->pointers[counts->count++] = entry;
+}
+
+static gboolean add_node_count(gpointer key, gpointer value, gpointer data)
+{
+    add_count(data, key, GPOINTER_TO_SIZE(value));
+    return FALSE;
+}
+
+static struct count_entries count_entries_new(size_t size)
+{
+    return (struct count_entries){.entries = g_new(Brood__CountEntry, size + 1),
+                                  .pointers = g_new(Brood__CountEntry *, size + 1)};
+}
+
+static void count_entries_clear(struct count_entries *counts)
+{
+    g_free(counts->entries);
+    g_free(counts->pointers);
+}
+
+static void show_plan(const struct supervisor_record *supervisor,
+                      const struct supervisor_counts *counts, Brood__Supervisor__Plan *plan)
+{
+    plan->step = (char *)(supervisor->step == PLAN_STOPPING ? "stopping" : "starting");
+    plan->reason = supervisor->plan_reason;
+    plan->has_begun_at = plan->has_waiting = true;
+    plan->begun_at = supervisor->plan_begun_ms;
+    plan->waiting = counts->waiting;
+}
+
+char *render_supervisor(const struct supervisor_record *supervisor,
+                        const struct supervisor_counts *counts, size_t *size)
+{
+    Brood__Supervisor message = BROOD__SUPERVISOR__INIT;
+    Brood__Supervisor__Counts shown = BROOD__SUPERVISOR__COUNTS__INIT;
+    Brood__Supervisor__Plan plan = BROOD__SUPERVISOR__PLAN__INIT;
+    size_t nodes = counts->by_node != NULL ? (size_t)g_tree_nnodes((GTree *)counts->by_node) : 0;
+    struct count_entries by_state = count_entries_new(CHILD_STATES);
+    struct count_entries by_node = count_entries_new(nodes);
+
+    message.name = supervisor->name;
+    message.has_max_restarts = message.has_max_seconds = supervisor->has_max_restarts;
+    message.max_restarts = supervisor->max_restarts;
+    message.max_seconds = supervisor->max_seconds;
+    message.has_on_limit = true;
+    message.on_limit = supervisor->on_limit;
+    message.reason = supervisor->reason;
+    if (supervisor->step != PLAN_NONE) {
+        show_plan(supervisor, counts, &plan);
+        message.plan = &plan;
+    }
+    for (int i = 0; i < CHILD_STATES; i++)
+        if (counts->by_state[i] > 0)
+            add_count(&by_state, render_child_state((Brood__ChildState)i), counts->by_state[i]);
+    if (nodes > 0) g_tree_foreach((GTree *)counts->by_node, add_node_count, &by_node);
+    shown.by_state = by_state.pointers;
+    shown.n_by_state = by_state.count;
+    shown.by_node = by_node.pointers;
+    shown.n_by_node = by_node.count;
+    message.has_strategy = true;
+    message.strategy = supervisor->strategy;
+    message.has_max_children = supervisor->has_max_children;
+    message.max_children = supervisor->max_children;
+    shown.has_specs = shown.has_active = shown.has_stopped = shown.has_failed = true;
+    shown.specs = counts->specs;
+    shown.active = counts->active;
+    shown.stopped = counts->stopped;
+    shown.failed = counts->failed;
+    message.counts = &shown;
+    message.has_create_index = message.has_modify_index = true;
+    message.create_index = supervisor->create_index;
+    message.modify_index = supervisor->modify_index;
+    char *text = json_encode_text(&message.base, size);
+    count_entries_clear(&by_state);
+    count_entries_clear(&by_node);
+    return text;
+}
+
+char *render_group(const char *name, size_t members, size_t running, size_t *size)
+{
+    Brood__Group message = BROOD__GROUP__INIT;
+
+    message.name = (char *)name;
+    message.has_members = message.has_running = true;
+    message.members = (uint32_t)members;
+    message.running = (uint32_t)running;
+    return json_encode_text(&message.base, size);
+}
+
+char *render_event(const struct event *event, size_t *size)
+{
+    Brood__Event message;
+    event_to_message(event, &message);
+    return json_encode_text(&message.base, size);
+}
+
+const char *render_child_state(Brood__ChildState state)
+{
+    return json_enum_name(&brood__child_state__descriptor, (int)state);
+}
+
+int render_child_state_from_name(const char *name)
+{
+    for (int state = 0; state <= (int)BROOD__CHILD_STATE__UNKNOWN; state++)
+        if (strcmp(render_child_state((Brood__ChildState)state), name) == 0) return state;
+    return -1;
+}

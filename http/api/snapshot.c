@@ -1,0 +1,69 @@
+/* snapshot.c — the whole state at one moment, as a file to keep: written while it is sent, so that
+ * it is never in memory as a whole, and other requests have their turns between its pieces. */
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "raft_fsm/snapshot_file.h"
+
+#include <string.h>
+
+#define PIECE_BYTES ((size_t)64 * 1024)
+
+struct download {
+    struct snapshot_file *file;
+    GByteArray *piece;
+    size_t sent; /* of the piece */
+    bool over;
+};
+
+static ssize_t read_snapshot(void *data, uint64_t position, char *out, size_t size_max)
+{
+    struct request *request = data;
+    struct download *download = request->data;
+    (void)position;
+
+    if (request->client_gone || request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (download->sent == download->piece->len) {
+        if (download->over) return MHD_CONTENT_READER_END_OF_STREAM;
+        g_byte_array_set_size(download->piece, 0);
+        download->sent = 0;
+        download->over = !snapshot_file_write(download->file, download->piece, PIECE_BYTES);
+    }
+    size_t size = MIN(size_max, download->piece->len - download->sent);
+    memcpy(out, download->piece->data + download->sent, size);
+    download->sent += size;
+    return (ssize_t)size;
+}
+
+static void free_download(struct request *request)
+{
+    struct download *download = request->data;
+    snapshot_file_free(download->file);
+    g_byte_array_unref(download->piece);
+    g_free(download);
+}
+
+void snapshot_get(struct request *request)
+{
+    const struct http_options *options = &request->thread->server->options;
+    struct snapshot_origin origin = {.version = options->version,
+                                     .server_id = options->server_id,
+                                     .at_ms = (uint64_t)g_get_real_time() / 1000};
+    struct download *download = g_new0(struct download, 1);
+    struct MHD_Response *response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, PIECE_BYTES,
+                                                                      read_snapshot, request, NULL);
+
+    struct snapshot *snapshot = snapshot_take(request_read_lock(request));
+    request_read_unlock(request);
+    download->file = snapshot_file_new(snapshot, &origin);
+    download->piece = g_byte_array_sized_new(PIECE_BYTES * 2);
+    request->data = download;
+    request->data_free = free_download;
+    request->answered_with_stream = true;
+    request->waited = true;
+    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, "application/octet-stream");
+    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_DISPOSITION,
+                            "attachment; filename=\"brood.snapshot\"");
+    response_add_headers(request, response);
+    request_answer(request, MHD_HTTP_OK, response);
+}

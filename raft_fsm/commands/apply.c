@@ -1,0 +1,311 @@
+#include "raft_fsm/commands/apply.h"
+#include "model/limits.h"
+#include "model/message_check.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+/* There is no way back from a format, and none to one that a server would make something else of.
+ */
+static bool check_put_cluster(const struct state *state, const Brood__PutCluster *command,
+                              struct apply_result *result)
+{
+    if (!command->has_format || command->format == state->format) return true;
+    if (command->format < state->format) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "/format",
+                         "format %u is in use: there is no way back to an older one",
+                         state->format);
+    }
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (server->format >= command->format) continue;
+        return fault_set(&result->fault, FAULT_CONFLICT, "/format",
+                         "server %" G_GUINT64_FORMAT " runs brood %s, which does not understand "
+                         "format %u: upgrade it first",
+                         server->id, server->version != NULL ? server->version : "of before 0.1",
+                         command->format);
+    }
+    return true;
+}
+
+static void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
+                              struct apply_result *result)
+{
+    if (!check_put_cluster(state, command, result)) return;
+    if (command->has_format && command->format != state->format) {
+        state->format = command->format;
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "format", -1, -1, NULL);
+    }
+    if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
+        string_set(&state->cluster_id, command->cluster_id);
+    if (command->has_lease_ms) state->lease_ms = command->lease_ms;
+    if (command->has_kill_budget_ms) state->kill_budget_ms = command->kill_budget_ms;
+    if (command->has_rebalance && command->rebalance != state->rebalance) {
+        state->rebalance = command->rebalance;
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "rebalance", -1, -1, NULL);
+    }
+    for (size_t i = 0; i < command->n_servers; i++)
+        state_put_server(state, command->servers[i], NULL);
+    state->cluster_index = state->revision;
+    result->changed = true;
+}
+
+static void apply_kind(struct state *state, const Brood__Command *command,
+                       struct apply_result *result)
+{
+    switch (command->kind_case) {
+    case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
+        apply_put_supervisor(state, command->put_supervisor, result);
+        return;
+    case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
+        apply_delete_supervisor(state, command->delete_supervisor, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_CHILD: apply_put_child(state, command->put_child, result); return;
+    case BROOD__COMMAND__KIND_CHILD_REQUEST:
+        apply_child_request(state, command->child_request, result);
+        return;
+    case BROOD__COMMAND__KIND_APPLY_MANIFEST:
+        apply_apply_manifest(state, command->apply_manifest, result);
+        return;
+    case BROOD__COMMAND__KIND_REGISTER_NODE:
+        apply_register_node(state, command->register_node, result);
+        return;
+    case BROOD__COMMAND__KIND_NODE_CHANGE:
+        apply_node_change(state, command->node_change, result);
+        return;
+    case BROOD__COMMAND__KIND_ASSIGN: apply_assign(state, command->assign, result); return;
+    case BROOD__COMMAND__KIND_REPORT: apply_report(state, command->report, result); return;
+    case BROOD__COMMAND__KIND_FORGET: apply_forget(state, command->forget, result); return;
+    case BROOD__COMMAND__KIND_PUT_CLUSTER:
+        apply_put_cluster(state, command->put_cluster, result);
+        return;
+    case BROOD__COMMAND__KIND_ADD_SERVER:
+        apply_add_server(state, command->add_server, result);
+        return;
+    case BROOD__COMMAND__KIND_REMOVE_SERVER:
+        apply_remove_server(state, command->remove_server, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_SERVER_RELEASE:
+        apply_put_server_release(state, command->put_server_release, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_MEMBER:
+        apply_put_member(state, command->put_member, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_NAME: apply_put_name(state, command->put_name, result); return;
+    case BROOD__COMMAND__KIND_DELETE_NAME:
+        apply_delete_name(state, command->delete_name, result);
+        return;
+    case BROOD__COMMAND__KIND_EXPIRE_NAMES:
+        apply_expire_names(state, command->expire_names, result);
+        return;
+    case BROOD__COMMAND__KIND_REBALANCE: apply_rebalance(state, command->rebalance, result); return;
+    case BROOD__COMMAND__KIND_BEGIN_ERA: apply_begin_era(state, command->begin_era, result); return;
+    case BROOD__COMMAND__KIND_SETTLE_ERA:
+        apply_settle_era(state, command->settle_era, result);
+        return;
+    /* A newer server's command, or none: refused alike everywhere. */
+    case BROOD__COMMAND__KIND__NOT_SET: break;
+    default: break;
+    }
+    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this kind of command is not known here");
+}
+
+/* ------------------------------------------------------------- idempotency */
+
+/* What makes two requests with one key the same: all of the command but when and where it was made.
+ * FNV-1a, 64 bits. */
+static uint64_t command_digest(const Brood__Command *command)
+{
+    Brood__Command bare = *command;
+    bare.has_at_ms = bare.has_taken_revision = false;
+    size_t size = brood__command__get_packed_size(&bare);
+    g_autofree uint8_t *packed = g_malloc(MAX(size, 1));
+    uint64_t digest = 14695981039346656037u;
+    brood__command__pack(&bare, packed);
+    for (size_t i = 0; i < size; i++)
+        digest = (digest ^ packed[i]) * 1099511628211u;
+    return digest;
+}
+
+/* A server that was halted, or a wire that was cut, may bring a request long after its client has
+ * repeated it elsewhere, and perhaps undone it again. The client did so after its request had been
+ * taken; so if every key that was used since is remembered, a key that is not is new. */
+static bool comes_in_time(const struct state *state, const Brood__Command *command,
+                          struct fault *fault)
+{
+    if (!command->has_taken_revision || command->taken_revision >= state->forgotten_revision)
+        return true;
+    return fault_set(fault, FAULT_UNAVAILABLE, "",
+                     "this request did nothing: it was held up between two servers for so long "
+                     "that an earlier one with its Idempotency-Key may have been forgotten");
+}
+
+/* True when the key has been seen, or may have been: the result then says what came of it. */
+static bool answer_again(struct state *state, const Brood__Command *command, uint64_t digest,
+                         struct apply_result *result)
+{
+    struct idempotency *record = g_hash_table_lookup(state->idempotency, command->idempotency_key);
+    if (record == NULL) return !comes_in_time(state, command, &result->fault);
+    if (record->digest != digest) {
+        fault_set(&result->fault, FAULT_CONFLICT, "",
+                  "the Idempotency-Key '%s' was used for another request",
+                  command->idempotency_key);
+        return true;
+    }
+    const struct child *child = record->name != NULL ? state_child(state, record->name) : NULL;
+    result->child = child != NULL ? child_ref(child) : NULL;
+    result->created = record->created;
+    result->changed = true;
+    if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
+        /* What is left to do, child by child: nothing, unless somebody has changed them since. */
+        struct apply_result now = {0};
+        check_apply_manifest(state, command->apply_manifest, &now);
+        result->plan = g_steal_pointer(&now.plan);
+        result->left_over = g_steal_pointer(&now.left_over);
+        apply_result_clear(&now);
+    }
+    record->revision = state->revision;
+    record->at_ms = state->steady_ms;
+    state_remember_key(state, record);
+    return true;
+}
+
+static void remember(struct state *state, const Brood__Command *command, uint64_t digest,
+                     const struct apply_result *result)
+{
+    struct idempotency *record = g_new0(struct idempotency, 1);
+    record->key = g_strdup(command->idempotency_key);
+    record->name = g_strdup(result->child != NULL ? result->child->name : NULL);
+    record->created = result->created;
+    record->digest = digest;
+    record->revision = state->revision;
+    record->at_ms = state->steady_ms;
+    state_remember_key(state, record);
+}
+
+/* A new leader's clock may lag, and any clock may be set. What must outlive that ages by a time
+ * that passes no faster than a step for each command; it passes more slowly when there are few. */
+static void pass_time(struct state *state, uint64_t at_ms)
+{
+    if (at_ms > state->stamp_ms)
+        state->steady_ms += MIN(at_ms - state->stamp_ms, LIMIT_STEADY_STEP_MS);
+    state->stamp_ms = at_ms;
+    state->at_ms = MAX(state->at_ms, at_ms);
+}
+
+void state_apply(struct state *state, const Brood__Command *command, struct apply_result *result)
+{
+    uint64_t digest = 0;
+    memset(result, 0, sizeof *result);
+    state->revision += 1;
+    state->made = 0;
+    pass_time(state, command->at_ms);
+    result->revision = state->revision;
+    if (!message_is_whole(&command->base, &result->fault)) return;
+    if (command->idempotency_key != NULL) {
+        digest = command_digest(command);
+        if (answer_again(state, command, digest, result)) return;
+    }
+    apply_kind(state, command, result);
+    plans_go_on(state);
+    places_review(state);
+    if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
+        remember(state, command, digest, result);
+}
+
+void state_try(const struct state *state, const Brood__Command *command,
+               struct apply_result *result)
+{
+    memset(result, 0, sizeof *result);
+    result->revision = state->revision;
+    switch (command->kind_case) {
+    case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
+        check_put_supervisor(state, command->put_supervisor, result);
+        return;
+    case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
+        check_delete_supervisor(state, command->delete_supervisor, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_CHILD: check_put_child(state, command->put_child, result); return;
+    case BROOD__COMMAND__KIND_CHILD_REQUEST:
+        check_child_request(state, command->child_request, result);
+        return;
+    case BROOD__COMMAND__KIND_APPLY_MANIFEST:
+        check_apply_manifest(state, command->apply_manifest, result);
+        return;
+    case BROOD__COMMAND__KIND_REGISTER_NODE:
+        check_register_node(state, command->register_node, result);
+        return;
+    case BROOD__COMMAND__KIND_NODE_CHANGE:
+        check_node_change(state, command->node_change, result);
+        return;
+    case BROOD__COMMAND__KIND_REPORT: check_report(state, command->report, result); return;
+    case BROOD__COMMAND__KIND_ADD_SERVER:
+        check_add_server(state, command->add_server, result);
+        return;
+    case BROOD__COMMAND__KIND_REMOVE_SERVER:
+        check_remove_server(state, command->remove_server, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_SERVER_RELEASE:
+        check_put_server_release(state, command->put_server_release, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_CLUSTER:
+        check_put_cluster(state, command->put_cluster, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_MEMBER:
+        check_put_member(state, command->put_member, result);
+        return;
+    case BROOD__COMMAND__KIND_PUT_NAME: check_put_name(state, command->put_name, result); return;
+    case BROOD__COMMAND__KIND_DELETE_NAME:
+        check_delete_name(state, command->delete_name, result);
+        return;
+    case BROOD__COMMAND__KIND_REBALANCE: return; /* nothing stands against it */
+    default:
+        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command cannot be tried");
+        return;
+    }
+}
+
+bool check_condition(const Brood__Condition *condition, uint64_t modify_index, struct fault *fault)
+{
+    if (condition == NULL) return true;
+    if (condition->absent && modify_index != 0) {
+        return fault_set(fault, FAULT_PRECONDITION, "",
+                         "it exists already, and the request asks that it does not");
+    }
+    if (condition->present && modify_index == 0) {
+        return fault_set(fault, FAULT_PRECONDITION, "",
+                         "it does not exist, and the request asks that it does");
+    }
+    if (condition->has_modify_index && condition->modify_index != modify_index) {
+        return modify_index == 0
+                   ? fault_set(
+                         fault, FAULT_PRECONDITION, "",
+                         "it does not exist, and the request asks for index %" G_GUINT64_FORMAT,
+                         condition->modify_index)
+                   : fault_set(fault, FAULT_PRECONDITION, "",
+                               "it has changed: the request asks for index %" G_GUINT64_FORMAT
+                               ", but it is at %" G_GUINT64_FORMAT,
+                               condition->modify_index, modify_index);
+    }
+    return true;
+}
+
+static void free_plan_step(void *data)
+{
+    brood__plan_step__free_unpacked(data, NULL);
+}
+
+void apply_result_clear(struct apply_result *result)
+{
+    child_unref(result->child);
+    node_unref(result->node);
+    supervisor_unref(result->supervisor);
+    name_unref(result->name);
+    if (result->registered != NULL)
+        brood__agent_registered__free_unpacked(result->registered, NULL);
+    if (result->plan != NULL) {
+        g_ptr_array_set_free_func(result->plan, free_plan_step);
+        g_ptr_array_unref(result->plan);
+    }
+    if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
+    memset(result, 0, sizeof *result);
+}

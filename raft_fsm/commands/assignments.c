@@ -1,0 +1,495 @@
+#include "model/json.h"
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+/* A child whose local restart budget was spent waits before it is tried again, longer each time. */
+#define EXHAUSTED_WAIT_MS 2000
+#define EXHAUSTED_FORGET_MS                                                                        \
+    600000 /* after so long without another one, the next counts as the first */
+
+/* One that cannot even start is looked after more often: what is missing comes back for all. */
+#define UNSTARTABLE_WAIT_MAX_MS 30000
+
+static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
+{
+    uint64_t wait_ms = EXHAUSTED_WAIT_MS;
+    for (uint32_t i = 1; i < times && wait_ms < max_ms; i++)
+        wait_ms *= 2;
+    return MIN(wait_ms, max_ms);
+}
+
+bool child_was_displaced(const struct state *state, const struct child *child)
+{
+    return child->exhausted > 0 && child->not_before_ms + EXHAUSTED_FORGET_MS >= state->stamp_ms;
+}
+
+void child_give_up(const struct state *state, struct child *next, const char *reason)
+{
+    next->state = BROOD__CHILD_STATE__FAILED;
+    next->ended_at_ms = state->at_ms;
+    /* Others are for once, and their record goes by itself. */
+    bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+    g_autofree char *sentence =
+        stays ? g_strdup_printf("%s; 'brood restart %s' tries again", reason, next->name)
+              : g_strdup(reason);
+    string_set(&next->reason, sentence);
+    string_set(&next->given_up, NULL);
+}
+
+/* What follows from a release beside the child's own new record. */
+struct consequence {
+    enum restart_limit limit;
+    bool restart;     /* of its siblings, by its supervisor's strategy */
+    uint64_t wait_ms; /* before that */
+    char *reason;     /* why all of them stop; NULL: they do not */
+};
+
+/* Its local budget is spent; or it has none, because its supervisor answers each of its ends. */
+static void release_to_restart(struct state *state, struct child *next, uint32_t ends,
+                               struct consequence *consequence)
+{
+    bool often = false;
+    string_set(&next->reason, next->reported_reason);
+    consequence->limit = child_count_restarts(state, next, ends);
+    if (consequence->limit != RESTARTS_KEPT) {
+        consequence->reason = g_strdup(next->given_up);
+        child_give_up(state, next, consequence->reason);
+        return;
+    }
+    if (next->ordered) {
+        next->state = BROOD__CHILD_STATE__PENDING;
+        consequence->restart = true;
+        consequence->wait_ms = child_wait_ms(next, &often);
+        if (often) string_set(&next->avoid_node, next->previous_node);
+        return;
+    }
+    string_set(&next->avoid_node, next->previous_node);
+    if (!child_was_displaced(state, next)) next->exhausted = 0;
+    next->exhausted += 1;
+    next->state = BROOD__CHILD_STATE__BACKOFF;
+    next->not_before_ms =
+        state->stamp_ms + exhausted_wait_ms(next->exhausted, child_may_start_later(next)
+                                                                 ? UNSTARTABLE_WAIT_MAX_MS
+                                                                 : LIMIT_RESTART_WAIT_MS);
+    next->restart_at_ms = next->not_before_ms;
+}
+
+/* The agent's own end of an assignment: it completed, failed, spent its budget or was fenced. */
+static void release_by_status(struct state *state, struct child *next,
+                              const Brood__ChildStatus *status, uint32_t ends,
+                              struct consequence *consequence)
+{
+    const char *reason = next->reported_reason;
+    if (status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
+        if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+            child_give_up(state, next,
+                          "it was stopped when its node's lease ended, and it is temporary");
+            return;
+        }
+        next->state = BROOD__CHILD_STATE__LOST;
+        string_set(&next->reason, "it was stopped when its node's lease ended");
+        consequence->restart = next->ordered;
+        return;
+    }
+    if (status->limit_reached) {
+        release_to_restart(state, next, ends, consequence);
+        return;
+    }
+    if (status->state == BROOD__CHILD_STATE__COMPLETED) {
+        next->state = BROOD__CHILD_STATE__COMPLETED;
+        next->ended_at_ms = state->at_ms;
+        next->exhausted = 0;
+        string_set(&next->reason, reason);
+        return;
+    }
+    if (status->state == BROOD__CHILD_STATE__FAILED) {
+        if (child_tries_elsewhere(state, next)) {
+            next->state = BROOD__CHILD_STATE__PENDING;
+            string_set(&next->reason, reason);
+            return;
+        }
+        if (child_may_start_later(next)) {
+            g_clear_pointer(&next->tried_nodes, g_strfreev);
+            if (ends == 0) {
+                next->streak += 1;
+            } /* no process has ended: none was there */
+            release_to_restart(state, next, MAX(ends, 1), consequence);
+            return;
+        }
+        g_autofree char *sentence = child_tried_reason(next, reason);
+        child_give_up(state, next, sentence);
+        return;
+    }
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && next->incarnation > 0) {
+        child_give_up(state, next, "it was stopped where it ran, and it is temporary");
+        return;
+    }
+    next->state =
+        BROOD__CHILD_STATE__PENDING; /* it stopped without being asked, as when its agent leaves */
+    string_set(&next->reason, "");
+}
+
+static void release_with_node(struct state *state, struct child *next, enum release_reason why,
+                              const char *node, struct consequence *consequence)
+{
+    g_autofree char *reason = g_strdup_printf(
+        why == RELEASE_NODE_LOST ? "its node '%s' was lost" : "its node '%s' has restarted or gone",
+        node);
+    next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+        g_autofree char *sentence = g_strconcat(reason, ", and it is temporary", NULL);
+        child_give_up(state, next, sentence);
+        return;
+    }
+    next->state = BROOD__CHILD_STATE__LOST;
+    string_set(&next->reason, reason);
+    consequence->restart = next->ordered;
+}
+
+/* Restart, move, update or drain: it is placed anew, at once, or when its back-off is over that a
+ * move or a drain has taken it out of. */
+static void release_to_place(const struct state *state, const struct child *old, struct child *next)
+{
+    bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->streak > 0 &&
+                 old->restart_at_ms > state->stamp_ms;
+    if (old->assigned_generation != old->generation && child_was_displaced(state, old))
+        string_set(&next->previous_node, NULL);
+    next->state = waits ? BROOD__CHILD_STATE__BACKOFF : BROOD__CHILD_STATE__PENDING;
+    next->exhausted = 0;
+    g_clear_pointer(&next->tried_nodes, g_strfreev);
+    if (!waits) {
+        next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+        string_set(&next->reason, "");
+        return;
+    }
+    next->failure = old->failure;
+    next->not_before_ms = MIN(old->restart_at_ms, state->stamp_ms + LIMIT_RESTART_WAIT_MS);
+    next->restart_at_ms = next->not_before_ms;
+    string_set(&next->reason, old->reported_reason);
+}
+
+/* It was to stop with its siblings, to be started with them. */
+static void release_in_plan(struct state *state, struct child *next,
+                            const Brood__ChildStatus *status, bool was_wanted)
+{
+    bool by_itself = was_wanted && status != NULL && !status->limit_reached &&
+                     !child_may_start_later(next) &&
+                     (status->state == BROOD__CHILD_STATE__COMPLETED ||
+                      status->state == BROOD__CHILD_STATE__FAILED);
+    struct consequence none = {0};
+    if (by_itself) { /* and its policy leaves it so */
+        release_by_status(state, next, status, 0, &none);
+    } else if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+        child_give_up(state, next, "it was stopped with its siblings, and it is temporary");
+    } else {
+        const struct supervisor_record *supervisor =
+            state_supervisor(state, next->spec->supervisor);
+        g_autofree char *reason =
+            g_strdup_printf("waits for its turn to start: %s", supervisor->plan_reason);
+        next->state = BROOD__CHILD_STATE__PENDING;
+        next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+        string_set(&next->reason, reason);
+    }
+}
+
+/* A stop that had to kill is told by itself, whatever follows: the child's own reason may be about
+ * its next process by then, or be gone with the child. */
+static void note_kill(struct state *state, const struct child *child,
+                      const Brood__ChildStatus *status)
+{
+    bool is_news = status != NULL && status->stop_trouble != NULL && status->last_exit != NULL &&
+                   (!child->has_exit || child->exit_at_ms != status->last_exit->at);
+    if (!is_news) return;
+    state->kills += 1;
+    state_note_child(state, child, "killed", status->stop_trouble);
+}
+
+static void release_stopped(struct child *next, const Brood__ChildStatus *status)
+{
+    const char *trouble = status != NULL ? status->stop_trouble : NULL;
+    g_autofree char *reason =
+        g_strconcat(REASON_STOPPED, trouble != NULL ? ", but " : NULL, trouble, NULL);
+    next->state = BROOD__CHILD_STATE__STOPPED;
+    next->failure = trouble != NULL ? BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT
+                                    : BROOD__CHILD_STATUS__FAILURE__NONE;
+    string_set(&next->reason, reason);
+    string_set(&next->given_up, NULL);
+}
+
+/* The record as it is without its assignment, but for its state. */
+static struct child *without_node(struct state *state, const struct child *child,
+                                  enum release_reason why, const Brood__ChildStatus *status,
+                                  uint32_t *ends, bool *was_wanted)
+{
+    struct child *next = child_copy(child);
+    *ends = 0;
+    if (status != NULL) {
+        *ends = child_note_ends(next, child, status);
+        child_take_status(next, status);
+        handoff_take_end(state, next, status);
+    }
+    handoff_give_up(state, next, "its node was lost before it answered");
+    if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
+    *was_wanted = !next->want_down;
+    string_set(&next->previous_node, child->node);
+    string_set(&next->node, NULL);
+    string_set(&next->misplaced, NULL);
+    next->want_down = next->held = false;
+    next->stop_within_ms = -1;
+    next->pid = 0;
+    next->ready = next->unkillable = false;
+    g_clear_pointer(&next->limits_in_force, g_strfreev);
+    string_set(&next->status_text, NULL);
+    next->restart_at_ms = 0;
+    next->signal_index = 0;
+    string_set(&next->signal, NULL);
+    return next;
+}
+
+void child_release(struct state *state, const struct child *child, enum release_reason why,
+                   const Brood__ChildStatus *status)
+{
+    const struct node *node = state_node(state, child->node);
+    struct consequence consequence = {.limit = RESTARTS_KEPT};
+    uint32_t ends;
+    note_kill(state, child, status);
+    if (child->removing) {
+        state_remove_child(state, child->name);
+        return;
+    }
+    bool was_wanted;
+    struct child *next = without_node(state, child, why, status, &ends, &was_wanted);
+    bool leaves_temporary = node->draining && next->move_to == NULL &&
+                            next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+    if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
+        release_stopped(next, status);
+    } else if (next->given_up != NULL) {
+        g_autofree char *reason = g_strdup(next->given_up);
+        child_give_up(state, next, reason);
+    } else if (next->turn == TURN_WAITS) {
+        release_in_plan(state, next, status, was_wanted);
+    } else if (!was_wanted && leaves_temporary) {
+        child_give_up(state, next, "its node was drained, and it is temporary");
+    } else if (!was_wanted || why == RELEASE_NOT_FOUND) {
+        release_to_place(state, child, next);
+    } else if (why == RELEASE_ENDED) {
+        release_by_status(state, next, status, ends, &consequence);
+    } else {
+        release_with_node(state, next, why, child->node, &consequence);
+    }
+    penalties_note(state, child, next, status);
+    state_store_child(state, next, "released");
+    if (consequence.limit == RESTARTS_STOP_ALL) {
+        supervisor_stop_all(state, next->spec->supervisor, consequence.reason);
+    } else if (consequence.restart) {
+        plan_restart(state, next,
+                     consequence.wait_ms > 0 ? state->stamp_ms + consequence.wait_ms : 0);
+    }
+    g_free(consequence.reason);
+}
+
+static bool collect_name(const struct child *child, void *data)
+{
+    g_ptr_array_add(data, g_strdup(child->name));
+    return true;
+}
+
+void node_release_children(struct state *state, const char *node, enum release_reason why,
+                           bool held_too)
+{
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    state_each_assigned(state, node, 0, collect_name, names);
+    for (guint i = 0; i < names->len; i++) {
+        /* As it is by now: the end of one may begin a plan, in which the others have a part. */
+        const struct child *child = state_child(state, g_ptr_array_index(names, i));
+        bool still = child != NULL && g_strcmp0(child->node, node) == 0;
+        if (still && (held_too || !child->held)) child_release(state, child, why, NULL);
+    }
+}
+
+/* ------------------------------------------------------------------ reports */
+
+/* What an agent may say of an assignment that it has not ended; the other states are for the
+ * servers to decide. */
+static bool is_state_of_live(Brood__ChildState state)
+{
+    return state == BROOD__CHILD_STATE__STARTING || state == BROOD__CHILD_STATE__RUNNING ||
+           state == BROOD__CHILD_STATE__STOPPING || state == BROOD__CHILD_STATE__BACKOFF;
+}
+
+bool check_report(const struct state *state, const Brood__Report *command,
+                  struct apply_result *result)
+{
+    const struct node *node = state_node(state, command->node);
+    if (node == NULL || node->session != command->report->session) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "/session",
+                         "this session of node '%s' is over: register again", command->node);
+    }
+    if (node->state == BROOD__NODE_STATE__NODE_LOST ||
+        node->state == BROOD__NODE_STATE__NODE_LEFT) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "",
+                         "node '%s' was given up: register again", command->node);
+    }
+    for (size_t i = 0; i < command->report->n_children; i++) {
+        const Brood__ChildStatus *status = command->report->children[i];
+        if (!status->ended && !is_state_of_live(status->state)) {
+            return fault_set(&result->fault, FAULT_INVALID, "/children",
+                             "'%s' cannot be %s while its assignment goes on", status->name,
+                             json_enum_name(&brood__child_state__descriptor, (int)status->state));
+        }
+    }
+    return true;
+}
+
+static bool same_ports(const struct child *child, const Brood__ChildStatus *status)
+{
+    if (child->port_count != status->n_ports) return false;
+    for (size_t i = 0; i < status->n_ports; i++) {
+        if (child->ports[i].number != status->ports[i]->value ||
+            strcmp(child->ports[i].label, status->ports[i]->key) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool says_nothing_new(const struct child *child, const Brood__ChildStatus *status)
+{
+    return child->reported_state == status->state && child->incarnation == status->incarnation &&
+           child->pid == status->pid && child->ready == status->ready &&
+           child->unkillable == status->unkillable && child->restart_at_ms == status->restart_at &&
+           child->failure == status->failure &&
+           g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&
+           (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
+           g_strcmp0(child->status_text, status->status_text) == 0 && same_ports(child, status);
+}
+
+static bool apply_status(struct state *state, const char *node, const Brood__ChildStatus *status)
+{
+    const struct child *child = status->name != NULL ? state_child(state, status->name) : NULL;
+    if (child == NULL || child->node == NULL || strcmp(child->node, node) != 0 ||
+        child->epoch != status->epoch) {
+        bool over = status->ended && state_end_stray(state, node, status->name, status->epoch);
+        return overlap_take_answer(state, node, status) || over; /* of an assignment that is over */
+    }
+    /* The end of an epoch counts also from an agent that has forgotten how often it was started: it
+     * will not say so again. */
+    if (status->ended) {
+        child_release(state, child, RELEASE_ENDED, status);
+        return true;
+    }
+    if (status->incarnation < child->incarnation) return false; /* older than what is known */
+    bool hands_over = handoff_is_news(child, status);
+    bool says_nothing = says_nothing_new(child, status);
+    if (says_nothing && !hands_over) return false;
+    note_kill(state, child, status);
+    struct child *next = child_copy(child);
+    uint32_t ends = child_note_ends(next, child, status);
+    enum restart_limit limit = RESTARTS_KEPT;
+    child_take_status(next, status);
+    if (!next->want_down) limit = child_count_restarts(state, next, ends);
+    if (limit != RESTARTS_KEPT) {
+        string_set(&next->reason, next->given_up);
+        child_want_down(state, next, -1);
+    } else {
+        child_settle(state, next);
+    }
+    handoff_take_status(state, next, status);
+    bool moves = next->want_down && !child->want_down;
+    const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
+    state_store_child(state, next, says_nothing && !moves ? NULL : type);
+    if (limit == RESTARTS_STOP_ALL)
+        supervisor_stop_all(state, next->spec->supervisor, next->given_up);
+    return true;
+}
+
+static void node_leaves(struct state *state, const char *name)
+{
+    struct node *next = node_copy(state_node(state, name));
+    next->state = BROOD__NODE_STATE__NODE_LEFT; /* a drain is the operator's: it stays */
+    string_set(&next->reason, "its agent was stopped");
+    state_store_node(state, next, "state");
+    rebalance_on_leave(state);
+    overlaps_end(state, name, NULL, 0);
+    state_end_strays(state, name, true);
+    node_release_children(state, name, RELEASE_NODE_GONE, true);
+}
+
+void apply_report(struct state *state, const Brood__Report *command, struct apply_result *result)
+{
+    if (!check_report(state, command, result)) return;
+    struct node_slot *slot = state_node_slot(state, command->node);
+    if (command->report->has_sequence) {
+        /* It was given up by the agent, which has said the same again in the later one. */
+        if (command->report->sequence <= slot->report_sequence) return;
+        slot->report_sequence = command->report->sequence;
+    }
+    for (size_t i = 0; i < command->report->n_children; i++)
+        if (apply_status(state, command->node, command->report->children[i]))
+            result->changed = true;
+    if (command->report->leaving) {
+        node_leaves(state, command->node);
+        result->changed = true;
+    }
+}
+
+/* --------------------------------------------------------------- placements */
+
+static void assign(struct state *state, const struct child *child, const Brood__Assign__Item *item)
+{
+    struct child *next = child_copy(child);
+    next->restarts = child_restarts(child);
+    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
+    string_set(&next->node, item->node);
+    next->epoch = state->revision;
+    next->wanted_index = state->revision;
+    next->assigned_generation = next->generation;
+    next->held = next->spec->partition == BROOD__PARTITION_POLICY__HOLD;
+    next->incarnation = 0;
+    next->ends = 0;
+    next->reported_state = BROOD__CHILD_STATE__STARTING;
+    string_set(&next->reported_reason, "");
+    next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+    next->restart_at_ms = 0;
+    string_set(&next->move_to, NULL);
+    string_set(&next->avoid_node, NULL);
+    string_set(&next->handoff_trouble, NULL);
+    child_end_overlap(next, item->node); /* its agent kills the older one before */
+    child_settle(state, next);
+    state_store_child(state, next, "assigned");
+}
+
+static bool may_assign(const struct state *state, const Brood__Assign__Item *item)
+{
+    const struct node *node = state_node(state, item->node);
+    if (node == NULL || node->session != item->session) return false;
+    if (state_node_child_count(state, item->node) >= LIMIT_NODE_CHILDREN) return false;
+    return state_node_refuses(node, NULL, NULL) == NULL;
+}
+
+void apply_assign(struct state *state, const Brood__Assign *command, struct apply_result *result)
+{
+    for (size_t i = 0; i < command->n_items; i++) {
+        const Brood__Assign__Item *item = command->items[i];
+        const struct child *child = state_child(state, item->name);
+        if (child == NULL || child->node != NULL || child->removing ||
+            child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
+            child->generation != item->generation || child->modify_index != item->decided_at ||
+            child->ended_at_ms != 0 || child->turn == TURN_WAITS) {
+            continue; /* decided on old news; the leader looks at the child again */
+        }
+        if (item->node != NULL) {
+            if (!may_assign(state, item) || !state_may_place(state, child, NULL, 0)) continue;
+            assign(state, child, item);
+            result->changed = true;
+        } else if (g_strcmp0(child->reason, item->reason) != 0 ||
+                   child->state != BROOD__CHILD_STATE__PENDING) {
+            struct child *next = child_copy(child);
+            next->state = BROOD__CHILD_STATE__PENDING;
+            string_set(&next->reason, item->reason != NULL ? item->reason : "");
+            state_store_child(state, next, "state");
+            result->changed = true;
+        }
+    }
+}

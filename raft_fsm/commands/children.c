@@ -1,0 +1,460 @@
+#include "model/arena.h"
+#include "model/json.h"
+#include "model/limits.h"
+#include "model/spec.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+/* ------------------------------------------------------------ shared steps */
+
+void child_settle(const struct state *state, struct child *next)
+{
+    const struct node *node = state_node(state, next->node);
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
+        node->state == BROOD__NODE_STATE__NODE_LOST) {
+        g_autofree char *reason =
+            node->state == BROOD__NODE_STATE__NODE_SILENT
+                ? g_strdup_printf("its node '%s' is silent, and the lease still runs", node->name)
+                : g_strdup_printf("its node '%s' is lost; it is held there until its end is proven",
+                                  node->name);
+        next->state = BROOD__CHILD_STATE__UNKNOWN;
+        string_set(&next->reason, reason);
+        return;
+    }
+    if (next->want_down) {
+        /* The reason says why it is stopped; where its node's silence has taken its place, that is
+         * over. */
+        if (next->state == BROOD__CHILD_STATE__UNKNOWN)
+            string_set(&next->reason, "it was to be stopped while its node was silent");
+        next->state = BROOD__CHILD_STATE__STOPPING;
+        if (next->unkillable) string_set(&next->reason, next->reported_reason);
+        return;
+    }
+    next->state = next->reported_state;
+    string_set(&next->reason, next->reported_reason);
+    if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
+        g_autofree char *overlap = overlap_reason(next);
+        string_set(&next->reason, overlap != NULL           ? overlap
+                                  : next->misplaced != NULL ? next->misplaced
+                                                            : "");
+    }
+}
+
+void child_want_down(struct state *state, struct child *next, int64_t stop_within_ms)
+{
+    handoff_give_up(state, next, "it is stopped before it has answered");
+    next->want_down = true;
+    next->wanted_index = state->revision;
+    if (stop_within_ms >= 0) {
+        next->stop_within_ms =
+            next->stop_within_ms < 0 ? stop_within_ms : MIN(next->stop_within_ms, stop_within_ms);
+    }
+    child_settle(state, next);
+}
+
+/* Without an assignment, and with nothing that it waits for. */
+static void child_set_idle(struct child *next, Brood__ChildState idle)
+{
+    next->state = idle;
+    string_set(&next->reason, "");
+    next->not_before_ms = 0;
+    next->restart_at_ms = 0;
+    next->exhausted = 0;
+    next->ended_at_ms = 0;
+    next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+    string_set(&next->avoid_node, NULL);
+    g_clear_pointer(&next->tried_nodes, g_strfreev);
+}
+
+/* Ready to be placed. */
+static void child_make_pending(struct state *state, struct child *next)
+{
+    child_set_idle(next, BROOD__CHILD_STATE__PENDING);
+    child_forgive(state, next);
+}
+
+void child_remove(struct state *state, const struct child *child)
+{
+    if (child->node == NULL) {
+        state_remove_child(state, child->name);
+        return;
+    }
+    if (child->removing) return;
+    struct child *next = child_copy(child);
+    next->removing = true;
+    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
+    string_set(&next->reason, "it is being removed");
+    child_want_down(state, next, -1);
+    state_store_child(state, next, "removing");
+}
+
+/* ------------------------------------------------------------------- specs */
+
+static bool check_room(const struct state *state, const char *supervisor,
+                       struct apply_result *result)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
+    if (slot == NULL) {
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "/supervisor",
+                         "there is no supervisor '%s'", supervisor);
+    }
+    if (slot->record->removing) {
+        fault_set(&result->fault, FAULT_CONFLICT, "/supervisor",
+                  "the supervisor '%s' is being removed, and waits for its children to stop",
+                  supervisor);
+        result->fault.retryable = true;
+        return false;
+    }
+    if (slot->record->has_max_children &&
+        (uint32_t)g_tree_nnodes(slot->children) >= slot->record->max_children) {
+        return fault_set(&result->fault, FAULT_LIMIT, "/supervisor",
+                         "the supervisor '%s' has its max_children of %u already", supervisor,
+                         slot->record->max_children);
+    }
+    if (state_child_count(state) >= LIMIT_CHILDREN) {
+        return fault_set(&result->fault, FAULT_LIMIT, "",
+                         "the cluster has %d children, and no more are allowed", LIMIT_CHILDREN);
+    }
+    return true;
+}
+
+bool check_not_removing(const struct child *child, const char *field, struct fault *fault)
+{
+    if (!child->removing) return true;
+    fault_set(fault, FAULT_CONFLICT, field,
+              "the child '%s' is being removed, and has not stopped on '%s' yet: its name is free "
+              "after that",
+              child->name, child->node);
+    fault->retryable = true;
+    return false;
+}
+
+bool check_put_child(const struct state *state, const Brood__PutChild *command,
+                     struct apply_result *result)
+{
+    const struct child *old = state_child(state, command->spec->name);
+    if (old != NULL) result->child = child_ref(old);
+    if (old != NULL && command->create_only && !old->removing) {
+        return fault_set(&result->fault, FAULT_EXISTS, "/name", "the name '%s' is taken",
+                         old->name);
+    }
+    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, &result->fault))
+        return false;
+    if (old != NULL && !check_not_removing(old, "", &result->fault)) return false;
+    if (old == NULL && !check_name_free(state, command->spec->name, "/name", result)) return false;
+    bool moves_in = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
+    if (moves_in && !check_room(state, command->spec->supervisor, result)) return false;
+    result->created = old == NULL;
+    result->plan = g_ptr_array_new();
+    plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
+    return true;
+}
+
+static bool supervisor_is_ordered(const struct state *state, const char *name)
+{
+    return state_supervisor(state, name)->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+}
+
+static void child_create(struct state *state, const Brood__ChildSpec *message, struct spec *spec)
+{
+    struct child *next = child_record_new(message->name, spec);
+    next->generation = 1;
+    next->create_index = state->revision;
+    next->state = BROOD__CHILD_STATE__PENDING;
+    next->place = state->made++;
+    next->ordered = supervisor_is_ordered(state, spec->supervisor);
+    state_store_child(state, next, "created");
+    if (next->ordered) plan_admit(state, next);
+}
+
+/* What was said, done or remembered of it as it lived before is over. */
+static void begin_another_life(struct state *state, struct child *next, bool restarts)
+{
+    uint32_t exhausted = next->exhausted;
+    bool displaced = restarts && child_was_displaced(state, next);
+    next->has_run = next->has_run && !restarts;
+    child_forgive(state, next);
+    if (displaced && next->node == NULL) string_set(&next->previous_node, NULL);
+    if (displaced && next->node != NULL) {
+        next->exhausted = exhausted;
+    } /* until it has stopped */
+    penalties_forget(state, next->name);
+}
+
+/* What has no process does not wait any longer for what was to be waited for before. */
+static void update_idle(struct state *state, struct child *next, const Brood__PlanStep *step,
+                        bool lives_otherwise)
+{
+    bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->ended_at_ms == 0;
+    if (step->restarts || (waits && lives_otherwise)) child_make_pending(state, next);
+}
+
+static void update_assigned(struct state *state, struct child *next, const Brood__PlanStep *step,
+                            bool restarts)
+{
+    next->wanted_index =
+        state->revision; /* also one that stops: another shutdown_ms holds at once */
+    if (next->want_down) return;
+    if (restarts) {
+        string_set(&next->reason, "its spec has changed");
+        child_want_down(state, next, -1);
+        return;
+    }
+    next->assigned_generation = next->generation; /* the agent takes the new policies over */
+    if (step->moves) child_move_away(state, next, step->reason, -1, true);
+}
+
+static void child_update(struct state *state, const struct child *old,
+                         const Brood__ChildSpec *message, struct spec *spec,
+                         const Brood__PlanStep *step)
+{
+    struct child *next = child_copy(old);
+    Brood__ChildSpec *before = spec_unpack(old->spec);
+    bool restarts = spec_needs_restart(before, message);
+    bool lives_otherwise = spec_changes_life(before, message);
+    brood__child_spec__free_unpacked(before, NULL);
+    spec_unref(next->spec);
+    next->spec = spec;
+    next->generation += 1;
+    if (strcmp(old->spec->supervisor, spec->supervisor) != 0) {
+        next->turn = TURN_NONE; /* it has no part in what its former siblings do */
+        next->ordered = supervisor_is_ordered(state, spec->supervisor);
+    }
+    if (old->node != NULL && old->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
+        spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
+        next->held = true; /* what runs outlives the lease still, and must not live twice now */
+    }
+    if (lives_otherwise) begin_another_life(state, next, restarts);
+    if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
+    if (next->node == NULL) update_idle(state, next, step, lives_otherwise);
+    else update_assigned(state, next, step, restarts);
+    state_store_child(state, next, "updated");
+}
+
+void child_put_spec(struct state *state, const Brood__ChildSpec *message,
+                    const Brood__PlanStep *step, struct apply_result *result)
+{
+    const struct child *old = state_child(state, message->name);
+    struct spec *spec = spec_new(message);
+    result->created = old == NULL;
+    result->changed = old == NULL || !spec_equal(old->spec, spec);
+    if (old == NULL) child_create(state, message, spec);
+    else if (result->changed) child_update(state, old, message, spec, step);
+    else spec_unref(spec);
+}
+
+void apply_put_child(struct state *state, const Brood__PutChild *command,
+                     struct apply_result *result)
+{
+    if (!check_put_child(state, command, result)) return;
+    child_put_spec(state, command->spec, g_ptr_array_index(result->plan, 0), result);
+    child_unref(result->child);
+    result->child = child_ref(state_child(state, command->spec->name));
+}
+
+/* ---------------------------------------------------------------- requests */
+
+struct fits {
+    const Brood__ChildSpec *spec;
+    const char *but;
+    GHashTable *apart;
+    bool any;
+};
+
+static bool visit_fits(const struct node *node, void *data)
+{
+    struct fits *fits = data;
+    if (strcmp(node->name, fits->but) != 0 && !g_hash_table_contains(fits->apart, node->name) &&
+        state_node_refuses(node, fits->spec, NULL) == NULL) {
+        fits->any = true;
+    }
+    return !fits->any;
+}
+
+static bool check_move_to(const struct state *state, const struct child *child,
+                          const Brood__ChildSpec *spec, GHashTable *apart, const char *to,
+                          struct fault *fault)
+{
+    const struct node *node = state_node(state, to);
+    const char *constraint;
+    if (node == NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, "/node", "there is no node '%s'", to);
+    const char *refusal = state_node_refuses(node, spec, &constraint);
+    if (refusal == NULL && g_hash_table_contains(apart, to)) {
+        refusal = "it keeps apart from";
+        constraint = g_hash_table_lookup(apart, to);
+    }
+    if (refusal == NULL) return true;
+    return fault_set(fault, FAULT_CONFLICT, "/node", "'%s' cannot be moved to '%s': %s%s%s%s",
+                     child->name, to, refusal, constraint != NULL ? " '" : "",
+                     constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
+}
+
+static bool check_move(const struct state *state, const struct child *child, const char *to,
+                       struct fault *fault)
+{
+    bool possible = true;
+    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "'%s' is temporary, and such a child is not moved", child->name);
+    }
+    Brood__ChildSpec *spec = spec_unpack(child->spec);
+    g_autoptr(GHashTable) apart = state_apart_nodes(state, child->name, spec);
+    if (to != NULL) {
+        possible = check_move_to(state, child, spec, apart, to, fault);
+    } else if (child->node != NULL) {
+        struct fits fits = {.spec = spec, .but = child->node, .apart = apart};
+        state_each_node(state, NULL, visit_fits, &fits);
+        if (!fits.any) {
+            possible = fault_set(fault, FAULT_CONFLICT, "", "no other node than '%s' fits '%s'",
+                                 child->node, child->name);
+        }
+    }
+    brood__child_spec__free_unpacked(spec, NULL);
+    return possible;
+}
+
+bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
+                         struct apply_result *result)
+{
+    const struct child *child = state_child(state, command->name);
+    if (child == NULL) return state_no_child(state, command->name, "", &result->fault);
+    result->child = child_ref(child);
+    if (!check_condition(command->condition, child->modify_index, &result->fault)) return false;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) return true;
+    if (child->removing) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "", "the child '%s' is being removed",
+                         child->name);
+    }
+    switch (command->kind) {
+    case BROOD__CHILD_REQUEST__KIND__MOVE:
+        return check_move(state, child, command->node, &result->fault);
+    case BROOD__CHILD_REQUEST__KIND__SIGNAL:
+        if (child->node == NULL || child->pid == 0) {
+            return fault_set(&result->fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s",
+                             child->name,
+                             json_enum_name(&brood__child_state__descriptor, (int)child->state));
+        }
+        return true;
+    default: return true;
+    }
+}
+
+static bool is_waiting_locally(const struct child *child)
+{
+    return child->node != NULL && !child->want_down && child->state == BROOD__CHILD_STATE__BACKOFF;
+}
+
+static const char *apply_start(struct state *state, const struct child *old, struct child *next)
+{
+    next->desired = BROOD__DESIRED__DESIRED_RUNNING;
+    if (old->node == NULL) {
+        if (old->state == BROOD__CHILD_STATE__PENDING || old->state == BROOD__CHILD_STATE__LOST)
+            return NULL;
+        child_make_pending(state, next);
+        return "start";
+    }
+    if (is_waiting_locally(old)) { /* a new epoch starts at once, without the rest of the wait */
+        child_forgive(state, next);
+        string_set(&next->reason, "it was asked to start");
+        child_want_down(state, next, -1);
+        return "start";
+    }
+    if (old->given_up != NULL) { /* it starts once it has stopped */
+        child_forgive(state, next);
+        string_set(&next->reason, "it was asked to start");
+        return "start";
+    }
+    return old->desired == BROOD__DESIRED__DESIRED_RUNNING ? NULL : "start";
+}
+
+static const char *apply_stop(struct state *state, const struct child *old, struct child *next)
+{
+    if (old->desired == BROOD__DESIRED__DESIRED_STOPPED) return NULL;
+    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
+    if (old->node != NULL) {
+        string_set(&next->reason, REASON_STOPPED);
+        child_want_down(state, next, -1);
+    } else if (old->state != BROOD__CHILD_STATE__COMPLETED &&
+               old->state != BROOD__CHILD_STATE__FAILED) {
+        child_set_idle(next, BROOD__CHILD_STATE__STOPPED);
+        string_set(&next->reason, REASON_STOPPED);
+    }
+    return "stop";
+}
+
+static const char *apply_restart(struct state *state, const struct child *old, struct child *next)
+{
+    if (old->node == NULL) return apply_start(state, old, next);
+    next->desired = BROOD__DESIRED__DESIRED_RUNNING;
+    child_forgive(state, next);
+    string_set(&next->reason, "it was asked to restart");
+    if (!old->want_down) child_want_down(state, next, -1);
+    return "restart";
+}
+
+static const char *apply_move(struct state *state, const struct child *old, struct child *next,
+                              const char *node)
+{
+    if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down)
+        return NULL;
+    string_set(&next->move_to, node);
+    g_clear_pointer(&next->tried_nodes, g_strfreev); /* who asks knows better */
+    string_set(&next->avoid_node, node == NULL ? old->node : NULL);
+    if (old->node != NULL && !old->want_down)
+        child_move_away(state, next, MOVE_REASON_MOVE, -1, false);
+    return "move";
+}
+
+void apply_child_request(struct state *state, const Brood__ChildRequest *command,
+                         struct apply_result *result)
+{
+    const char *event = NULL;
+    if (!check_child_request(state, command, result)) return;
+    const struct child *old = result->child;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) {
+        child_remove(state, old);
+        const struct child *left = state_child(state, command->name);
+        result->changed = true;
+        child_unref(result->child);
+        result->child = left != NULL ? child_ref(left) : NULL;
+        return;
+    }
+    struct child *next = child_copy(old);
+    switch (command->kind) {
+    case BROOD__CHILD_REQUEST__KIND__START: event = apply_start(state, old, next); break;
+    case BROOD__CHILD_REQUEST__KIND__STOP: event = apply_stop(state, old, next); break;
+    case BROOD__CHILD_REQUEST__KIND__RESTART: event = apply_restart(state, old, next); break;
+    case BROOD__CHILD_REQUEST__KIND__MOVE:
+        event = apply_move(state, old, next, command->node);
+        break;
+    case BROOD__CHILD_REQUEST__KIND__SIGNAL:
+        string_set(&next->signal, command->signal);
+        next->signal_index = state->revision;
+        next->wanted_index = state->revision;
+        event = "signal";
+        break;
+    default: break;
+    }
+    if (event == NULL) {
+        child_unref(next);
+        return;
+    }
+    result->changed = true;
+    state_store_child(state, next, event);
+    child_unref(result->child);
+    result->child = child_ref(next);
+}
+
+void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result)
+{
+    for (size_t i = 0; i < command->n_items; i++) {
+        const struct child *child = state_child(state, command->items[i]->name);
+        if (child == NULL || child->ended_at_ms == 0 || child->node != NULL ||
+            child->modify_index != command->items[i]->modify_index) {
+            continue; /* decided on old news */
+        }
+        state_remove_child(state, command->items[i]->name);
+        result->changed = true;
+    }
+}

@@ -1,0 +1,168 @@
+/* era.c — what becomes of a state that was recovered from an older copy: see era.h. */
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static void note_era(struct state *state, const char *type, const char *reason)
+{
+    g_autofree char *name = g_strdup_printf("era-%" G_GUINT64_FORMAT, state->era.number);
+    state->cluster_index = state->revision;
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, reason);
+}
+
+static bool collect_node(const struct node *node, void *data)
+{
+    g_ptr_array_add(data, node_ref(node));
+    return true;
+}
+
+/* Its agent registers as soon as it is heard, whatever it was to the state: that may be long ago.
+ */
+static void await_node(struct state *state, const struct node *node)
+{
+    bool was_alive = node->state == BROOD__NODE_STATE__NODE_READY ||
+                     node->state == BROOD__NODE_STATE__NODE_SILENT;
+    struct node *next = node_copy(node);
+    next->session = state->revision;
+    string_set(&next->instance, NULL); /* since then it may have been started any number of times */
+    if (was_alive) {
+        next->state = BROOD__NODE_STATE__NODE_SILENT;
+        string_set(&next->reason, "its agent has not registered since the cluster was recovered");
+    }
+    state_store_node(state, next, was_alive ? "state" : NULL);
+    if (was_alive) node_settle_children(state, node->name);
+}
+
+/* Those that are lost, or never were of this cluster. */
+static void keep_only_server(struct state *state, const Brood__ServerRecord *server)
+{
+    for (size_t i = state_server_count(state); i > 0; i--) {
+        uint64_t id = state_server(state, i - 1)->id;
+        if (id != server->id) state_remove_server(state, id);
+    }
+    for (guint i = 0; i < state->removed_servers->len; i++) {
+        if (g_array_index(state->removed_servers, uint64_t, i) == server->id) {
+            g_array_remove_index(state->removed_servers, i);
+            break;
+        }
+    }
+    state_put_server(state, server, "recovered");
+}
+
+void apply_begin_era(struct state *state, const Brood__BeginEra *command,
+                     struct apply_result *result)
+{
+    g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
+    state->era.copied_revision = state->revision - 1;
+    state->revision = MAX(state->revision, MIN(command->index, LIMIT_REVISION));
+    state->era.number += 1;
+    state->era.index = result->revision = state->revision;
+    state->era.settling = true;
+    state->forgotten_revision = state->revision; /* keys that were used since are not known */
+    g_tree_remove_all(state->strays);
+    note_era(state, "era_begun", "the state was recovered from an older copy");
+    if (command->server != NULL) keep_only_server(state, command->server);
+    state_each_node(state, NULL, collect_node, nodes);
+    for (guint i = 0; i < nodes->len; i++)
+        await_node(state, g_ptr_array_index(nodes, i));
+    result->changed = true;
+}
+
+void apply_settle_era(struct state *state, const Brood__SettleEra *command,
+                      struct apply_result *result)
+{
+    if (!state->era.settling || command->number != state->era.number) return;
+    state->era.settling = false;
+    note_era(state, "era_settled", "what ran before is known, or over");
+    result->changed = true;
+}
+
+/* ----------------------------------------------------- what a node still runs */
+
+static GHashTable *by_name(Brood__LiveChild *const *children, size_t count)
+{
+    GHashTable *table = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < count; i++)
+        if (children[i]->name != NULL) g_hash_table_insert(table, children[i]->name, children[i]);
+    return table;
+}
+
+static bool has(GHashTable *table, const char *name, uint64_t epoch)
+{
+    const Brood__LiveChild *found = g_hash_table_lookup(table, name);
+    return found != NULL && found->epoch == epoch;
+}
+
+static bool collect_child(const struct child *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+/* The agent may know the assignment as it was changed after the copy: told with a new index, it
+ * takes what the state says. */
+static void say_again(struct state *state, const struct child *child)
+{
+    struct child *next = child_copy(child);
+    next->wanted_index = state->revision;
+    state_store_child(state, next, NULL);
+}
+
+/* Placed again, unless it is one that is never started again. */
+static void release_missing(struct state *state, const struct child *child)
+{
+    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+        struct child *next = child_copy(child);
+        string_set(&next->given_up,
+                   "it runs no more where the recovered state has it, and it is temporary");
+        state_store_child(state, next, NULL);
+    }
+    child_release(state, state_child(state, child->name), RELEASE_NOT_FOUND, NULL);
+}
+
+void era_take_children(struct state *state, const char *node,
+                       const Brood__AgentRegistration *registration)
+{
+    const Brood__AgentPast *past = registration->past;
+    g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
+    g_autoptr(GHashTable) idle =
+        by_name(past != NULL ? past->idle : NULL, past != NULL ? past->n_idle : 0);
+    g_autoptr(GPtrArray) assigned = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_assigned(state, node, 0, collect_child, assigned);
+    for (guint i = 0; i < assigned->len; i++) {
+        const struct child *child = g_ptr_array_index(assigned, i);
+        /* Either it lives, or its end is still to be told: one that waits to be started again may
+         * have been started elsewhere since. */
+        if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch))
+            say_again(state, child);
+        else release_missing(state, child);
+    }
+}
+
+void era_take_strays(struct state *state, const char *node,
+                     const Brood__AgentRegistration *registration,
+                     const Brood__AgentRegistered *answer)
+{
+    if (state->era.number == 1) return;
+    state_end_strays(state, node, true);
+    if (registration->past == NULL) {
+        return;
+    } /* it would not say that it has killed them */
+    g_autoptr(GHashTable) idle = by_name(registration->past->idle, registration->past->n_idle);
+    g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
+    for (size_t i = 0; i < answer->n_kill; i++) {
+        const Brood__LiveChild *live = answer->kill[i];
+        const Brood__LiveChild *told =
+            live->name != NULL ? g_hash_table_lookup(known, live->name) : NULL;
+        /* What cannot be killed is reported as such; to wait for it would be to wait for ever. */
+        if (told == NULL || told->unkillable || has(idle, live->name, live->epoch)) continue;
+        state_add_stray(state, live->name, node, live->epoch);
+    }
+}
+
+void era_rise_above(struct state *state, const Brood__AgentRegistration *registration)
+{
+    uint64_t newest = registration->past != NULL ? registration->past->newest_index : 0;
+    if (state->era.number > 1 && newest < LIMIT_REVISION)
+        state->revision = MAX(state->revision, newest + 1);
+}

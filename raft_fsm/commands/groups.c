@@ -1,0 +1,55 @@
+/* groups.c — children that join groups at run time, and leave them. */
+#include "model/limits.h"
+#include "model/spec.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+bool check_put_member(const struct state *state, const Brood__PutMember *command,
+                      struct apply_result *result)
+{
+    const struct child *child = state_child(state, command->name);
+    if (!name_is_valid(command->group)) {
+        return fault_set(&result->fault, FAULT_INVALID, "/group",
+                         "'%.64s' cannot be a group's name", command->group);
+    }
+    if (child == NULL) return state_no_child(state, command->name, "/name", &result->fault);
+    result->child = child_ref(child);
+    if (child->removing) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "", "the child '%s' is being removed",
+                         child->name);
+    }
+    if (command->leave) {
+        if (spec_in_group(child->spec, command->group)) {
+            return fault_set(&result->fault, FAULT_CONFLICT, "",
+                             "'%s' is in the group '%s' by its spec: change that", child->name,
+                             command->group);
+        }
+        if (!child_in_group(child, command->group)) {
+            return fault_set(&result->fault, FAULT_NOT_FOUND, "", "'%s' is not in the group '%s'",
+                             child->name, command->group);
+        }
+        return true;
+    }
+    result->created = !child_in_group(child, command->group);
+    if (result->created && child->joined != NULL && g_strv_length(child->joined) >= LIMIT_GROUPS) {
+        return fault_set(&result->fault, FAULT_LIMIT, "",
+                         "'%s' has joined %d groups already, and no more are allowed", child->name,
+                         LIMIT_GROUPS);
+    }
+    return true;
+}
+
+void apply_put_member(struct state *state, const Brood__PutMember *command,
+                      struct apply_result *result)
+{
+    if (!check_put_member(state, command, result)) return;
+    result->changed = command->leave || result->created;
+    if (!result->changed) return;
+    struct child *next = child_copy(result->child);
+    if (command->leave) child_leave(next, command->group);
+    else child_join(next, command->group);
+    state_store_child(state, next, command->leave ? "group_left" : "group_joined");
+    if (state->apart > 0) place_touch(state, next->node, PLACE_NEIGHBOURS);
+    child_unref(result->child);
+    result->child = child_ref(next);
+}

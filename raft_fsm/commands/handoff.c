@@ -1,0 +1,204 @@
+/* handoff.c — a child that is moved hands its state over: it is asked, its answer is kept
+ * here, and the next process of its name is given it. Until then the state stays, whatever crashes.
+ */
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+/* A drain's deadline is for both: half of it, at most, to answer, and what is left to stop. */
+#define SHARE_OF_DEADLINE 2
+
+static bool may_be_asked(const struct child *child, int64_t deadline_ms)
+{
+    return child->spec->channel && child->spec->handoff_timeout_ms > 0 && deadline_ms != 0 &&
+           child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && child->pid != 0 &&
+           child->reported_state == BROOD__CHILD_STATE__RUNNING;
+}
+
+static void end_question(struct child *next)
+{
+    next->handoff_index = 0;
+    next->handoff_leaves = false;
+    next->handoff_within_ms = 0;
+    next->handoff_stop_ms = -1;
+}
+
+void handoff_give_up(struct state *state, struct child *next, const char *why)
+{
+    if (next->handoff_index == 0) return;
+    end_question(next);
+    state_note_child(state, next, "handoff_failed", why);
+}
+
+void handoff_drop_state(struct state *state, struct child *next, const char *why)
+{
+    if (next->handoff_state == NULL) return;
+    child_set_handoff_state(next, NULL, 0);
+    string_set(&next->handoff_trouble, NULL);
+    state_note_child(state, next, "handoff_failed", why);
+}
+
+void child_move_away(struct state *state, struct child *next, const char *reason,
+                     int64_t deadline_ms, bool leaves)
+{
+    if (next->handoff_index != 0 && deadline_ms < 0) {
+        next->handoff_leaves |= leaves;
+        return;
+    }
+    if (next->handoff_index != 0 || !may_be_asked(next, deadline_ms)) {
+        string_set(&next->reason, reason);
+        child_want_down(state, next, deadline_ms);
+        return;
+    }
+    int64_t share_ms = deadline_ms / SHARE_OF_DEADLINE;
+    next->handoff_index = next->wanted_index = state->revision;
+    next->handoff_leaves = leaves;
+    next->handoff_within_ms = deadline_ms < 0
+                                  ? next->spec->handoff_timeout_ms
+                                  : MAX(1, MIN(next->spec->handoff_timeout_ms, share_ms));
+    next->handoff_stop_ms = deadline_ms < 0 ? -1 : deadline_ms - share_ms;
+    string_set(&next->handoff_trouble, NULL);
+    state_note_child(state, next, "handoff_begun", reason);
+}
+
+static void stop_asked(struct state *state, struct child *next)
+{
+    int64_t stop_ms = next->handoff_stop_ms;
+    bool drains = next->handoff_leaves && state_node(state, next->node)->draining;
+    string_set(&next->reason, drains ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
+    end_question(next);
+    child_want_down(state, next, stop_ms);
+}
+
+static void stay(struct state *state, struct child *next)
+{
+    end_question(next);
+    next->wanted_index = state->revision;
+    string_set(&next->move_to, NULL);
+    string_set(&next->avoid_node, NULL);
+    string_set(&next->handoff_trouble, "it was asked to move, and chose to stay");
+    state_note_child(state, next, "handoff_ignored", next->handoff_trouble);
+}
+
+static void take_answer(struct state *state, struct child *next, const Brood__HandoffAnswer *answer)
+{
+    Brood__HandoffAnswer__Kind kind = answer->kind;
+    const char *type = "handoff_failed", *reason = answer->reason;
+    size_t size = answer->state != NULL ? strlen(answer->state) : 0;
+    if (kind == BROOD__HANDOFF_ANSWER__KIND__RESUME && (size == 0 || size > LIMIT_HANDOFF_BYTES)) {
+        reason = "its state is missing or too large";
+        kind = BROOD__HANDOFF_ANSWER__KIND__NOTHING;
+    }
+    if (kind == BROOD__HANDOFF_ANSWER__KIND__IGNORE && !next->handoff_leaves) {
+        stay(state, next);
+        return;
+    }
+    switch (kind) {
+    case BROOD__HANDOFF_ANSWER__KIND__RESUME:
+        type = "handoff_exported";
+        reason = NULL;
+        child_set_handoff_state(next, answer->state, state->revision);
+        break;
+    case BROOD__HANDOFF_ANSWER__KIND__RESTART:
+        type = "handoff_restart";
+        reason = "it has no state to hand over";
+        child_set_handoff_state(next, NULL, 0); /* it was given to the one that says so */
+        break;
+    case BROOD__HANDOFF_ANSWER__KIND__IGNORE:
+        type = "handoff_ignored";
+        reason = "it chose to stay, but its node is being drained";
+        break;
+    default: break;
+    }
+    stop_asked(state, next);
+    state_note_child(state, next, type, reason);
+}
+
+/* One that is being moved again has been given it too late to hand it over: the next is given it
+ * as well. */
+static void take_delivery(struct state *state, struct child *next, uint64_t index)
+{
+    bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
+    if (next->handoff_state == NULL || index != next->handoff_state_index || moves_on) return;
+    child_set_handoff_state(next, NULL, 0);
+    string_set(&next->handoff_trouble, NULL);
+    state_note_child(state, next, "handoff_delivered", NULL);
+}
+
+static bool is_answer(const struct child *child, const Brood__ChildStatus *status)
+{
+    return child->handoff_index != 0 && status->handoff != NULL &&
+           status->handoff->index == child->handoff_index;
+}
+
+bool handoff_is_news(const struct child *child, const Brood__ChildStatus *status)
+{
+    bool waits = child->handoff_state != NULL;
+    return is_answer(child, status) ||
+           (waits && status->handoff_delivered == child->handoff_state_index) ||
+           (waits && status->handoff_trouble != NULL &&
+            g_strcmp0(child->handoff_trouble, status->handoff_trouble) != 0);
+}
+
+void handoff_take_status(struct state *state, struct child *next, const Brood__ChildStatus *status)
+{
+    if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
+    if (next->handoff_state != NULL && status->handoff_trouble != NULL &&
+        g_strcmp0(next->handoff_trouble, status->handoff_trouble) != 0) {
+        string_set(&next->handoff_trouble, status->handoff_trouble);
+        state_note_child(state, next, "handoff_failed", status->handoff_trouble);
+    }
+    if (is_answer(next, status)) take_answer(state, next, status->handoff);
+}
+
+/* It ended by itself while it was asked. Where it has answered, that is the stop that was wanted.
+ */
+void handoff_take_end(struct state *state, struct child *next, const Brood__ChildStatus *status)
+{
+    if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
+    if (is_answer(next, status) &&
+        (status->handoff->kind == BROOD__HANDOFF_ANSWER__KIND__RESUME ||
+         status->handoff->kind == BROOD__HANDOFF_ANSWER__KIND__RESTART)) {
+        take_answer(state, next, status->handoff);
+    }
+    handoff_give_up(state, next, "it ended before it answered");
+}
+
+/* ------------------------------------------------------------ the state's text */
+
+struct handoff_state {
+    gatomicrefcount references;
+    char text[];
+};
+
+struct handoff_state *handoff_state_ref(struct handoff_state *handoff)
+{
+    if (handoff != NULL) g_atomic_int_inc(&handoff->references);
+    return handoff;
+}
+
+void handoff_state_unref(struct handoff_state *handoff)
+{
+    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) g_free(handoff);
+}
+
+const char *handoff_state_text(const struct handoff_state *handoff)
+{
+    return handoff->text;
+}
+
+void child_set_handoff_state(struct child *child, const char *text, uint64_t index)
+{
+    struct handoff_state *next = NULL;
+    if (text != NULL) {
+        size_t size = strlen(text) + 1;
+        next = g_malloc(sizeof *next + size);
+        g_atomic_ref_count_init(&next->references);
+        memcpy(next->text, text, size);
+    }
+    handoff_state_unref(child->handoff_state);
+    child->handoff_state = next;
+    child->handoff_state_index = text != NULL ? index : 0;
+    child->handoff_conflict = false;
+}

@@ -1,0 +1,321 @@
+#include "model/limits.h"
+#include "model/spec.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* The children of the manifest's supervisor, as it would be, must fit its max_children. */
+static bool check_room(const struct state *state, const Brood__ApplyManifest *command,
+                       const char *supervisor, size_t joining, size_t leaving,
+                       struct apply_result *result)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
+    const Brood__SupervisorSpec *spec =
+        command->supervisor_spec != NULL && strcmp(command->supervisor_spec->name, supervisor) == 0
+            ? command->supervisor_spec
+            : NULL;
+    bool named = command->supervisor != NULL && strcmp(command->supervisor, supervisor) == 0;
+    if (slot == NULL && spec == NULL && !named) {
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "/supervisor",
+                         "there is no supervisor '%s'", supervisor);
+    }
+    if (slot != NULL && slot->record->removing) {
+        fault_set(&result->fault, FAULT_CONFLICT, "/supervisor",
+                  "the supervisor '%s' is being removed, and waits for its children to stop",
+                  supervisor);
+        result->fault.retryable = true;
+        return false;
+    }
+    size_t now = slot != NULL ? (size_t)g_tree_nnodes(slot->children) : 0;
+    bool limited =
+        spec != NULL ? spec->has_max_children : slot != NULL && slot->record->has_max_children;
+    size_t limit = spec != NULL ? spec->max_children : limited ? slot->record->max_children : 0;
+    if (limited && joining > 0 && now + joining - leaving > limit) {
+        return fault_set(&result->fault, FAULT_LIMIT, "/children",
+                         "the supervisor '%s' would have %zu children, and its max_children is %zu",
+                         supervisor, now + joining - leaving, limit);
+    }
+    return true;
+}
+
+/* What the manifest leaves out of its supervisor: it goes with `prune`, and otherwise it is said.
+ */
+struct prune {
+    GHashTable *wanted;
+    struct apply_result *result;
+    bool deletes;
+    size_t count;
+};
+
+static bool visit_prune(const struct child *child, void *data)
+{
+    struct prune *prune = data;
+    if (g_hash_table_contains(prune->wanted, child->name) || child->removing) return true;
+    if (prune->deletes) {
+        g_ptr_array_add(prune->result->plan, plan_step_new(child->name, "delete"));
+        prune->count += 1;
+        return true;
+    }
+    g_ptr_array_add(prune->result->left_over, g_strdup(child->name));
+    return prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN;
+}
+
+/* "web-" of "web-2", with 2 in `number`; NULL: it is not one of several. For g_free. */
+static char *stem_of(const char *name, uint64_t *number)
+{
+    const char *dash = strrchr(name, '-');
+    if (dash == NULL || !g_ascii_string_to_unsigned(dash + 1, 10, 0, LIMIT_CHILDREN, number, NULL))
+        return NULL;
+    return g_strndup(name, (gsize)(dash + 1 - name));
+}
+
+/* A manifest that names no supervisor says nothing of others' children; but a lower `count` leaves
+ * those over that come after its last one. */
+static void find_higher_numbers(const struct state *state, const Brood__ApplyManifest *command,
+                                struct prune *prune)
+{
+    for (size_t i = 0; i < command->n_children; i++) {
+        uint64_t number = 0;
+        g_autofree char *stem = stem_of(command->children[i]->name, &number);
+        while (stem != NULL && prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN) {
+            g_autofree char *next = g_strdup_printf("%s%" G_GUINT64_FORMAT, stem, ++number);
+            const struct child *child = state_child(state, next);
+            if (child == NULL || g_hash_table_contains(prune->wanted, next) ||
+                strcmp(child->spec->supervisor, command->children[i]->supervisor) != 0) {
+                break;
+            }
+            visit_prune(child, prune);
+        }
+    }
+}
+
+/* Two manifests that name the same child would take it from each other in turn, and prune it. */
+static bool check_owner(const struct child *old, const Brood__ChildSpec *spec, bool adopt,
+                        struct apply_result *result)
+{
+    const char *owner = old->spec->supervisor;
+    if (adopt || strcmp(owner, spec->supervisor) == 0) return true;
+    return fault_set(&result->fault, FAULT_CONFLICT, "/children",
+                     "the child '%s' belongs to the supervisor '%s', not to '%s': choose another "
+                     "name, or set adopt to take it over",
+                     old->name, owner, spec->supervisor);
+}
+
+static bool check_children(const struct state *state, const Brood__ApplyManifest *command,
+                           struct apply_result *result, GHashTable *joining)
+{
+    for (size_t i = 0; i < command->n_children; i++) {
+        const Brood__ChildSpec *spec = command->children[i];
+        const struct child *old = state_child(state, spec->name);
+        if (old != NULL && !check_not_removing(old, "/children", &result->fault)) return false;
+        if (old == NULL && !check_name_free(state, spec->name, "/children", result)) return false;
+        if (old != NULL && !check_owner(old, spec, command->adopt, result)) return false;
+        if (old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0) {
+            size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, spec->supervisor));
+            g_hash_table_insert(joining, spec->supervisor, GSIZE_TO_POINTER(count + 1));
+        } else if (!g_hash_table_contains(joining, spec->supervisor)) {
+            g_hash_table_insert(joining, spec->supervisor, GSIZE_TO_POINTER(0));
+        }
+    }
+    plan_puts(state, command->children, command->n_children, result->plan);
+    return true;
+}
+
+/* A manifest that names its supervisor without settings makes one that is not there, and takes back
+ * what a manifest before it has set: `plain` is for these. Settings that somebody has put otherwise
+ * stay. NULL: none is to be put. */
+static const Brood__SupervisorSpec *supervisor_to_put(const struct state *state,
+                                                      const Brood__ApplyManifest *command,
+                                                      Brood__SupervisorSpec *plain)
+{
+    if (command->supervisor_spec != NULL) return command->supervisor_spec;
+    if (command->supervisor == NULL) return NULL;
+    const struct supervisor_record *there = state_supervisor(state, command->supervisor);
+    if (there != NULL && !there->by_manifest) return NULL;
+    brood__supervisor_spec__init(plain);
+    plain->name = command->supervisor;
+    return plain;
+}
+
+static bool check_its_supervisor(const struct state *state, const Brood__ApplyManifest *command,
+                                 struct apply_result *result)
+{
+    Brood__SupervisorSpec plain;
+    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    struct apply_result inner = {0};
+    put.spec = (Brood__SupervisorSpec *)supervisor_to_put(state, command, &plain);
+    put.has_by_manifest = put.by_manifest = true;
+    bool fits = put.spec == NULL || check_put_supervisor(state, &put, &inner);
+    result->supervisor_action = inner.created ? "create" : inner.changed ? "update" : "none";
+    if (!fits) {
+        result->fault = inner.fault;
+        g_strlcpy(result->fault.field, "/supervisor", sizeof result->fault.field);
+    }
+    apply_result_clear(&inner);
+    return fits;
+}
+
+/* ------------------------------------------------------------------ order */
+
+/* Where a child stands among its siblings, and where the manifest has it. */
+struct rank {
+    const struct child *child; /* NULL: it is still to be made, after all that are there */
+    const char *supervisor;
+    size_t position;
+};
+
+static int compare_ranks(const void *a, const void *b)
+{
+    const struct rank *left = a, *right = b;
+    int supervisors = strcmp(left->supervisor, right->supervisor);
+    if (supervisors != 0) return supervisors;
+    if (left->child != NULL && right->child != NULL)
+        return child_compare_order(left->child, right->child);
+    if ((left->child == NULL) != (right->child == NULL)) return left->child == NULL ? 1 : -1;
+    return left->position < right->position ? -1 : 1;
+}
+
+static int compare_positions(const void *a, const void *b)
+{
+    const struct rank *left = a, *right = b;
+    int supervisors = strcmp(left->supervisor, right->supervisor);
+    return supervisors != 0 ? supervisors : left->position < right->position ? -1 : 1;
+}
+
+/* Its children share the places that they have among their siblings: `given[i]` is to have the
+ * place of `had[i]`. Both are for g_free. */
+static void share_places(const struct state *state, const Brood__ApplyManifest *command,
+                         struct rank **had, struct rank **given)
+{
+    size_t count = command->n_children;
+    *had = g_new(struct rank, count + 1);
+    for (size_t i = 0; i < count; i++) {
+        const Brood__ChildSpec *spec = command->children[i];
+        (*had)[i] = (struct rank){state_child(state, spec->name), spec->supervisor, i};
+    }
+    *given = g_memdup2(*had, (count + 1) * sizeof **had);
+    qsort(*had, count, sizeof **had, compare_ranks);
+    qsort(*given, count, sizeof **given, compare_positions);
+}
+
+/* Has it another place now? Who restarts each child alone has no order to keep. */
+static bool is_out_of_order(const struct state *state, const struct rank *had,
+                            const struct rank *given)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, had->supervisor);
+    return had->position != given->position && supervisor != NULL &&
+           supervisor->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+}
+
+static bool changes_order(const struct state *state, const Brood__ApplyManifest *command)
+{
+    g_autofree struct rank *had = NULL, *given = NULL;
+    bool changes = false;
+    share_places(state, command, &had, &given);
+    for (size_t i = 0; i < command->n_children && !changes; i++)
+        changes = is_out_of_order(state, &had[i], &given[i]);
+    return changes;
+}
+
+static void set_order(struct state *state, const Brood__ApplyManifest *command)
+{
+    g_autofree struct rank *had = NULL, *given = NULL;
+    g_autoptr(GPtrArray) changed = g_ptr_array_new();
+    share_places(state, command, &had, &given);
+    for (size_t i = 0; i < command->n_children; i++) {
+        if (!is_out_of_order(state, &had[i], &given[i])) continue;
+        struct child *next = child_copy(given[i].child);
+        next->order_index = child_order_index(had[i].child);
+        next->place = had[i].child->place;
+        g_ptr_array_add(changed, next);
+    }
+    for (guint i = 0; i < changed->len; i++) /* only now: the places were those of before */
+        state_store_child(state, g_ptr_array_index(changed, i), NULL);
+}
+
+/* ------------------------------------------------------------------ all of it */
+
+/* All that it creates must fit the cluster. */
+static bool check_count(const struct state *state, struct apply_result *result)
+{
+    size_t count = state_child_count(state);
+    for (guint i = 0; i < result->plan->len; i++) {
+        const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
+        if (strcmp(step->action, "create") == 0) count += 1;
+    }
+    if (count <= LIMIT_CHILDREN || count == state_child_count(state)) return true;
+    return fault_set(&result->fault, FAULT_LIMIT, "/children",
+                     "the cluster would have %zu children, and %d are allowed", count,
+                     LIMIT_CHILDREN);
+}
+
+bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
+                          struct apply_result *result)
+{
+    if (command->has_if_index && command->if_index < state->specs_index) {
+        return fault_set(&result->fault, FAULT_PRECONDITION, "",
+                         "specs have changed at index %" G_GUINT64_FORMAT
+                         ", after the asked %" G_GUINT64_FORMAT,
+                         state->specs_index, command->if_index);
+    }
+    if (!check_its_supervisor(state, command, result)) return false;
+    result->plan = g_ptr_array_new();
+    g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
+    if (!check_children(state, command, result, joining) || !check_count(state, result))
+        return false;
+    struct prune prune = {.wanted = wanted, .result = result, .deletes = command->prune};
+    result->left_over = g_ptr_array_new_with_free_func(g_free);
+    for (size_t i = 0; i < command->n_children; i++)
+        g_hash_table_add(wanted, command->children[i]->name);
+    if (command->supervisor != NULL)
+        state_each_supervised(state, command->supervisor, visit_prune, &prune);
+    else find_higher_numbers(state, command, &prune);
+    /* In the order of the children, not of the hash, so that every server finds the same fault
+     * first. */
+    for (size_t i = 0; i < command->n_children; i++) {
+        const char *supervisor = command->children[i]->supervisor;
+        bool pruned = command->supervisor != NULL && strcmp(command->supervisor, supervisor) == 0;
+        if (!check_room(state, command, supervisor,
+                        GPOINTER_TO_SIZE(g_hash_table_lookup(joining, supervisor)),
+                        pruned ? prune.count : 0, result)) {
+            return false;
+        }
+    }
+    if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
+        result->supervisor_action = "update";
+    return true;
+}
+
+static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *command,
+                               struct apply_result *result)
+{
+    Brood__SupervisorSpec plain;
+    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    struct apply_result inner = {0};
+    put.spec = (Brood__SupervisorSpec *)supervisor_to_put(state, command, &plain);
+    put.has_by_manifest = put.by_manifest = true;
+    if (put.spec == NULL) return;
+    apply_put_supervisor(state, &put, &inner);
+    result->changed = inner.changed;
+    apply_result_clear(&inner);
+}
+
+void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *command,
+                          struct apply_result *result)
+{
+    if (!check_apply_manifest(state, command, result)) return;
+    put_its_supervisor(state, command, result);
+    for (guint i = 0; i < result->plan->len; i++) {
+        const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
+        if (strcmp(step->action, "delete") == 0) {
+            child_remove(state, state_child(state, step->name));
+            result->changed = true;
+        } else if (i < command->n_children) {
+            struct apply_result inner = {0};
+            child_put_spec(state, command->children[i], step, &inner);
+            result->changed = result->changed || inner.changed;
+        }
+    }
+    set_order(state, command);
+}

@@ -1,0 +1,127 @@
+/* misplaced.c — running children that may not be where they are: the labels of their node, their
+ * own placement, or who else is there has changed since they were placed. They go on, since a label
+ * that was mistyped must not stop what runs, and their reason names the command that moves them.
+ * (Who changes a child's placement, or restarts it by another spec, moves it by that:
+ * spec_change.c.) */
+#include "raft_fsm/commands/apply_internal.h"
+
+#include "model/arena.h"
+#include <string.h>
+
+char *place_refusal_text(const char *node, const char *unmet, const char *apart_from)
+{
+    return unmet != NULL
+               ? g_strdup_printf("its placement forbids '%s': constraint not met '%s'", node, unmet)
+               : g_strdup_printf("its placement forbids '%s': it keeps apart from '%s'", node,
+                                 apart_from);
+}
+
+void place_touch(struct state *state, const char *node, enum place_change change)
+{
+    if (node == NULL) return;
+    gpointer before = g_tree_lookup(state->touched_places, node);
+    g_tree_insert(state->touched_places, g_strdup(node),
+                  GINT_TO_POINTER(MAX(GPOINTER_TO_INT(before), (int)change)));
+}
+
+struct neighbours {
+    const struct child *child;
+    const char *entry;
+    bool found;
+};
+
+static bool visit_neighbour(const struct child *other, void *data)
+{
+    struct neighbours *look = data;
+    look->found = other != look->child && g_strcmp0(other->node, look->child->node) == 0 &&
+                  apart_names(look->entry, other);
+    return !look->found;
+}
+
+/* Whoever is fewer is looked at: those of the group, or those on the node. */
+static const char *find_neighbour(const struct state *state, const struct child *child,
+                                  const Brood__Placement *placement)
+{
+    for (size_t i = 0; i < placement->n_apart_from; i++) {
+        struct neighbours look = {.child = child, .entry = placement->apart_from[i]};
+        const char *group = g_str_has_prefix(look.entry, "group:") ? look.entry + 6 : NULL;
+        const struct child *other = group == NULL ? state_child(state, look.entry) : NULL;
+        if (group == NULL) {
+            if (other != NULL) visit_neighbour(other, &look);
+        } else if (state_member_count(state, group) < state_node_child_count(state, child->node)) {
+            state_each_member(state, group, NULL, visit_neighbour, &look);
+        } else {
+            state_each_assigned(state, child->node, 0, visit_neighbour, &look);
+        }
+        if (look.found) return look.entry;
+    }
+    return NULL;
+}
+
+/* For g_free; NULL: it may be there, or is on its way. */
+static char *misplaced_reason(const struct state *state, const struct child *child)
+{
+    struct arena arena;
+    char *reason = NULL;
+    if (!child->spec->constrained || child->handoff_index != 0) return NULL;
+    arena_begin(&arena);
+    const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
+    const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);
+    const char *entry =
+        unmet == NULL && child->spec->apart ? find_neighbour(state, child, spec->placement) : NULL;
+    if (unmet != NULL || entry != NULL) {
+        g_autofree char *why = place_refusal_text(child->node, unmet, entry);
+        reason = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY
+                     ? g_strdup_printf("%s; it is temporary, and stays", why)
+                     : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
+    }
+    arena_end(&arena);
+    return reason;
+}
+
+struct concerned {
+    enum place_change change;
+    GPtrArray *children;
+};
+
+/* Specs are unpacked to look at them, and neighbours come and go all the time. */
+static bool collect(const struct child *child, void *data)
+{
+    const struct concerned *concerned = data;
+    bool asks =
+        concerned->change == PLACE_NEIGHBOURS ? child->spec->apart : child->spec->constrained;
+    if ((asks || child->misplaced != NULL) && !child->want_down)
+        g_ptr_array_add(concerned->children, child_ref(child));
+    return true;
+}
+
+static void review_node(struct state *state, const char *node, enum place_change change)
+{
+    if (state_node(state, node) == NULL) return;
+    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    struct concerned concerned = {change, children};
+    state_each_assigned(state, node, 0, collect, &concerned);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child *child = g_ptr_array_index(children, i);
+        g_autofree char *reason = misplaced_reason(state, child);
+        if (g_strcmp0(reason, child->misplaced) == 0) continue;
+        struct child *next = child_copy(child);
+        string_set(&next->misplaced, reason);
+        child_settle(state, next);
+        state_store_child(state, next, "state");
+    }
+}
+
+static gboolean visit_touched(gpointer node, gpointer change, gpointer state)
+{
+    review_node(state, node, (enum place_change)GPOINTER_TO_INT(change));
+    return FALSE;
+}
+
+/* What a review stores moves nobody, and so touches no place. */
+void places_review(struct state *state)
+{
+    if (g_tree_nnodes(state->touched_places) == 0) return;
+    g_tree_foreach(state->touched_places, visit_touched, state);
+    g_tree_remove_all(state->touched_places);
+}

@@ -1,0 +1,129 @@
+/* names.c — names for things that brood does not run: registered, refreshed, given up,
+ * expired. */
+#include "model/limits.h"
+#include "model/spec.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static uint64_t modify_index(const struct name_record *record)
+{
+    return record != NULL ? record->modify_index : 0;
+}
+
+static bool is_same(const Brood__NameSpec *a, const Brood__NameSpec *b)
+{
+    size_t size = brood__name_spec__get_packed_size(a);
+    if (size != brood__name_spec__get_packed_size(b)) return false;
+    g_autofree uint8_t *left = g_malloc(size + 1), *right = g_malloc(size + 1);
+    brood__name_spec__pack(a, left);
+    brood__name_spec__pack(b, right);
+    return memcmp(left, right, size) == 0;
+}
+
+static Brood__NameSpec *spec_copy(const Brood__NameSpec *spec)
+{
+    size_t size = brood__name_spec__get_packed_size(spec);
+    g_autofree uint8_t *packed = g_malloc(size + 1);
+    brood__name_spec__pack(spec, packed);
+    Brood__NameSpec *copy = brood__name_spec__unpack(NULL, size, packed);
+    g_assert(copy != NULL); /* it was packed here */
+    return copy;
+}
+
+bool check_name_free(const struct state *state, const char *name, const char *field,
+                     struct apply_result *result)
+{
+    const struct name_record *record = state_name(state, name);
+    if (record == NULL) return true;
+    return fault_set(&result->fault, FAULT_EXISTS, field,
+                     "the name '%s' is registered for something at %s, which brood does not run",
+                     name, record->spec->address);
+}
+
+bool check_put_name(const struct state *state, const Brood__PutName *command,
+                    struct apply_result *result)
+{
+    const struct name_record *old = state_name(state, command->name);
+    const struct child *child = state_child(state, command->name);
+    if (!name_check(command->name, "/name", &result->fault) ||
+        !name_spec_check(command->spec, &result->fault)) {
+        return false;
+    }
+    if (child != NULL) {
+        result->child = child_ref(child);
+        return fault_set(&result->fault, FAULT_EXISTS, "/name", "a child has the name '%s'",
+                         child->name);
+    }
+    if (old != NULL) result->name = name_ref(old);
+    if (!check_condition(command->condition, modify_index(old), &result->fault)) return false;
+    if (old == NULL && state_name_count(state) >= LIMIT_NAMES) {
+        return fault_set(&result->fault, FAULT_LIMIT, "",
+                         "%d names are registered, and no more are allowed", LIMIT_NAMES);
+    }
+    result->created = old == NULL;
+    result->changed = old == NULL || !is_same(old->spec, command->spec);
+    return true;
+}
+
+static void add_event(struct state *state, const char *type, const char *name, const char *reason)
+{
+    state_add_event(state, BROOD__EVENT__TOPIC__NAME, type, name, -1, -1, reason);
+}
+
+void apply_put_name(struct state *state, const Brood__PutName *command, struct apply_result *result)
+{
+    if (!check_put_name(state, command, result)) return;
+    if (!result->changed) { /* a refresh, of which nobody is told */
+        external_names_refresh(state->external, command->name, state->revision);
+        return;
+    }
+    struct name_record *next = name_record_new(command->name, spec_copy(command->spec));
+    next->create_index = result->name != NULL ? result->name->create_index : state->revision;
+    next->modify_index = state->revision;
+    name_unref(result->name);
+    result->name = name_ref(next);
+    external_names_put(state->external, next, state->revision);
+    add_event(state, result->created ? "registered" : "updated", command->name, NULL);
+}
+
+bool check_delete_name(const struct state *state, const Brood__DeleteName *command,
+                       struct apply_result *result)
+{
+    const struct name_record *old = state_name(state, command->name);
+    const struct child *child = state_child(state, command->name);
+    if (child != NULL) {
+        result->child = child_ref(child);
+        return fault_set(&result->fault, FAULT_CONFLICT, "",
+                         "'%s' is a child: remove it as /v1/children/%s", child->name, child->name);
+    }
+    if (old == NULL) {
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "nothing has the name '%s'",
+                         command->name);
+    }
+    result->name = name_ref(old);
+    return check_condition(command->condition, old->modify_index, &result->fault);
+}
+
+void apply_delete_name(struct state *state, const Brood__DeleteName *command,
+                       struct apply_result *result)
+{
+    if (!check_delete_name(state, command, result)) return;
+    result->changed = true;
+    external_names_remove(state->external, command->name);
+    add_event(state, "removed", command->name, NULL);
+}
+
+void apply_expire_names(struct state *state, const Brood__ExpireNames *command,
+                        struct apply_result *result)
+{
+    for (size_t i = 0; i < command->n_items; i++) {
+        const Brood__ExpireNames__Item *item = command->items[i];
+        if (state_name(state, item->name) == NULL ||
+            external_names_refreshed_index(state->external, item->name) != item->refreshed_index) {
+            continue; /* it has been refreshed meanwhile */
+        }
+        external_names_remove(state->external, item->name);
+        add_event(state, "expired", item->name, "it was not refreshed within its ttl_ms");
+        result->changed = true;
+    }
+}

@@ -1,0 +1,365 @@
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static bool collect(const struct child *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+static GPtrArray *assigned_children(const struct state *state, const char *node)
+{
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_assigned(state, node, 0, collect, children);
+    return children;
+}
+
+/* The node's children show what its new state means for them. */
+void node_settle_children(struct state *state, const char *node)
+{
+    g_autoptr(GPtrArray) children = assigned_children(state, node);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child *child = g_ptr_array_index(children, i);
+        struct child *next = child_copy(child);
+        child_settle(state, next);
+        if (next->state == child->state && strcmp(next->reason, child->reason) == 0)
+            child_unref(next);
+        else state_store_child(state, next, "state");
+    }
+}
+
+/* ------------------------------------------------------------ registration */
+
+/* What the agent that registers is to the one that holds the name. */
+enum kinship {
+    KIN_HEIR, /* it is the same one, or stands in its place: nothing of it lives unknown to this one
+               */
+    KIN_NONE,
+    KIN_COPY,  /* it has the same id, but does not come after it in one data directory */
+    KIN_CLONE, /* it does, but on another machine, or beside it */
+};
+
+static bool comes_after(const struct node *node, const Brood__AgentRegistration *registration)
+{
+    if (node->instance == NULL || g_strcmp0(node->instance, registration->instance) == 0)
+        return true;
+    for (size_t i = 0; i < registration->n_former; i++)
+        if (strcmp(node->instance, registration->former[i]) == 0) return true;
+    return false; /* also a message that was sent before that one was started */
+}
+
+/* On one boot a data directory has one warden (its lock), which has emptied what the former one
+ * left. On another boot nothing of before lives, provided that it is the same machine. */
+static enum kinship kinship_of(const struct state *state, const struct node *node,
+                               const Brood__RegisterNode *command)
+{
+    const Brood__AgentRegistration *registration = command->registration;
+    if (g_strcmp0(node->id, registration->id) != 0) return KIN_NONE;
+    if (!comes_after(node, registration)) return KIN_COPY;
+    if (g_strcmp0(node->boot_id, registration->boot_id) == 0) return KIN_HEIR;
+    bool same_machine =
+        node->machine == NULL || g_strcmp0(node->machine, registration->machine) == 0;
+    /* Nobody is heard in a session that an era has begun with. */
+    bool heard = command->heard_since_boot && !state_node_is_awaited(state, node);
+    return same_machine && !heard ? KIN_HEIR : KIN_CLONE;
+}
+
+static const char *kinship_sentence(enum kinship kinship)
+{
+    switch (kinship) {
+    case KIN_HEIR:
+    case KIN_NONE: break;
+    case KIN_COPY:
+        return "another start of this agent holds the name, from a copy of its data directory or "
+               "a later one";
+    case KIN_CLONE:
+        return "this agent holds the name on another machine: one of the two has a copy of its "
+               "data directory";
+    }
+    return "another agent holds the name";
+}
+
+bool check_register_node(const struct state *state, const Brood__RegisterNode *command,
+                         struct apply_result *result)
+{
+    const struct node *node = state_node(state, command->name);
+    if (node == NULL) {
+        if (g_tree_nnodes(state->nodes) >= LIMIT_NODES) {
+            return fault_set(&result->fault, FAULT_LIMIT, "",
+                             "there are %d nodes, and no more are allowed", LIMIT_NODES);
+        }
+        return true;
+    }
+    enum kinship kinship = kinship_of(state, node, command);
+    if (kinship == KIN_HEIR || node->state == BROOD__NODE_STATE__NODE_LEFT) return true;
+    if (node->state != BROOD__NODE_STATE__NODE_LOST) {
+        return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
+                         "%s (node '%s', id %s, at %s), and its lease may still run",
+                         kinship_sentence(kinship), node->name, node->id, node->address);
+    }
+    if (state_node_child_count(state, node->name) > 0) {
+        return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
+                         "%s (node '%s', id %s, at %s), which may still run children: confirm that "
+                         "it is dead, or choose another name",
+                         kinship_sentence(kinship), node->name, node->id, node->address);
+    }
+    return true;
+}
+
+static bool is_adopted(const struct state *state, const char *node, const Brood__LiveChild *live)
+{
+    const struct child *child = live->name != NULL ? state_child(state, live->name) : NULL;
+    return child != NULL && child->node != NULL && strcmp(child->node, node) == 0 &&
+           child->epoch == live->epoch;
+}
+
+static Brood__AgentRegistered *registration_answer(const struct state *state,
+                                                   const Brood__RegisterNode *command)
+{
+    const Brood__AgentRegistration *registration = command->registration;
+    Brood__AgentRegistered *answer = g_new(Brood__AgentRegistered, 1);
+    brood__agent_registered__init(answer);
+    answer->has_session = answer->has_index = answer->has_lease_ms = answer->has_kill_budget_ms =
+        true;
+    answer->session = answer->index = state->revision;
+    answer->lease_ms = state->lease_ms;
+    answer->kill_budget_ms = state->kill_budget_ms;
+    answer->adopt = g_new0(Brood__LiveChild *, registration->n_children + 1);
+    answer->kill = g_new0(Brood__LiveChild *, registration->n_children + 1);
+    answer->conflict = g_new0(Brood__LiveChild *, registration->n_children + 1);
+    for (size_t i = 0; i < registration->n_children; i++) {
+        Brood__LiveChild *live = g_new(Brood__LiveChild, 1);
+        brood__live_child__init(live);
+        live->name = g_strdup(registration->children[i]->name);
+        live->has_epoch = true;
+        live->epoch = registration->children[i]->epoch;
+        if (is_adopted(state, command->name, live)) answer->adopt[answer->n_adopt++] = live;
+        else if (overlap_conflicts(state, command->name, live))
+            answer->conflict[answer->n_conflict++] = live;
+        else answer->kill[answer->n_kill++] = live;
+    }
+    answer->servers = g_new0(char *, state_server_count(state) + 1);
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (!server->awaited && !server->leaving)
+            answer->servers[answer->n_servers++] = g_strdup(server->http);
+    }
+    return answer;
+}
+
+/* Processes that the end of the lease did not kill: promise 1 is broken for these, by the kernel.
+ */
+static void note_unkillable(struct state *state, const Brood__RegisterNode *command,
+                            struct node *next)
+{
+    for (size_t i = 0; i < command->registration->n_children; i++) {
+        const Brood__LiveChild *live = command->registration->children[i];
+        if (!live->unkillable || live->name == NULL) continue;
+        g_autofree char *reason =
+            g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
+                            live->name, live->epoch);
+        string_set(&next->reason, reason);
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", next->name,
+                        BROOD__NODE_STATE__NODE_READY, -1, reason);
+    }
+}
+
+void apply_register_node(struct state *state, const Brood__RegisterNode *command,
+                         struct apply_result *result)
+{
+    if (!check_register_node(state, command, result)) return;
+    const struct node *old = state_node(state, command->name);
+    bool awaited = old != NULL && state_node_is_awaited(state, old);
+    era_rise_above(state, command->registration);
+    result->revision = state->revision;
+    bool rebooted = old != NULL && g_strcmp0(old->boot_id, command->registration->boot_id) != 0;
+    struct node *next = old != NULL ? node_copy(old) : node_new(command->name);
+    if (old == NULL) next->create_index = state->revision;
+    bool joins = old == NULL || rebooted || old->state == BROOD__NODE_STATE__NODE_LOST ||
+                 old->state == BROOD__NODE_STATE__NODE_LEFT;
+    if (joins) string_set(&next->aside_reason, NULL);
+    node_take_registration(next, command->registration);
+    next->state = BROOD__NODE_STATE__NODE_READY;
+    string_set(&next->reason, "");
+    note_unkillable(state, command, next);
+    next->session = state->revision;
+    result->created = old == NULL;
+    result->changed = true;
+    state_store_node(state, next, old == NULL ? "created" : "registered");
+    state_node_slot(state, command->name)->report_sequence = 0;
+    if (joins) {
+        penalties_clear(state_node_slot(state, command->name)->penalties);
+        rebalance_on_join(state);
+    }
+    if (rebooted) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
+    else if (awaited) era_take_children(state, command->name, command->registration);
+    overlaps_end(state, command->name, command->registration->children,
+                 rebooted ? 0 : command->registration->n_children);
+    node_settle_children(state, command->name);
+    result->node = node_ref(state_node(state, command->name));
+    result->registered = registration_answer(state, command);
+    era_take_strays(state, command->name, command->registration, result->registered);
+}
+
+/* ----------------------------------------------------------------- changes */
+
+bool check_node_change(const struct state *state, const Brood__NodeChange *command,
+                       struct apply_result *result)
+{
+    const struct node *node = state_node(state, command->name);
+    if (node == NULL) {
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no node '%s'",
+                         command->name);
+    }
+    result->node = node_ref(node);
+    if (command->has_session && command->session != node->session) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "", "node '%s' has registered again",
+                         node->name);
+    }
+    if (!check_condition(command->condition, node->modify_index, &result->fault)) return false;
+    bool gone =
+        node->state == BROOD__NODE_STATE__NODE_LOST || node->state == BROOD__NODE_STATE__NODE_LEFT;
+    switch (command->kind) {
+    case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
+        if (!gone && node->state != BROOD__NODE_STATE__NODE_SILENT) {
+            return fault_set(&result->fault, FAULT_CONFLICT, "", "node '%s' is alive: it is %s",
+                             node->name, state_node_state_name(state, node));
+        }
+        return true;
+    case BROOD__NODE_CHANGE__KIND__REMOVE_NODE:
+        if (!gone || state_node_child_count(state, node->name) > 0) {
+            return fault_set(&result->fault, FAULT_CONFLICT, "",
+                             "only a node that has left or is lost, and holds no child, can be "
+                             "removed; '%s' is %s",
+                             node->name, state_node_state_name(state, node));
+        }
+        return true;
+    default: return true;
+    }
+}
+
+static void node_drain(struct state *state, const Brood__NodeChange *command, struct node *next)
+{
+    next->draining = true;
+    state_store_node(state, next, "state");
+    g_autoptr(GPtrArray) children = assigned_children(state, command->name);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child *child = g_ptr_array_index(children, i);
+        if (child->want_down && !command->has_deadline_ms) continue;
+        struct child *moved = child_copy(child);
+        int64_t deadline_ms = command->has_deadline_ms ? command->deadline_ms : -1;
+        if (moved->want_down) child_want_down(state, moved, deadline_ms);
+        else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
+        state_store_child(state, moved, "drain");
+    }
+}
+
+static void node_set_state(struct state *state, struct node *next, Brood__NodeState to,
+                           const char *reason)
+{
+    next->state = to;
+    string_set(&next->reason, reason);
+    state_store_node(state, next, "state");
+    if (to == BROOD__NODE_STATE__NODE_LOST) rebalance_on_leave(state);
+    node_settle_children(state, next->name);
+}
+
+/* It moves what the node's lease, or a policy, would hold; so it must be known whose word that was.
+ */
+static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadRequest *confirmed,
+                              struct node *next)
+{
+    const char *by = confirmed != NULL && confirmed->by != NULL ? confirmed->by : "an operator";
+    const char *how = confirmed != NULL && confirmed->reason != NULL ? confirmed->reason : "";
+    g_autofree char *reason = g_strdup_printf("%s has confirmed that it is dead%s%s", by,
+                                              how[0] != '\0' ? ": " : "", how);
+    g_autofree char *name = g_strdup(next->name);
+    next->session = state->revision; /* nothing more is awaited of the one before */
+    node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, reason);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "confirmed_dead", name,
+                    BROOD__NODE_STATE__NODE_LOST, -1, reason);
+    node_release_children(state, name, RELEASE_NODE_GONE, true);
+    overlaps_end(state, name, NULL, 0);
+    state_end_strays(state, name, true);
+}
+
+static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node *next)
+{
+    if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
+    if (patch != NULL && patch->has_eligible) {
+        next->eligible = patch->eligible;
+        string_set(&next->aside_reason, NULL); /* somebody has looked at it */
+        penalties_clear(state_node_slot(state, next->name)->penalties);
+    }
+    state_store_node(state, next, "updated");
+}
+
+static void node_set_aside(struct state *state, const char *reason, struct node *next)
+{
+    string_set(&next->aside_reason, reason);
+    state_store_node(state, next, NULL);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, reason != NULL ? "set_aside" : "taken_back",
+                    next->name, (int)next->state, (int)next->state, reason);
+}
+
+/* Nothing is to be done, because the node is already as the command wants it. */
+static bool is_node_so(const struct node *node, Brood__NodeChange__Kind kind)
+{
+    switch (kind) {
+    case BROOD__NODE_CHANGE__KIND__SILENT: return node->state != BROOD__NODE_STATE__NODE_READY;
+    case BROOD__NODE_CHANGE__KIND__HEARD: return node->state != BROOD__NODE_STATE__NODE_SILENT;
+    case BROOD__NODE_CHANGE__KIND__LOST:
+        return node->state == BROOD__NODE_STATE__NODE_LOST ||
+               node->state == BROOD__NODE_STATE__NODE_LEFT;
+    case BROOD__NODE_CHANGE__KIND__UNDRAIN: return !node->draining;
+    case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
+        return node->aside_reason != NULL || node->state != BROOD__NODE_STATE__NODE_READY;
+    case BROOD__NODE_CHANGE__KIND__TAKE_BACK: return node->aside_reason == NULL;
+    default: return false;
+    }
+}
+
+void apply_node_change(struct state *state, const Brood__NodeChange *command,
+                       struct apply_result *result)
+{
+    if (!check_node_change(state, command, result) || is_node_so(result->node, command->kind))
+        return;
+    result->changed = true;
+    if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {
+        overlaps_end(state, command->name, NULL, 0);
+        state_end_strays(state, command->name, true);
+        state_remove_node(state, command->name);
+        return;
+    }
+    struct node *next = node_copy(result->node);
+    switch (command->kind) {
+    case BROOD__NODE_CHANGE__KIND__SILENT:
+        node_set_state(state, next, BROOD__NODE_STATE__NODE_SILENT,
+                       "its agent has not renewed its lease for a while");
+        break;
+    case BROOD__NODE_CHANGE__KIND__HEARD:
+        node_set_state(state, next, BROOD__NODE_STATE__NODE_READY, "");
+        break;
+    case BROOD__NODE_CHANGE__KIND__LOST:
+        node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, "its lease has ended");
+        node_release_children(state, command->name, RELEASE_NODE_LOST, false);
+        state_end_strays(state, command->name, false);
+        break;
+    case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
+        node_confirm_dead(state, command->confirmed, next);
+        break;
+    case BROOD__NODE_CHANGE__KIND__DRAIN: node_drain(state, command, next); break;
+    case BROOD__NODE_CHANGE__KIND__UNDRAIN:
+        next->draining = false;
+        state_store_node(state, next, "state");
+        break;
+    case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
+        node_set_aside(state, command->reason != NULL ? command->reason : "", next);
+        break;
+    case BROOD__NODE_CHANGE__KIND__TAKE_BACK: node_set_aside(state, NULL, next); break;
+    default: node_patch(state, command->patch, next); break;
+    }
+    node_unref(result->node);
+    result->node = node_ref(state_node(state, command->name));
+}

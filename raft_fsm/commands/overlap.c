@@ -1,0 +1,139 @@
+/* overlap.c — the partition policy `overlap`: a child of a lost node is started elsewhere
+ * while the older one may run on. When its node is back the older one is told, hands its state
+ * over, and goes; the newer one is given the state. */
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+#define OVERLAPS_MAX 16 /* of one child: more of its nodes were lost one after the other */
+
+static void remove_at(struct child *child, size_t at)
+{
+    g_free(child->overlaps[at].node);
+    child->overlap_count -= 1;
+    memmove(child->overlaps + at, child->overlaps + at + 1,
+            (child->overlap_count - at) * sizeof *child->overlaps);
+}
+
+void child_end_overlap(struct child *child, const char *node)
+{
+    for (size_t i = 0; i < child->overlap_count; i++) {
+        if (strcmp(child->overlaps[i].node, node) == 0) {
+            remove_at(child, i);
+            return;
+        }
+    }
+}
+
+void child_add_overlap(struct child *child, const char *node, uint64_t epoch)
+{
+    child_end_overlap(child, node);
+    if (child->overlap_count == OVERLAPS_MAX) remove_at(child, 0);
+    child->overlaps = g_renew(struct overlap, child->overlaps, child->overlap_count + 1);
+    child->overlaps[child->overlap_count].node = g_strdup(node);
+    child->overlaps[child->overlap_count++].epoch = epoch;
+}
+
+uint64_t child_overlap_on(const struct child *child, const char *node)
+{
+    for (size_t i = 0; i < child->overlap_count; i++)
+        if (strcmp(child->overlaps[i].node, node) == 0) return child->overlaps[i].epoch;
+    return 0;
+}
+
+char *overlap_reason(const struct child *child)
+{
+    if (child->overlap_count > 0) {
+        return g_strdup_printf("it may live on '%s' as well, which was lost: its partition policy "
+                               "is overlap",
+                               child->overlaps[child->overlap_count - 1].node);
+    }
+    if (child->spec->partition != BROOD__PARTITION_POLICY__OVERLAP) return NULL;
+    return g_strdup("its partition policy is overlap: it may live twice while a node is cut off");
+}
+
+void overlap_begin(struct state *state, struct child *next, const char *node)
+{
+    if (next->spec->partition != BROOD__PARTITION_POLICY__OVERLAP || next->incarnation == 0) return;
+    child_add_overlap(next, node, next->epoch);
+    state_note_child(state, next, "overlap", "it may live on, on the node that was lost");
+}
+
+bool overlap_conflicts(const struct state *state, const char *node, const Brood__LiveChild *live)
+{
+    const struct child *child = live->name != NULL ? state_child(state, live->name) : NULL;
+    return child != NULL && live->epoch != 0 && child_overlap_on(child, node) == live->epoch &&
+           child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->ended_at_ms == 0;
+}
+
+static void store_without(struct state *state, const struct child *child, const char *node)
+{
+    struct child *next = child_copy(child);
+    child_end_overlap(next, node);
+    if (next->node != NULL) child_settle(state, next);
+    state_store_child(state, next, "state");
+}
+
+struct ending {
+    const char *node;
+    GPtrArray *children;
+};
+
+static bool collect(const struct child *child, void *data)
+{
+    const struct ending *ending = data;
+    if (child_overlap_on(child, ending->node) != 0)
+        g_ptr_array_add(ending->children, child_ref(child));
+    return true;
+}
+
+void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const *live,
+                  size_t count)
+{
+    if (state->overlapping == 0) return;
+    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    g_autoptr(GHashTable) lives = g_hash_table_new(g_str_hash, g_str_equal);
+    struct ending ending = {.node = node, .children = children};
+    for (size_t i = 0; i < count; i++)
+        if (overlap_conflicts(state, node, live[i])) g_hash_table_add(lives, live[i]->name);
+    state_each_child(state, NULL, collect, &ending);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child *child = g_ptr_array_index(children, i);
+        if (g_hash_table_contains(lives, child->name))
+            state_note_child(state, child, "conflict", "the older one has been found alive");
+        else store_without(state, child, node);
+    }
+}
+
+bool overlap_take_answer(struct state *state, const char *node, const Brood__ChildStatus *status)
+{
+    const struct child *child = status->name != NULL ? state_child(state, status->name) : NULL;
+    bool has_answered = status->conflict != NULL && status->conflict->index != 0;
+    if (child == NULL || status->epoch == 0 || child_overlap_on(child, node) != status->epoch ||
+        (!has_answered && !status->ended)) {
+        return false;
+    }
+    if (!has_answered) { /* it has ended before it was told */
+        store_without(state, child, node);
+        return true;
+    }
+    const Brood__HandoffAnswer *answer = status->conflict;
+    size_t size = answer->state != NULL ? strlen(answer->state) : 0;
+    bool has_state = answer->kind == BROOD__HANDOFF_ANSWER__KIND__RESUME && size > 0 &&
+                     size <= LIMIT_HANDOFF_BYTES;
+    const char *why = answer->reason != NULL ? answer->reason : "the older one had no state";
+    struct child *next = child_copy(child);
+    child_end_overlap(next, node);
+    if (has_state && next->handoff_state == NULL) {
+        child_set_handoff_state(next, answer->state, state->revision);
+        next->handoff_conflict = true;
+        next->wanted_index = next->node != NULL ? state->revision : next->wanted_index;
+        why = "the older one has handed its state over";
+    } else if (has_state) {
+        why = "a state that was handed over before it waits still";
+    }
+    if (next->node != NULL) child_settle(state, next);
+    state_store_child(state, next, "state");
+    state_note_child(state, next, "conflict_resolved", why);
+    return true;
+}

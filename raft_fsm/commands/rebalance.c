@@ -1,0 +1,53 @@
+/* rebalance.c — that the nodes are to be evened out, and that they are. The moves themselves
+ * are requests like any other. */
+#include "raft_fsm/commands/apply_internal.h"
+
+#define OUTAGE_MS (60 * 60 * 1000) /* after which a node that comes counts as a new one */
+
+static void start(struct state *state, const char *why)
+{
+    state->rebalance_index = state->revision;
+    state->cluster_index = state->revision;
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "rebalance_started", "rebalance", -1, -1,
+                    why);
+}
+
+static bool visit_taking(const struct node *node, void *data)
+{
+    bool *any = data;
+    *any = node->state == BROOD__NODE_STATE__NODE_READY ||
+           node->state == BROOD__NODE_STATE__NODE_SILENT;
+    return !*any;
+}
+
+void rebalance_on_leave(struct state *state)
+{
+    bool any = false;
+    state_each_node(state, NULL, visit_taking, &any);
+    if (!any) state->outage_ms = state->at_ms;
+}
+
+/* The first node that comes back is given everything; the others get their share when they come. */
+void rebalance_on_join(struct state *state)
+{
+    if (state->rebalance == BROOD__REBALANCE_POLICY__ON_JOIN) start(state, "a node has joined");
+    else if (state->outage_ms != 0 && state->at_ms - state->outage_ms < OUTAGE_MS)
+        start(state, "a node is back after all nodes were away");
+}
+
+void apply_rebalance(struct state *state, const Brood__Rebalance *command,
+                     struct apply_result *result)
+{
+    if (!command->done) {
+        start(state, "it was asked for");
+        result->changed = true;
+        return;
+    }
+    if (state->rebalance_index == 0 || state->rebalance_index != command->asked_index)
+        return; /* it was asked for again meanwhile */
+    state->rebalance_index = 0;
+    state->cluster_index = state->revision;
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "rebalance_done", "rebalance", -1, -1,
+                    NULL);
+    result->changed = true;
+}

@@ -1,0 +1,205 @@
+/* restarts.c — how often children were started again: the streak of each, the window of their
+ * supervisor, and what comes of too many. Documented in docs/restarts.md. */
+#include "model/arena.h"
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+#define STREAK_MAX 1000u
+
+void child_forgive(struct state *state, struct child *next)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
+    restart_window_unref(next->window);
+    next->window = NULL;
+    next->streak = 0;
+    next->exhausted = 0;
+    string_set(&next->given_up, NULL);
+    if (supervisor->window == NULL && supervisor->reason[0] == '\0') return;
+    struct supervisor_record *forgiving = supervisor_copy(supervisor);
+    restart_window_unref(forgiving->window);
+    forgiving->window = NULL;
+    string_set(&forgiving->reason, "");
+    state_store_supervision(state, forgiving, NULL, NULL);
+}
+
+/* ------------------------------------------------------------------- ends */
+
+/* How many processes of its epoch have failed so that another start follows, or is to. */
+static uint32_t ends_said(const Brood__ChildStatus *status)
+{
+    if (status->incarnation == 0) return 0;
+    uint32_t ends = status->state == BROOD__CHILD_STATE__BACKOFF ? status->incarnation
+                                                                 : status->incarnation - 1;
+    return ends > status->good_ends ? ends - status->good_ends : 0;
+}
+
+/* How long the process had run whose end the status tells as news; 0 when that is not known. */
+static uint64_t ran_ms(const struct child *old, const Brood__ChildStatus *status)
+{
+    if (status->last_exit == NULL || (old->has_exit && old->exit_at_ms == status->last_exit->at))
+        return 0;
+    uint64_t ended_at_ms = status->last_exit->at;
+    uint64_t started_at_ms = status->has_started_at ? status->started_at : 0;
+    /* It may be that of the next process already. */
+    if (started_at_ms > ended_at_ms && old->incarnation > 0) started_at_ms = old->started_at_ms;
+    bool known = started_at_ms != 0 && started_at_ms <= ended_at_ms;
+    return known ? ended_at_ms - started_at_ms : 0;
+}
+
+static uint64_t reset_after_ms(const struct spec *spec)
+{
+    static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
+    struct arena arena;
+    arena_begin(&arena);
+    const Brood__ChildSpec *message = spec_unpack_in(spec, &arena.allocator);
+    uint64_t after_ms = (uint64_t)(message->backoff != NULL ? message->backoff->reset_after_ms
+                                                            : usual.reset_after_ms);
+    arena_end(&arena);
+    return after_ms;
+}
+
+uint32_t child_note_ends(struct child *next, const struct child *old,
+                         const Brood__ChildStatus *status)
+{
+    /* The program that has ended was replaced: its ends say nothing of the next one. */
+    if (old->assigned_generation != old->generation) return 0;
+    uint32_t said = ends_said(status);
+    uint32_t added = said > next->ends ? said - next->ends : 0;
+    if (status->limit_reached && added == 0 &&
+        status->failure != BROOD__CHILD_STATUS__FAILURE__NONE) {
+        added = 1; /* the start itself failed */
+    }
+    uint64_t ran = ran_ms(old, status);
+    if (added <= 1 && ran > 0 && ran >= reset_after_ms(old->spec)) next->streak = 0;
+    next->ends = MAX(next->ends, said);
+    next->streak = MIN(next->streak + MIN(added, STREAK_MAX), STREAK_MAX);
+    return added;
+}
+
+/* In whole numbers: it is computed alike on every machine. */
+static uint64_t wait_of(const Brood__Backoff *backoff, uint32_t streak)
+{
+    uint64_t wait_ms = (uint64_t)MAX(backoff->initial_ms, 0);
+    uint64_t max_ms = MIN((uint64_t)MAX(backoff->max_ms, 0), LIMIT_RESTART_WAIT_MS);
+    uint64_t factor = (uint64_t)(backoff->factor * 1000.0);
+    if (streak <= 1 || wait_ms == 0) return 0;
+    for (uint32_t i = 2; i < streak && wait_ms < max_ms && factor > 1000; i++)
+        wait_ms = MAX(wait_ms * factor / 1000, wait_ms + 1);
+    return MIN(wait_ms, max_ms);
+}
+
+uint64_t child_wait_ms(const struct child *child, bool *often)
+{
+    static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
+    static const Brood__RestartLimit usual_limit = BROOD__RESTART_LIMIT__INIT;
+    struct arena arena;
+    arena_begin(&arena);
+    const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
+    const Brood__RestartLimit *limit =
+        spec->restart_limit != NULL ? spec->restart_limit : &usual_limit;
+    uint64_t wait_ms = wait_of(spec->backoff != NULL ? spec->backoff : &usual, child->streak);
+    *often = child->streak > limit->max;
+    arena_end(&arena);
+    return wait_ms;
+}
+
+/* ------------------------------------------------------------------ limits */
+
+/* How it ended last, as far as that is known. */
+static char *last_end(const struct child *child)
+{
+    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE &&
+        child->failure != BROOD__CHILD_STATUS__FAILURE__CRASH) {
+        return g_strdup(child->reported_reason);
+    }
+    if (!child->has_exit) return g_strdup(child->reported_reason);
+    return child->exit_signal != NULL ? g_strdup_printf("killed by %s", child->exit_signal)
+                                      : g_strdup_printf("exit code %d", child->exit_code);
+}
+
+static size_t count_in(struct restart_window **window, const struct supervisor_record *supervisor,
+                       uint32_t added, uint64_t now_ms)
+{
+    struct restart_window *next =
+        restart_window_add(*window, added, now_ms, (uint64_t)supervisor->max_seconds * 1000,
+                           (size_t)supervisor->max_restarts + 1);
+    restart_window_unref(*window);
+    *window = next;
+    return next != NULL ? next->count : 0;
+}
+
+static void clear_window(struct restart_window **window)
+{
+    restart_window_unref(*window);
+    *window = NULL;
+}
+
+enum restart_limit child_count_restarts(struct state *state, struct child *next, uint32_t added)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
+    if (!supervisor->has_max_restarts || added == 0) return RESTARTS_KEPT;
+    bool all = supervisor->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
+    struct supervisor_record *counting = all ? supervisor_copy(supervisor) : NULL;
+    struct restart_window **window = all ? &counting->window : &next->window;
+    bool too_many = count_in(window, supervisor, added, state->stamp_ms) > supervisor->max_restarts;
+    if (too_many) {
+        g_autofree char *last = last_end(next);
+        g_autofree char *reason =
+            all ? g_strdup_printf("children of '%s' ended more often than its max_restarts allow "
+                                  "(%u within %u s); last '%s': %s",
+                                  supervisor->name, supervisor->max_restarts,
+                                  supervisor->max_seconds, next->name, last)
+                : g_strdup_printf("it ended more often than its supervisor's max_restarts allow "
+                                  "(%u within %u s); last: %s",
+                                  supervisor->max_restarts, supervisor->max_seconds, last);
+        string_set(&next->given_up, reason);
+        clear_window(window);
+    }
+    if (counting != NULL) state_store_supervision(state, counting, NULL, NULL);
+    if (!too_many) return RESTARTS_KEPT;
+    return all ? RESTARTS_STOP_ALL : RESTARTS_STOP_CHILD;
+}
+
+static bool collect(const struct child *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+static void stop_one(struct state *state, const struct child *child, const char *reason)
+{
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->ended_at_ms != 0) return;
+    struct child *next = child_copy(child);
+    if (child->node == NULL) {
+        child_give_up(state, next, reason);
+        next->turn = TURN_NONE;
+    } else {
+        string_set(&next->given_up, reason);
+        if (child->ordered) {
+            next->turn = TURN_WAITS; /* the plan stops it when its turn comes */
+        } else {
+            string_set(&next->reason, reason);
+            child_want_down(state, next, -1);
+        }
+    }
+    state_store_child(state, next, "stop");
+}
+
+void supervisor_stop_all(struct state *state, const char *name, const char *reason)
+{
+    struct supervisor_record *next = supervisor_copy(state_supervisor(state, name));
+    bool ordered = next->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+    string_set(&next->reason, reason);
+    if (ordered) {
+        if (next->step == PLAN_NONE) next->plan_begun_ms = state->stamp_ms;
+        next->step = PLAN_STOPPING;
+        next->plan_not_before_ms = 0;
+        string_set(&next->plan_reason, reason);
+    }
+    state_store_supervision(state, next, "limit", reason);
+    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_supervised(state, name, collect, children);
+    for (guint i = 0; i < children->len; i++)
+        stop_one(state, g_ptr_array_index(children, i), reason);
+}

@@ -1,0 +1,164 @@
+/* servers.c — who is a server of the cluster. What Raft makes of it is the leader's matter.
+ */
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+
+/* Of another one than the server that is to be replaced. */
+static const Brood__ServerRecord *find_by_address(const struct state *state, uint64_t replaces,
+                                                  const char *address)
+{
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (server->id == replaces) continue;
+        if (g_strcmp0(server->raft, address) == 0 || g_strcmp0(server->http, address) == 0)
+            return server;
+    }
+    return NULL;
+}
+
+/* Is it the one that is there already: come again, or come after it was announced? */
+static bool is_same(const Brood__ServerRecord *there, const Brood__AddServer *command)
+{
+    if (there->leaving || g_strcmp0(there->raft, command->raft) != 0 ||
+        g_strcmp0(there->http, command->http) != 0) {
+        return false;
+    }
+    return there->awaited || (there->token != NULL && g_strcmp0(there->token, command->token) == 0);
+}
+
+static bool check_new_server(const struct state *state, const Brood__AddServer *command,
+                             struct fault *fault)
+{
+    const Brood__ServerRecord *there;
+    const Brood__ServerRecord *old = state_find_server(state, command->replaces);
+    if (old != NULL && g_strcmp0(old->raft, command->raft) != 0) {
+        return fault_set(fault, FAULT_CONFLICT, "/replaces",
+                         "server %" G_GUINT64_FORMAT " is at %s: only a server at its own address "
+                         "may take its place by itself",
+                         old->id, old->raft);
+    }
+    if (old == NULL && command->replaces != 0 &&
+        !state_server_was_removed(state, command->replaces)) {
+        return fault_set(fault, FAULT_NOT_FOUND, "/replaces",
+                         "there is no server %" G_GUINT64_FORMAT " to be replaced",
+                         command->replaces);
+    }
+    if (old == NULL && state_server_count(state) >= LIMIT_SERVERS)
+        return fault_set(fault, FAULT_LIMIT, "", "a cluster has at most %d servers", LIMIT_SERVERS);
+    there = find_by_address(state, command->replaces, command->raft);
+    if (there == NULL) there = find_by_address(state, command->replaces, command->http);
+    if (there != NULL) {
+        return fault_set(fault, FAULT_EXISTS, "",
+                         "server %" G_GUINT64_FORMAT " has this address: it must be removed first",
+                         there->id);
+    }
+    return true;
+}
+
+bool check_add_server(const struct state *state, const Brood__AddServer *command,
+                      struct apply_result *result)
+{
+    const Brood__ServerRecord *there = state_find_server(state, command->id);
+    if (state_server_was_removed(state, command->id)) {
+        return fault_set(&result->fault, FAULT_EXISTS, "/id",
+                         "the id %" G_GUINT64_FORMAT
+                         " belonged to a server that was removed, and ids are never used twice",
+                         command->id);
+    }
+    if (there == NULL) return check_new_server(state, command, &result->fault);
+    if (is_same(there, command)) return true;
+    return fault_set(&result->fault, FAULT_EXISTS, "/id",
+                     "the id %" G_GUINT64_FORMAT
+                     " is in use (http %s, raft %s); a server that lost its data "
+                     "directory must come back under a new id",
+                     command->id, there->http, there->raft);
+}
+
+/* The old one's files are lost, and with them what it has promised: it never comes back. */
+static void begin_replacement(struct state *state, uint64_t id)
+{
+    const Brood__ServerRecord *old = state_find_server(state, id);
+    if (old == NULL || old->leaving) return;
+    Brood__ServerRecord next = *old;
+    next.leaving = true;
+    state_put_server(state, &next, "leaving");
+}
+
+void apply_add_server(struct state *state, const Brood__AddServer *command,
+                      struct apply_result *result)
+{
+    const Brood__ServerRecord *there = state_find_server(state, command->id);
+    Brood__ServerRecord next = BROOD__SERVER_RECORD__INIT;
+    if (!check_add_server(state, command, result)) return;
+    result->created = there == NULL;
+    if (there != NULL && (!there->awaited || command->token == NULL)) {
+        return;
+    } /* it says it again */
+    next.id = command->id;
+    next.raft = command->raft;
+    next.http = command->http;
+    next.token = command->token;
+    next.awaited = command->token == NULL;
+    if (there == NULL) {
+        next.replaces = command->replaces;
+        begin_replacement(state, command->replaces);
+    }
+    state_put_server(state, &next, there == NULL ? "added" : "joined");
+    result->changed = true;
+}
+
+bool check_put_server_release(const struct state *state, const Brood__PutServerRelease *command,
+                              struct apply_result *result)
+{
+    if (state_find_server(state, command->id) == NULL) {
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "",
+                         "there is no server %" G_GUINT64_FORMAT, command->id);
+    }
+    if (command->release->format < state->format) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "/format",
+                         "this cluster uses format %u, and this release understands %u at most: "
+                         "install a newer one",
+                         state->format, command->release->format);
+    }
+    return true;
+}
+
+void apply_put_server_release(struct state *state, const Brood__PutServerRelease *command,
+                              struct apply_result *result)
+{
+    if (!check_put_server_release(state, command, result)) return;
+    Brood__ServerRecord next = *state_find_server(state, command->id);
+    if (next.format == command->release->format &&
+        g_strcmp0(next.version, command->release->version) == 0) {
+        return;
+    }
+    next.version = command->release->version;
+    next.format = command->release->format;
+    state_put_server(state, &next, "release");
+    result->changed = true;
+}
+
+bool check_remove_server(const struct state *state, const Brood__RemoveServer *command,
+                         struct apply_result *result)
+{
+    if (state_find_server(state, command->id) != NULL) return true;
+    return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no server %" G_GUINT64_FORMAT,
+                     command->id);
+}
+
+void apply_remove_server(struct state *state, const Brood__RemoveServer *command,
+                         struct apply_result *result)
+{
+    if (!check_remove_server(state, command, result)) return;
+    const Brood__ServerRecord *there = state_find_server(state, command->id);
+    if (command->gone) {
+        state_remove_server(state, command->id);
+    } else if (!there->leaving) {
+        Brood__ServerRecord next = *there;
+        next.leaving = true;
+        state_put_server(state, &next, "leaving");
+    } else {
+        return;
+    }
+    result->changed = true;
+}

@@ -1,0 +1,236 @@
+/* sibling_restart.c — one_for_all and rest_for_one: a restart of several children as a part of the
+ * state.
+ *
+ * Whenever a command has changed a child of a supervisor that has a plan, the plan goes as far as
+ * it can: it asks the last child that still has a node to stop, and waits until its agent has said
+ * that nothing of it lives; then the one before it. Once none is left it lets the first one be
+ * placed, and waits until it runs; then the next. So it needs nobody who remembers it: a new leader
+ * finds the step in the state, as it finds everything else. What was asked to be stopped, or has
+ * ended for good, is left out. */
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static bool collect(const struct child *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+static GPtrArray *children_of(const struct state *state, const char *supervisor)
+{
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_supervised(state, supervisor, collect, children);
+    return children;
+}
+
+uint64_t child_order_index(const struct child *child)
+{
+    return child->order_index != 0 ? child->order_index : child->create_index;
+}
+
+int child_compare_order(const struct child *a, const struct child *b)
+{
+    uint64_t left = child_order_index(a), right = child_order_index(b);
+    if (left != right) return left < right ? -1 : 1;
+    if (a->place != b->place) return a->place < b->place ? -1 : 1;
+    return strcmp(a->name, b->name);
+}
+
+static bool wants_to_run(const struct child *child)
+{
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->ended_at_ms == 0;
+}
+
+static void wait_for_turn(struct state *state, const struct child *child, const char *why)
+{
+    struct child *next = child_copy(child);
+    next->turn = TURN_WAITS;
+    if (child->node != NULL) {
+        state_store_child(state, next, NULL);
+        return;
+    }
+    g_autofree char *reason = g_strdup_printf("waits for its turn to start: %s", why);
+    next->state = BROOD__CHILD_STATE__PENDING;
+    next->not_before_ms = next->restart_at_ms = 0;
+    string_set(&next->reason, reason);
+    state_store_child(state, next, "state");
+}
+
+static void begin(struct state *state, const char *supervisor, enum plan_step step,
+                  const char *reason, uint64_t not_before_ms, const char *event)
+{
+    struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
+    if (next->step == PLAN_NONE) next->plan_begun_ms = state->stamp_ms;
+    if (next->step != PLAN_STOPPING) next->step = step;
+    next->plan_not_before_ms = MAX(next->plan_not_before_ms, not_before_ms);
+    string_set(&next->plan_reason, reason);
+    state_store_supervision(state, next, event, reason);
+}
+
+void plan_restart(struct state *state, const struct child *cause, uint64_t not_before_ms)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->supervisor);
+    if (supervisor->removing) return;
+    bool rest = supervisor->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
+    g_autofree char *name = g_strdup(supervisor->name);
+    g_autofree char *reason = g_strdup_printf("'%s' has ended: %s", cause->name, cause->reason);
+    g_autoptr(GPtrArray) children = children_of(state, name);
+    struct child *first = child_ref(cause);
+    begin(state, name, PLAN_STOPPING, reason, not_before_ms, "restarting");
+    for (guint i = 0; i < children->len; i++) {
+        const struct child *child = g_ptr_array_index(children, i);
+        if (rest && child_compare_order(child, first) < 0) continue;
+        if (child->node != NULL || wants_to_run(child)) wait_for_turn(state, child, reason);
+    }
+    child_unref(first);
+}
+
+void plan_admit(struct state *state, const struct child *child)
+{
+    static const char reason[] = "children are started in the order of their creation";
+    const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
+    if (supervisor->step == PLAN_NONE)
+        begin(state, child->spec->supervisor, PLAN_STARTING, reason, 0, NULL);
+    wait_for_turn(state, child, reason);
+}
+
+static void leave_plan(struct state *state, const struct child *child, const char *event)
+{
+    struct child *next = child_copy(child);
+    next->turn = TURN_NONE;
+    state_store_child(state, next, event);
+}
+
+void plan_drop(struct state *state, const char *supervisor)
+{
+    struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
+    next->step = PLAN_NONE;
+    next->plan_begun_ms = next->plan_not_before_ms = 0;
+    string_set(&next->plan_reason, "");
+    state_store_supervision(state, next, NULL, NULL);
+}
+
+/* ------------------------------------------------------------------- steps */
+
+struct scan {
+    const struct child *stop;  /* the last that waits and has a node */
+    const struct child *start; /* the first that has a turn */
+};
+
+/* Takes those out that have nothing to wait for, and in those that are to be placed meanwhile. */
+static void gather(struct state *state, const struct supervisor_record *supervisor)
+{
+    g_autoptr(GPtrArray) children = children_of(state, supervisor->name);
+    g_autofree char *reason = g_strdup(supervisor->plan_reason);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child *child = g_ptr_array_index(children, i);
+        bool placeable = child->node == NULL && wants_to_run(child);
+        /* A change of it, while it waits, has made it pending like any other. */
+        bool says_nothing = child->turn == TURN_WAITS && child->reason[0] == '\0';
+        if (placeable && (child->turn == TURN_NONE || says_nothing))
+            wait_for_turn(state, child, reason);
+        else if (child->turn != TURN_NONE && child->node == NULL && !placeable)
+            leave_plan(state, child, NULL);
+    }
+}
+
+static bool scan_child(const struct child *child, void *data)
+{
+    struct scan *scan = data;
+    if (child->turn == TURN_NONE) return true;
+    bool stops = child->turn == TURN_WAITS && child->node != NULL;
+    if (stops && (scan->stop == NULL || child_compare_order(child, scan->stop) > 0))
+        scan->stop = child;
+    if (scan->start == NULL || child_compare_order(child, scan->start) < 0) scan->start = child;
+    return true;
+}
+
+/* Asks one to stop, unless that was done. */
+static void step_stop(struct state *state, const struct child *child, const char *why)
+{
+    if (child->want_down) return;
+    struct child *next = child_copy(child);
+    g_autofree char *reason =
+        child->given_up != NULL ? g_strdup(child->given_up)
+                                : g_strdup_printf("its supervisor restarts its children: %s", why);
+    string_set(&next->reason, reason);
+    child_want_down(state, next, -1);
+    state_store_child(state, next, "plan_stop");
+}
+
+static void step_start(struct state *state, const struct supervisor_record *supervisor,
+                       const struct child *child)
+{
+    struct child *next = child_copy(child);
+    struct supervisor_record *record = supervisor_copy(supervisor);
+    next->turn = TURN_STARTS;
+    next->not_before_ms = next->restart_at_ms = 0;
+    string_set(&next->reason, "");
+    if (record->plan_not_before_ms > state->stamp_ms) {
+        next->state = BROOD__CHILD_STATE__BACKOFF;
+        next->not_before_ms = next->restart_at_ms = record->plan_not_before_ms;
+        string_set(&next->reason, record->plan_reason);
+    }
+    record->plan_not_before_ms = 0;
+    state_store_supervision(state, record, NULL, NULL);
+    state_store_child(state, next, "plan_start");
+}
+
+static void set_step(struct state *state, const struct supervisor_record *supervisor,
+                     enum plan_step step)
+{
+    struct supervisor_record *next = supervisor_copy(supervisor);
+    next->step = step;
+    state_store_supervision(state, next, "starting", next->plan_reason);
+}
+
+/* False: it has to wait for somebody, or is done. */
+static bool step_plan(struct state *state, const char *name)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, name);
+    struct scan scan = {.stop = NULL};
+    if (supervisor == NULL || supervisor->step == PLAN_NONE) return false;
+    gather(state, supervisor);
+    supervisor = state_supervisor(state, name);
+    state_each_supervised(state, name, scan_child, &scan);
+    if (supervisor->step == PLAN_STOPPING) {
+        if (scan.stop != NULL) {
+            step_stop(state, scan.stop, supervisor->plan_reason);
+            return false;
+        }
+        set_step(state, supervisor, PLAN_STARTING);
+        return true;
+    }
+    if (scan.start == NULL) {
+        state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR,
+                        supervisor->reason[0] != '\0' ? "stopped" : "started", name, -1, -1,
+                        supervisor->plan_reason);
+        plan_drop(state, name);
+        return false;
+    }
+    if (scan.start->turn == TURN_WAITS) {
+        step_start(state, supervisor, scan.start);
+        return false;
+    }
+    if (scan.start->state != BROOD__CHILD_STATE__RUNNING) return false;
+    leave_plan(state, scan.start, NULL);
+    return true;
+}
+
+static gboolean take_name(gpointer key, gpointer value, gpointer data)
+{
+    (void)value;
+    g_ptr_array_add(data, g_strdup(key));
+    return FALSE;
+}
+
+void plans_go_on(struct state *state)
+{
+    if (g_tree_nnodes(state->touched) == 0) return;
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    g_tree_foreach(state->touched, take_name, names);
+    for (guint i = 0; i < names->len; i++) {
+        while (step_plan(state, g_ptr_array_index(names, i))) {}
+    }
+    g_tree_remove_all(state->touched);
+}

@@ -1,0 +1,203 @@
+/* spec_change.c — what specs that are put do to their children. A plan shows it, and the command
+ * does what its plan says: nobody else decides it. */
+#include "model/limits.h"
+#include "model/spec.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+/* How often one command asks whether a node fits, at most: some milliseconds on the thread that
+ * everybody waits for. Children beyond that stay where they are, and say so. */
+#define LOOKS_MAX 50000
+
+/* A child that is put, and where it is or will be. */
+struct put {
+    const struct child *old; /* NULL: it is made */
+    const Brood__ChildSpec *spec;
+    const char *node; /* NULL: on none yet */
+};
+
+struct puts {
+    const struct state *state;
+    struct put *items;
+    size_t count;
+    GHashTable *names; /* of all of them */
+    size_t looks;
+};
+
+/* ------------------------------------------------------------------ processes */
+
+/* Has it ended, and would a child with that policy stay so? */
+static bool has_done_its_work(const struct child *child, Brood__RestartPolicy restart)
+{
+    return (child->state == BROOD__CHILD_STATE__COMPLETED &&
+            restart != BROOD__RESTART_POLICY__PERMANENT) ||
+           (child->state == BROOD__CHILD_STATE__FAILED &&
+            restart == BROOD__RESTART_POLICY__TEMPORARY);
+}
+
+/* A job that is done runs again only for what needs another process; what has failed is tried again
+ * when anything has changed that its failure may have been about. */
+static bool runs_anew(const struct child *child, const Brood__ChildSpec *before,
+                      const Brood__ChildSpec *after)
+{
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
+    if (child->node != NULL) return !child->want_down && spec_needs_restart(before, after);
+    if (child->ended_at_ms == 0) {
+        return false;
+    } /* it is about to start anyway */
+    if (has_done_its_work(child, before->restart))
+        return spec_needs_restart(before, after) || !has_done_its_work(child, after->restart);
+    return spec_changes_life(before, after);
+}
+
+/* ------------------------------------------------------------------ places */
+
+struct apart {
+    const struct puts *puts;
+    GHashTable *nodes; /* node → the entry of apart_from that forbids it */
+    const char *entry;
+};
+
+static bool visit_member(const struct child *child, void *data)
+{
+    const struct apart *apart = data;
+    if (child->node != NULL && !g_hash_table_contains(apart->puts->names, child->name))
+        g_hash_table_insert(apart->nodes, child->node, (void *)apart->entry);
+    return true;
+}
+
+/* Is it what the entry names, once its spec is put? */
+static bool will_be_named(const char *entry, const struct put *put)
+{
+    const char *group = g_str_has_prefix(entry, "group:") ? entry + strlen("group:") : NULL;
+    if (group == NULL) return strcmp(entry, put->spec->name) == 0;
+    for (size_t i = 0; i < put->spec->n_groups; i++)
+        if (strcmp(put->spec->groups[i], group) == 0) return true;
+    const char *const *joined = put->old != NULL ? (const char *const *)put->old->joined : NULL;
+    return joined != NULL && g_strv_contains(joined, group);
+}
+
+/* As state_apart_nodes, but once all of the specs are put. */
+static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
+{
+    struct apart apart = {.puts = puts, .nodes = g_hash_table_new(g_str_hash, g_str_equal)};
+    const Brood__Placement *placement = put->spec->placement;
+    for (size_t i = 0; i < placement->n_apart_from; i++) {
+        apart.entry = placement->apart_from[i];
+        const struct child *child = state_child(puts->state, apart.entry);
+        if (g_str_has_prefix(apart.entry, "group:")) {
+            state_each_member(puts->state, apart.entry + strlen("group:"), NULL, visit_member,
+                              &apart);
+        } else if (child != NULL) {
+            visit_member(child, &apart);
+        }
+        for (size_t j = 0; j < puts->count; j++) {
+            const struct put *other = &puts->items[j];
+            if (other != put && other->node != NULL && will_be_named(apart.entry, other))
+                g_hash_table_insert(apart.nodes, (void *)other->node, (void *)apart.entry);
+        }
+        puts->looks += puts->count;
+    }
+    return apart.nodes;
+}
+
+struct search {
+    struct puts *puts;
+    const struct put *put;
+    GHashTable *apart;
+    const struct node *found;
+};
+
+static bool visit_node(const struct node *node, void *data)
+{
+    struct search *search = data;
+    search->puts->looks += 1;
+    if (strcmp(node->name, search->put->node) != 0 &&
+        !g_hash_table_contains(search->apart, node->name) &&
+        state_node_child_count(search->puts->state, node->name) < LIMIT_NODE_CHILDREN &&
+        state_node_refuses(node, search->put->spec, NULL) == NULL) {
+        search->found = node;
+    }
+    return search->found == NULL && search->puts->looks < LOOKS_MAX;
+}
+
+/* Says in the step what a child on a node has to do with a placement that forbids it. */
+static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
+{
+    const Brood__Placement *placement = put->spec->placement;
+    const struct child *old = put->old;
+    if (placement == NULL || old->node == NULL || old->want_down || puts->looks >= LOOKS_MAX)
+        return;
+    const char *unmet = node_unmet_constraint(state_node(puts->state, old->node), put->spec);
+    g_autoptr(GHashTable) apart = apart_nodes(puts, put);
+    const char *entry = unmet == NULL ? g_hash_table_lookup(apart, old->node) : NULL;
+    if (unmet == NULL && entry == NULL) return;
+    g_autofree char *why = place_refusal_text(old->node, unmet, entry);
+    struct search search = {.puts = puts, .put = put, .apart = apart};
+    if (put->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !step->restarts) {
+        step->reason = g_strdup_printf("%s; it is temporary, and stays", why);
+        return;
+    }
+    state_each_node(puts->state, NULL, visit_node, &search);
+    if (search.found == NULL) {
+        step->reason = g_strdup_printf("%s; no other node fits%s", why,
+                                       step->restarts ? "" : ", and it stays");
+        return;
+    }
+    step->reason = g_steal_pointer(&why);
+    step->moves = step->restarts = true;
+    put->node = search.found->name; /* or another that fits */
+}
+
+/* ------------------------------------------------------------------ plans */
+
+Brood__PlanStep *plan_step_new(const char *name, const char *action)
+{
+    Brood__PlanStep *step = g_new(Brood__PlanStep, 1);
+    brood__plan_step__init(step);
+    step->name = g_strdup(name);
+    step->action = g_strdup(action);
+    step->has_restarts = step->has_moves = true;
+    return step;
+}
+
+static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
+{
+    const struct child *old = put->old;
+    if (old == NULL) {
+        Brood__PlanStep *step = plan_step_new(put->spec->name, "create");
+        step->has_generation = true;
+        step->generation = 1;
+        return step;
+    }
+    Brood__ChildSpec *before = spec_unpack(old->spec);
+    char **changes = spec_changes(before, put->spec);
+    Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
+    step->n_changes = g_strv_length(changes);
+    step->changes = changes; /* freed with the step, string by string */
+    step->has_generation = true;
+    step->generation = old->generation + (step->n_changes > 0 ? 1 : 0);
+    if (step->n_changes > 0) {
+        step->restarts = runs_anew(old, before, put->spec);
+        bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
+        if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);
+    }
+    brood__child_spec__free_unpacked(before, NULL);
+    return step;
+}
+
+void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+               GPtrArray *plan)
+{
+    struct puts puts = {.state = state, .count = count, .items = g_new0(struct put, count + 1)};
+    puts.names = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < count; i++) {
+        const struct child *old = state_child(state, specs[i]->name);
+        puts.items[i] = (struct put){old, specs[i], old != NULL ? old->node : NULL};
+        g_hash_table_add(puts.names, specs[i]->name);
+    }
+    for (size_t i = 0; i < count; i++)
+        g_ptr_array_add(plan, plan_put(&puts, &puts.items[i]));
+    g_hash_table_unref(puts.names);
+    g_free(puts.items);
+}

@@ -1,0 +1,71 @@
+/* start_elsewhere.c — a child that a node could not start at all is tried on a few others. */
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+bool child_has_tried(const struct child *child, const char *node)
+{
+    return child->tried_nodes != NULL &&
+           g_strv_contains((const char *const *)child->tried_nodes, node);
+}
+
+/* What is missing on one node may be there on another. */
+static bool is_of_its_node(Brood__ChildStatus__Failure failure)
+{
+    return failure == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_USER ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY ||
+           failure == BROOD__CHILD_STATUS__FAILURE__START_FAILED;
+}
+
+static void add_tried(struct child *next, const char *node)
+{
+    guint count = next->tried_nodes != NULL ? g_strv_length(next->tried_nodes) : 0;
+    if (child_has_tried(next, node)) return;
+    next->tried_nodes = g_renew(char *, next->tried_nodes, count + 2);
+    next->tried_nodes[count] = g_strdup(node);
+    next->tried_nodes[count + 1] = NULL;
+}
+
+struct search {
+    const struct child *child;
+    const Brood__ChildSpec *spec;
+    bool found;
+};
+
+static bool visit_node(const struct node *node, void *data)
+{
+    struct search *search = data;
+    search->found = !child_has_tried(search->child, node->name) &&
+                    state_node_refuses(node, search->spec, NULL) == NULL;
+    return !search->found;
+}
+
+bool child_tries_elsewhere(const struct state *state, struct child *next)
+{
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY || !is_of_its_node(next->failure))
+        return false;
+    add_tried(next, next->previous_node);
+    if (g_strv_length(next->tried_nodes) >= LIMIT_TRIED_NODES) return false;
+    Brood__ChildSpec *spec = spec_unpack(next->spec);
+    struct search search = {.child = next, .spec = spec};
+    state_each_node(state, NULL, visit_node, &search);
+    brood__child_spec__free_unpacked(spec, NULL);
+    return search.found;
+}
+
+bool child_may_start_later(const struct child *next)
+{
+    return next->has_run && next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+           is_of_its_node(next->failure);
+}
+
+char *child_tried_reason(const struct child *child, const char *reason)
+{
+    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return g_strconcat(reason, ", and it is temporary", NULL);
+    if (child->tried_nodes == NULL || g_strv_length(child->tried_nodes) < 2)
+        return g_strdup(reason);
+    g_autofree char *nodes = g_strjoinv(", ", child->tried_nodes);
+    return g_strdup_printf("%s (tried on %s)", reason, nodes);
+}

@@ -1,0 +1,154 @@
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static bool is_removing(const struct supervisor_slot *slot, struct fault *fault)
+{
+    if (slot == NULL || !slot->record->removing) return false;
+    fault_set(fault, FAULT_CONFLICT, "",
+              "the supervisor '%s' is being removed, and waits for its children to stop",
+              slot->record->name);
+    fault->retryable = true;
+    return true;
+}
+
+/* OTP's, where nothing is said. */
+#define MAX_SECONDS_USUAL 5
+
+static uint32_t seconds_of(const Brood__SupervisorSpec *spec)
+{
+    if (!spec->has_max_restarts) return 0;
+    return spec->has_max_seconds ? spec->max_seconds : MAX_SECONDS_USUAL;
+}
+
+static bool is_as_told(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
+{
+    return record->strategy == spec->strategy &&
+           record->has_max_children == spec->has_max_children &&
+           record->max_children == spec->max_children &&
+           record->has_max_restarts == spec->has_max_restarts &&
+           record->max_restarts == spec->max_restarts && record->max_seconds == seconds_of(spec) &&
+           record->on_limit == spec->on_limit;
+}
+
+bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor *command,
+                          struct apply_result *result)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, command->spec->name);
+    if (slot != NULL) result->supervisor = supervisor_ref(slot->record);
+    if (!check_condition(command->condition, slot != NULL ? slot->record->modify_index : 0,
+                         &result->fault)) {
+        return false;
+    }
+    if (is_removing(slot, &result->fault)) return false;
+    if (slot == NULL && g_tree_nnodes(state->supervisors) >= LIMIT_SUPERVISORS) {
+        return fault_set(&result->fault, FAULT_LIMIT, "",
+                         "there are %d supervisors, and no more are allowed", LIMIT_SUPERVISORS);
+    }
+    result->created = slot == NULL;
+    result->changed = slot == NULL || !is_as_told(slot->record, command->spec) ||
+                      (slot->record->by_manifest && !command->by_manifest);
+    return true;
+}
+
+static bool collect(const struct child *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+static bool is_ordered(Brood__SupervisorSpec__Strategy strategy)
+{
+    return strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+}
+
+/* Agents are told who answers the end of a child from now on. */
+static void set_order(struct state *state, const char *supervisor, bool ordered)
+{
+    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_supervised(state, supervisor, collect, children);
+    if (!ordered && state_supervisor(state, supervisor)->step != PLAN_NONE)
+        plan_drop(state, supervisor);
+    for (guint i = 0; i < children->len; i++) {
+        struct child *next = child_copy(g_ptr_array_index(children, i));
+        next->ordered = ordered;
+        bool waited = !ordered && next->turn != TURN_NONE && next->node == NULL;
+        if (waited) string_set(&next->reason, "");
+        if (!ordered) next->turn = TURN_NONE;
+        if (next->node != NULL) next->wanted_index = state->revision;
+        state_store_child(state, next, waited || next->node != NULL ? "strategy" : NULL);
+    }
+}
+
+static void take_spec(struct supervisor_record *record, const Brood__PutSupervisor *command)
+{
+    const Brood__SupervisorSpec *spec = command->spec;
+    record->by_manifest = command->by_manifest;
+    if (is_as_told(record, spec)) {
+        return;
+    } /* what counts against the limit stays */
+    record->strategy = spec->strategy;
+    record->has_max_children = spec->has_max_children;
+    record->max_children = spec->max_children;
+    record->has_max_restarts = spec->has_max_restarts;
+    record->max_restarts = spec->max_restarts;
+    record->max_seconds = seconds_of(spec);
+    record->on_limit = spec->on_limit;
+    restart_window_unref(record->window); /* another limit counts anew */
+    record->window = NULL;
+    string_set(&record->reason, "");
+}
+
+void apply_put_supervisor(struct state *state, const Brood__PutSupervisor *command,
+                          struct apply_result *result)
+{
+    if (!check_put_supervisor(state, command, result) || !result->changed) return;
+    const Brood__SupervisorSpec *spec = command->spec;
+    const struct supervisor_slot *slot = state_supervisor_slot(state, spec->name);
+    struct supervisor_record *next =
+        slot != NULL ? supervisor_copy(slot->record) : supervisor_record_new(spec->name);
+    if (slot == NULL) next->create_index = state->revision;
+    bool was_ordered = is_ordered(next->strategy), now_ordered = is_ordered(spec->strategy);
+    take_spec(next, command);
+    state_store_supervisor(state, next, slot == NULL ? "created" : "updated");
+    if (was_ordered != now_ordered) set_order(state, spec->name, now_ordered);
+    supervisor_unref(result->supervisor);
+    result->supervisor = supervisor_ref(state_supervisor(state, spec->name));
+}
+
+bool check_delete_supervisor(const struct state *state, const Brood__DeleteSupervisor *command,
+                             struct apply_result *result)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
+    if (slot == NULL) {
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no supervisor '%s'",
+                         command->name);
+    }
+    result->supervisor = supervisor_ref(slot->record);
+    if (!check_condition(command->condition, slot->record->modify_index, &result->fault))
+        return false;
+    if (strcmp(command->name, "default") == 0) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "",
+                         "the supervisor 'default' is always there");
+    }
+    result->changed = !slot->record->removing;
+    return true;
+}
+
+void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor *command,
+                             struct apply_result *result)
+{
+    if (!check_delete_supervisor(state, command, result) || !result->changed) return;
+    const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
+    if (g_tree_nnodes(slot->children) == 0) {
+        state_remove_supervisor(state, command->name);
+        return;
+    }
+    struct supervisor_record *next = supervisor_copy(slot->record);
+    next->removing = true;
+    state_store_supervisor(state, next, "removing");
+    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_supervised(state, command->name, collect, children);
+    for (guint i = 0; i < children->len; i++)
+        child_remove(state, g_ptr_array_index(children, i));
+}

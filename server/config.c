@@ -1,0 +1,163 @@
+#include "server/config.h"
+#include "base/address.h"
+#include "model/limits.h"
+#include <string.h>
+
+#define CONFIG_ERROR g_quark_from_static_string("brood-config")
+
+static bool refuse(GError **error, const char *flag, const char *why)
+{
+    g_set_error(error, CONFIG_ERROR, 0, "--%s %s", flag, why);
+    return false;
+}
+
+static bool check_range(const char *flag, gint64 value, gint64 least, gint64 most, GError **error)
+{
+    if (value >= least && value <= most) return true;
+    g_set_error(error, CONFIG_ERROR, 0,
+                "--%s is %" G_GINT64_FORMAT ", and must lie between %" G_GINT64_FORMAT
+                " and %" G_GINT64_FORMAT,
+                flag, value, least, most);
+    return false;
+}
+
+static bool refuse_address(GError **error, const char *flag, const char *address, const char *why)
+{
+    g_set_error(error, CONFIG_ERROR, 0, "--%s '%s' %s", flag, address, why);
+    return false;
+}
+
+static bool check_tls(const struct config *config, GError **error)
+{
+    const char *const given[] = {config->tls_cert, config->tls_key, config->tls_ca};
+    static const char *const flags[] = {"tls-cert", "tls-key", "tls-ca"};
+    for (size_t i = 0; i < G_N_ELEMENTS(given); i++) {
+        for (size_t j = 0; j < G_N_ELEMENTS(given); j++) {
+            if (given[i] != NULL || given[j] == NULL) continue;
+            g_set_error(error, CONFIG_ERROR, 0, "--%s is needed with --%s", flags[i], flags[j]);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool check_address(const char *flag, const char *address, GError **error)
+{
+    const char *colon = address != NULL ? strrchr(address, ':') : NULL;
+    if (address == NULL) return refuse(error, flag, "is needed");
+    if (strstr(address, "://") != NULL) {
+        return refuse_address(error, flag, address,
+                              "must be host:port alone, without a scheme before it");
+    }
+    if (colon == NULL || !address_is_host(address, (size_t)(colon - address)))
+        return refuse_address(error, flag, address, "is not of the form host:port");
+    int port = address_read_port(colon + 1);
+    if (port < 1 || port > 65535)
+        return refuse_address(error, flag, address, "has no port between 1 and 65535");
+    return true;
+}
+
+bool config_check_told(const char *flag, char **address, GError **error)
+{
+    if (!check_address(flag, *address, error)) return false;
+    if (strcmp(flag, "raft") == 0 && g_str_has_prefix(*address, "localhost:")) {
+        char *quad = g_strconcat("127.0.0.1", *address + strlen("localhost"), NULL);
+        g_free(*address);
+        *address = quad;
+    }
+    return !address_is_wildcard(*address) ||
+           refuse_address(error, flag, *address,
+                          "is no address that the other servers could reach");
+}
+
+static bool check_raft(struct config *config, GError **error)
+{
+    if (!config_check_told("raft", &config->raft, error)) return false;
+    if (g_strcmp0(config->raft, config->http) == 0)
+        return refuse_address(error, "raft", config->raft, "is that of --http too");
+    if (config->peer_secret_file == NULL && config->tls_cert == NULL &&
+        !address_is_loopback(config->raft)) {
+        return refuse_address(error, "raft", config->raft,
+                              "can be reached by strangers, who could take part in the cluster: "
+                              "give all servers the same --peer-secret-file, or --tls-cert, "
+                              "--tls-key and --tls-ca");
+    }
+    return true;
+}
+
+/* Takes the spaces beside the commas away, and refuses what is no address or stands there twice. */
+static bool tidy_join(struct config *config, int *count, GError **error)
+{
+    *count = 0;
+    if (config->join == NULL) return true;
+    g_auto(GStrv) addresses = g_strsplit(config->join, ",", -1);
+    for (; addresses[*count] != NULL; *count += 1) {
+        const char *address = g_strstrip(addresses[*count]);
+        if (!check_address("join", address, error)) return false;
+        for (int i = 0; i < *count; i++)
+            if (strcmp(addresses[i], address) == 0)
+                return refuse_address(error, "join", address, "stands there twice");
+    }
+    if (*count == 0) return refuse(error, "join", "names no server");
+    g_free(config->join);
+    config->join = g_strjoinv(",", addresses);
+    return true;
+}
+
+static bool join_names_this(const struct config *config)
+{
+    const char *own = config->advertise_http != NULL ? config->advertise_http : config->http;
+    g_auto(GStrv) addresses = g_strsplit(config->join, ",", -1);
+    return g_strv_contains((const char *const *)addresses, own);
+}
+
+/* With --bootstrap-expect, --join names all first servers; a server's own address may be left out.
+ * Without it, a server that is not named itself is none of the first: it joins those that run. */
+static bool check_join(struct config *config, GError **error)
+{
+    int count;
+    if (!tidy_join(config, &count, error)) return false;
+    if (config->bootstrap_expect == 0) {
+        config->joins = count > 0 && !join_names_this(config);
+        config->bootstrap_expect = config->joins ? 0 : MAX(count, 1);
+        return true;
+    }
+    if (config->bootstrap_expect > 1 && count == 0)
+        return refuse(error, "join", "is needed with a --bootstrap-expect of more than 1");
+    if (count > config->bootstrap_expect || count < config->bootstrap_expect - 1) {
+        g_set_error(error, CONFIG_ERROR, 0,
+                    "--join names %d servers, and --bootstrap-expect is %d: all first servers "
+                    "are to be named, and no others",
+                    count, config->bootstrap_expect);
+        return false;
+    }
+    return true;
+}
+
+bool config_check(struct config *config, GError **error)
+{
+    if (config->data_dir == NULL || config->data_dir[0] == '\0')
+        return refuse(error, "data-dir", "is needed");
+    if (!check_range("id", config->id, 1, G_MAXINT32, error)) return false;
+    if (!check_address("http", config->http, error) || !check_tls(config, error) ||
+        !check_raft(config, error) ||
+        !check_range("bootstrap-expect", config->bootstrap_expect, 0, 9, error) ||
+        !check_join(config, error)) {
+        return false;
+    }
+    if (config->advertise_http == NULL) config->advertise_http = g_strdup(config->http);
+    if (!check_address("advertise-http", config->advertise_http, error)) return false;
+    if (address_is_wildcard(config->advertise_http)) {
+        return refuse(
+            error, "advertise-http",
+            "must name an address that others can reach, when --http listens on all of them");
+    }
+    return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
+                       error) &&
+           check_range("election-ms", config->election_ms, 100, 60000, error) &&
+           check_range("heartbeat-ms", config->heartbeat_ms, 10, config->election_ms / 3, error) &&
+           check_range("snapshot-threshold", config->snapshot_threshold, 64, 1000000, error) &&
+           check_range("snapshot-trailing", config->snapshot_trailing, 16, 1000000, error) &&
+           check_range("keep", config->keep, 1, 100000, error) &&
+           check_range("http-threads", config->http_threads, 1, 64, error);
+}

@@ -1,0 +1,56 @@
+/* config.h — what `brood server` was told, checked. Pure. */
+#ifndef BROOD_SERVER_CONFIG_H
+#define BROOD_SERVER_CONFIG_H
+
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The flags of `brood server` under their own names; strings are NULL where a flag was not given.
+ */
+struct config {
+    gint64 id;
+    char *data_dir;
+    char *http, *raft;    /* host:port to listen on */
+    char *advertise_http; /* host:port that others are told; NULL: as `http` */
+    int bootstrap_expect; /* 0: 1 without --join; as many as --join names, if this server is among
+                           * them; else it `joins` */
+    char *join;           /* host:port,host:port: HTTP addresses of the first servers, or of those
+                           * that run */
+    bool joins;           /* it is none of the first servers (set by config_check) */
+    gint64 lease_ms;      /* of a new cluster */
+    int election_ms, heartbeat_ms;
+    int snapshot_threshold, snapshot_trailing; /* log entries */
+    char *disk_reserve;   /* bytes, or with a unit; the caller reads it. NULL: a default */
+    char *snapshot_dir;   /* NULL: no copies are kept */
+    char *snapshot_every; /* a duration; the caller reads it. NULL: a default */
+    int keep;             /* copies */
+    int http_threads;
+    char *pid_file;
+    char *peer_secret_file;            /* by what the servers know each other */
+    char *tls_cert, *tls_key, *tls_ca; /* all three or none */
+};
+
+/* Elections start after 1–2 × 300 ms of silence: nine heartbeats of 30 ms may be lost before. Names
+ * must find a leader again well within a lease of 3 s, also when all servers start anew; pre-vote
+ * keeps a server that was merely slow from deposing a leader. The log between two snapshots stays
+ * in memory, about 300 bytes an entry, so 4096 + 4096 entries are 2.5 MiB; a state that is larger
+ * than that has a longer log (raft_node_snapshot.c). */
+#define CONFIG_DEFAULTS                                                                            \
+    {.lease_ms = 10000,                                                                            \
+     .election_ms = 300,                                                                           \
+     .heartbeat_ms = 30,                                                                           \
+     .snapshot_threshold = 4096,                                                                   \
+     .snapshot_trailing = 4096,                                                                    \
+     .keep = 24,                                                                                   \
+     .http_threads = 1}
+
+/* An address that other servers are told: checked, and put as it is kept. */
+bool config_check_told(const char *flag, char **address, GError **error);
+
+/* Checks ranges and addresses, and fills what follows from others. "localhost" becomes 127.0.0.1 in
+ * `raft`, which must be a loopback address where neither a secret nor TLS tells a server from a
+ * stranger. Errors name the flag. */
+bool config_check(struct config *config, GError **error);
+
+#endif

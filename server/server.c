@@ -1,0 +1,342 @@
+#include "server/server.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_node.h"
+#include "controlplane/disk_watch.h"
+#include "controlplane/leader_loop.h"
+#include "controlplane/operations_loop.h"
+#include "controlplane/peers/peer_stream.h"
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#define QUIESCE_MS                                                                                 \
+    2000 /* how long a stop waits for what is in flight, and for another server to lead */
+#define LOOK_MS 20
+#define SCARCE_PAUSE_MS 60000
+
+struct server {
+    const struct server_options *options;
+    int lock; /* of the data directory */
+    uv_loop_t loop;
+    uv_signal_t terminate, interrupt, hangup;
+    uv_async_t transfer, removed;
+    uv_timer_t quiesce;
+    struct loop_watch *watch;
+    struct disk_watch *disk;
+    struct snapshot_copies *copies;
+    struct operations *operations;
+    struct raft_node *node;
+    struct leader_loop *leader_loop;
+    uint64_t stopped_ms;
+    uint64_t
+        scarce_until_ms; /* before which leadership is not handed over for want of room again */
+    int exit_code;
+    bool stopping, handing_over, node_closed;
+};
+
+static void stop(struct server *server);
+
+/* ------------------------------------------------------------------ opening */
+
+static bool write_pid_file(const char *path, GError **error)
+{
+    char text[24];
+    if (path == NULL) return true;
+    snprintf(text, sizeof text, "%ld\n", (long)getpid());
+    if (g_file_set_contents(path, text, -1, error)) return true;
+    g_prefix_error(error, "write the pid file: ");
+    return false;
+}
+
+static void on_transfer(uv_async_t *async)
+{
+    struct server *server = async->data;
+    if (server->node != NULL) raft_node_transfer(server->node);
+}
+
+static void on_removed(uv_async_t *async)
+{
+    struct server *server = async->data;
+    if (server->stopping) return;
+    server->exit_code = SERVER_EXIT_REMOVED;
+    stop(server);
+}
+
+static void on_signal(uv_signal_t *handle, int signal_number)
+{
+    g_message("stopping on signal %d", signal_number);
+    stop(handle->data);
+}
+
+/* It reads again what may have changed; it never ends by this, nor by the end of a terminal. */
+static void on_hangup(uv_signal_t *handle, int signal_number)
+{
+    const struct server *server = handle->data;
+    (void)signal_number;
+    g_message("SIGHUP: reads again the files by which servers know each other");
+    if (server->node != NULL) peer_stream_read_files(raft_node_peers(server->node));
+}
+
+/* SIG_BLOCK, before any other thread is there: what comes while nobody turns a loop waits for the
+ * one that turns next, here or where the other servers are waited for (server/stop_signals.h). */
+static void mask_signals(int how)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGHUP);
+    pthread_sigmask(how, &signals, NULL);
+}
+
+static void open_signals(struct server *server)
+{
+    uv_signal_init(&server->loop, &server->terminate);
+    uv_signal_init(&server->loop, &server->interrupt);
+    uv_signal_init(&server->loop, &server->hangup);
+    uv_timer_init(&server->loop, &server->quiesce);
+    server->terminate.data = server->interrupt.data = server->hangup.data = server;
+    server->quiesce.data = server;
+    uv_signal_start(&server->terminate, on_signal, SIGTERM);
+    uv_signal_start(&server->interrupt, on_signal, SIGINT);
+    uv_signal_start(&server->hangup, on_hangup, SIGHUP);
+}
+
+struct server *server_open(const struct server_options *options, GError **error)
+{
+    struct server *server = g_new0(struct server, 1);
+    int status = 0;
+    mask_signals(SIG_BLOCK);
+    server->options = options;
+    server->lock = raft_directory_lock(options->data_dir, error);
+    if (server->lock < 0) goto fail;
+    status = uv_loop_init(&server->loop);
+    if (status != 0) {
+        g_set_error(error, server_error_quark(), status, "open the event loop: %s",
+                    uv_strerror(status));
+        goto unlock;
+    }
+    /* Held up for longer, the loop is about to cost this server its leadership. */
+    server->watch = loop_watch_open(&server->loop, options->election_timeout_ms / 3);
+    server->operations = operations_open(&server->loop, options->id, error);
+    if (server->operations == NULL) goto close_watch;
+    operations_watch(server->operations, server->watch);
+    if (!write_pid_file(options->pid_file, error)) goto close_operations;
+    open_signals(server);
+    uv_async_init(&server->loop, &server->transfer, on_transfer);
+    uv_async_init(&server->loop, &server->removed, on_removed);
+    server->transfer.data = server->removed.data = server;
+    return server;
+close_operations:
+    operations_close(server->operations);
+    uv_run(&server->loop, UV_RUN_DEFAULT);
+    operations_free(server->operations);
+close_watch:
+    loop_watch_close(server->watch);
+    uv_run(&server->loop, UV_RUN_DEFAULT);
+    loop_watch_free(server->watch);
+    uv_loop_close(&server->loop);
+unlock:
+    close(server->lock);
+fail:
+    mask_signals(SIG_UNBLOCK);
+    g_free(server);
+    g_prefix_error(error, "open the server in '%s': ", options->data_dir);
+    return NULL;
+}
+
+struct operations *server_operations(struct server *server)
+{
+    return server->operations;
+}
+
+static void on_recovered(void *data)
+{
+    struct server *server = data;
+    server->exit_code = EX_TEMPFAIL;
+    stop(server);
+}
+
+static struct raft_node *open_node(struct server *server, const struct raft_node_member *members,
+                                   size_t count, const char *cluster, GError **error)
+{
+    const struct server_options *options = server->options;
+    struct raft_node_hooks hooks = {0};
+    struct raft_node_options node_options = {.loop = &server->loop,
+                                             .data_dir = options->data_dir,
+                                             .locked = true,
+                                             .id = options->id,
+                                             .address = options->raft,
+                                             .peers = options->peers,
+                                             .election_timeout_ms = options->election_timeout_ms,
+                                             .heartbeat_ms = options->heartbeat_ms,
+                                             .snapshot_threshold = options->snapshot_threshold,
+                                             .snapshot_trailing = options->snapshot_trailing,
+                                             .watch = server->watch,
+                                             .bootstrap = members,
+                                             .bootstrap_count = count};
+    node_options.peers.cluster = cluster;
+    operations_raft_hooks(server->operations, &hooks);
+    operations_on_recovered(server->operations, on_recovered, server);
+    return raft_node_open(&node_options, &hooks, error);
+}
+
+/* With so little room not even the names of a lost node are moved; another server may have more. If
+ * none has, leadership must not go round faster than leases end. */
+static void heed_scarcity(struct server *server, const struct disk_state *disk)
+{
+    struct raft_node_peer second;
+    if (disk->level != DISK_SCARCE || server->node == NULL || !raft_node_can_change(server->node) ||
+        !raft_node_peer(server->node, 1, &second)) {
+        return;
+    }
+    uint64_t now_ms = uv_now(&server->loop);
+    if (now_ms < server->scarce_until_ms) return;
+    server->scarce_until_ms = now_ms + SCARCE_PAUSE_MS;
+    g_message("hands leadership over, for its disk is full");
+    raft_node_transfer(server->node);
+}
+
+static void on_disk(void *data, const struct disk_state *disk)
+{
+    struct server *server = data;
+    operations_set_disk(server->operations, disk);
+    heed_scarcity(server, disk);
+}
+
+bool server_is_damage(const GError *error)
+{
+    return raft_node_is_damage(error);
+}
+
+void server_explain(struct server *server, const char *why)
+{
+    operations_fail(server->operations, why);
+}
+
+bool server_start(struct server *server, const struct server_member *members, size_t count,
+                  const char *cluster, GError **error)
+{
+    g_autofree struct raft_node_member *raft_members = g_new0(struct raft_node_member, count + 1);
+    g_autofree const char **http = g_new0(const char *, count + 1);
+    for (size_t i = 0; i < count; i++) {
+        raft_members[i].id = members[i].id;
+        raft_members[i].raft = members[i].raft;
+        http[i] = members[i].http;
+    }
+    struct leader_loop_options options = {.lease_ms = server->options->lease_ms,
+                                          .members = raft_members,
+                                          .members_http = http,
+                                          .member_count = count};
+    server->disk = disk_watch_open(&server->loop, server->options->data_dir,
+                                   server->options->disk_reserve, on_disk, server);
+    server->leader_loop = leader_loop_open(&server->loop, server->operations, &options);
+    server->node = open_node(server, count > 0 ? raft_members : NULL, count, cluster, error);
+    if (server->node == NULL) return false;
+    operations_attach(server->operations, server->node);
+    server->copies = snapshot_copies_open(&server->loop, server->operations, server->options->id,
+                                          &server->options->copies);
+    return true;
+}
+
+/* ------------------------------------------------------------------ stopping */
+
+static void on_node_closed(void *data)
+{
+    struct server *server = data;
+    server->node_closed = true;
+    uv_stop(&server->loop);
+}
+
+static bool leads_others(const struct server *server)
+{
+    struct raft_node_peer peer;
+    return server->node != NULL && raft_node_role(server->node) == RAFT_NODE_LEADER &&
+           raft_node_peer(server->node, 1, &peer);
+}
+
+/* First what is in flight comes to its end, then another server leads, then Raft is closed: a
+ * transfer before that would leave writes with an unknown outcome, and a close before it the others
+ * without a leader until they notice. */
+static void on_quiesce(uv_timer_t *timer)
+{
+    struct server *server = timer->data;
+    bool waited = uv_now(&server->loop) - server->stopped_ms >= QUIESCE_MS;
+    if (!waited && !operations_is_idle(server->operations)) return;
+    if (!waited && leads_others(server)) {
+        if (!server->handing_over) raft_node_transfer(server->node);
+        server->handing_over = true;
+        return;
+    }
+    uv_timer_stop(timer);
+    if (server->node == NULL) {
+        uv_stop(&server->loop);
+    } else {
+        raft_node_set_overdue_code(server->node, server->exit_code);
+        raft_node_close(server->node, on_node_closed, server);
+    }
+}
+
+static void stop(struct server *server)
+{
+    if (server->stopping) return;
+    server->stopping = true;
+    server->stopped_ms = uv_now(&server->loop);
+    operations_stop(server->operations);
+    uv_timer_start(&server->quiesce, on_quiesce, 0, LOOK_MS);
+}
+
+void server_transfer(struct server *server)
+{
+    uv_async_send(&server->transfer);
+}
+
+void server_end_removed(struct server *server)
+{
+    uv_async_send(&server->removed);
+}
+
+int server_run(struct server *server)
+{
+    mask_signals(SIG_UNBLOCK);
+    uv_run(&server->loop, UV_RUN_DEFAULT);
+    return server->exit_code;
+}
+
+void server_close(struct server *server)
+{
+    if (server == NULL) return;
+    server->stopping = true; /* a signal that comes now asks for nothing more */
+    mask_signals(SIG_UNBLOCK);
+    operations_stop(server->operations);
+    if (server->node != NULL && !server->node_closed) { /* it was started, but never ran */
+        raft_node_close(server->node, on_node_closed, server);
+        uv_run(&server->loop, UV_RUN_DEFAULT);
+    }
+    uv_close((uv_handle_t *)&server->terminate, NULL);
+    uv_close((uv_handle_t *)&server->interrupt, NULL);
+    uv_close((uv_handle_t *)&server->hangup, NULL);
+    signal(SIGHUP, SIG_IGN); /* libuv leaves it deadly */
+    uv_close((uv_handle_t *)&server->quiesce, NULL);
+    uv_close((uv_handle_t *)&server->transfer, NULL);
+    uv_close((uv_handle_t *)&server->removed, NULL);
+    snapshot_copies_close(server->copies);
+    disk_watch_close(server->disk);
+    leader_loop_close(server->leader_loop);
+    operations_close(server->operations);
+    loop_watch_close(server->watch);
+    uv_run(&server->loop, UV_RUN_DEFAULT); /* until the last handle has gone */
+    snapshot_copies_free(server->copies);
+    disk_watch_free(server->disk);
+    leader_loop_free(server->leader_loop);
+    operations_free(server->operations);
+    raft_node_free(server->node);
+    loop_watch_free(server->watch);
+    uv_loop_close(&server->loop);
+    if (server->options->pid_file != NULL) unlink(server->options->pid_file);
+    close(server->lock); /* last: until here nobody else may write a pid file, or anything, in this
+                            directory */
+    g_free(server);
+}

@@ -1,0 +1,64 @@
+/* server.h — owns the loop of a server and everything on it; the order of opening and closing.
+ *
+ * Opened, it answers that it has no leader; started, it takes part in Raft. Between the two, http
+ * can already tell the other servers who this one is, which is what a first start of several
+ * servers needs. One thread opens, starts, runs and closes it. */
+#ifndef BROOD_SERVER_SERVER_H
+#define BROOD_SERVER_SERVER_H
+
+#include "controlplane/operations.h"
+#include "controlplane/peers/peer_options.h"
+#include "controlplane/snapshot_copies.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* One of the first servers of a cluster. */
+struct server_member {
+    uint64_t id;
+    const char *raft, *http; /* host:port */
+};
+
+struct server_options {
+    uint64_t id;
+    const char *data_dir; /* made when it is missing; locked from server_open to server_close */
+    const char *raft;     /* host:port, listened on and told to the others */
+    struct peer_options peers; /* without the cluster: server_start tells it */
+    unsigned election_timeout_ms, heartbeat_ms;
+    unsigned snapshot_threshold, snapshot_trailing;
+    int64_t disk_reserve; /* bytes that are kept free; see disk_reserve_bytes */
+    int64_t lease_ms;     /* of a new cluster */
+    struct snapshot_copies_options copies;
+    const char *pid_file;
+};
+
+struct server;
+/* Options must stay until server_close. */
+struct server *server_open(const struct server_options *options, GError **error);
+struct operations *server_operations(struct server *server);
+/* Takes part in Raft. `members`: the first servers, sorted by id, the same on each of them; only
+ * used when the data directory has not been initialised, and for naming the servers in a new
+ * cluster. `cluster`: see peer_options; used at once. */
+bool server_start(struct server *server, const struct server_member *members, size_t count,
+                  const char *cluster, GError **error);
+/* Did server_start fail because the files of the log are damaged? See raft_node_is_damage. */
+bool server_is_damage(const GError *error);
+/* It does not take part in Raft, for this reason: those who ask are told. Before or instead of
+ * server_start; any thread. */
+void server_explain(struct server *server, const char *why);
+/* The exit code of a server that is no member any more: it must not be started again as it is
+ * (EX_CONFIG). */
+#define SERVER_EXIT_REMOVED 78
+/* Runs until SIGTERM or SIGINT; hands leadership over, finishes what is in flight. Returns the
+ * process's exit code: 0, or 75 (EX_TEMPFAIL) when a failed disk works again and a clean start is
+ * asked for, or SERVER_EXIT_REMOVED. */
+int server_run(struct server *server);
+/* Hands leadership to another server, if this one leads; does not wait. Any thread, between
+ * server_open and server_close. */
+void server_transfer(struct server *server);
+/* Ends server_run, because the cluster has removed this server. Any thread, as before. */
+void server_end_removed(struct server *server);
+/* After http has been closed. NULL is taken. */
+void server_close(struct server *server);
+
+#endif

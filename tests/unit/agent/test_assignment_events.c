@@ -1,0 +1,170 @@
+#include "agent/decide/assignment_events.h"
+#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/suites.h"
+#include <string.h>
+
+static struct scenario *s;
+
+static void set_up(void)
+{
+    s = scenario_new();
+}
+
+static void tear_down(void)
+{
+    scenario_free(s);
+}
+
+/* `wanted`: assignments as scenario.h words them, "-" before one that is to stop; up to NULL. */
+static void carry_out(const char *const *wanted, bool whole)
+{
+    Brood__Assignments answer = BROOD__ASSIGNMENTS__INIT;
+    Brood__Assignment *assignments[8];
+    for (; wanted[answer.n_assignments] != NULL; answer.n_assignments++) {
+        const char *words = wanted[answer.n_assignments];
+        Brood__Assignment *assignment =
+            assignment_of(words[0] == '-' ? words + 1 : words, ++s->index);
+        if (words[0] == '-') assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
+        assignments[answer.n_assignments] = assignment;
+    }
+    answer.assignments = assignments;
+    struct plan plan;
+    plan_open(&plan);
+    plan_from_assignments(&plan, s->supervisor, &answer, whole);
+    for (guint i = 0; i < plan.events->len; i++)
+        step(s, &g_array_index(plan.events, struct supervisor_event, i));
+    plan_close(&plan);
+    for (size_t i = 0; i < answer.n_assignments; i++)
+        brood__assignment__free_unpacked(assignments[i], NULL);
+}
+
+#define WANTED(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+START_TEST(stops_come_before_starts)
+{
+    want_up(s, "old"), started(s, "old", 1);
+    g_string_truncate(s->text, 0);
+    carry_out(WANTED("new", "-old"), false);
+    expect(s, "stop old SIGTERM 5000; report old stopping; start new 1.1; report new starting");
+}
+END_TEST
+
+START_TEST(what_a_whole_answer_lacks_is_disowned)
+{
+    want_up(s, "a"), want_up(s, "b"), started(s, "a", 1), started(s, "b", 2);
+    g_string_truncate(s->text, 0);
+    carry_out(WANTED("b"), true), expect(s, "forget a; kill a");
+}
+END_TEST
+
+START_TEST(what_a_partial_answer_lacks_stays)
+{
+    want_up(s, "a"), want_up(s, "b");
+    g_string_truncate(s->text, 0);
+    carry_out(WANTED("b"), false), expect_nothing(s);
+}
+END_TEST
+
+START_TEST(another_epoch_in_a_whole_answer_replaces)
+{
+    want_up(s, "a epoch=3"), started(s, "a", 1);
+    g_string_truncate(s->text, 0);
+    carry_out(WANTED("a epoch=8"), true), expect(s, "forget a; kill a");
+    killed(s, "a", 9), expect(s, "start a 8.1; report a starting");
+}
+END_TEST
+
+START_TEST(a_successor_that_a_whole_answer_lacks_is_not_started)
+{
+    want_up(s, "a epoch=3"), started(s, "a", 1), want_up(s, "a epoch=8");
+    g_string_truncate(s->text, 0);
+    carry_out(WANTED("b"), true), expect(s, "start b 1.1; report b starting");
+    killed(s, "a", 9), expect_nothing(s);
+}
+END_TEST
+
+START_TEST(an_end_that_the_control_plane_has_let_go_is_forgotten)
+{
+    want_up(s, "job restart=temporary"), exited(s, "job", 0);
+    g_string_truncate(s->text, 0);
+    carry_out((const char *const[]){NULL}, true), expect(s, "forget job");
+}
+END_TEST
+
+START_TEST(a_registration_disowns_what_belongs_elsewhere)
+{
+    want_up(s, "a epoch=3"), want_up(s, "b epoch=4"), started(s, "a", 1), started(s, "b", 2);
+    g_string_truncate(s->text, 0);
+    Brood__LiveChild gone = BROOD__LIVE_CHILD__INIT;
+    Brood__LiveChild *kill[] = {&gone};
+    Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
+    gone.name = (char *)(uintptr_t)"a";
+    gone.epoch = 3;
+    answer.kill = kill;
+    answer.n_kill = 1;
+    struct plan plan;
+    plan_open(&plan);
+    plan_from_registration(&plan, &answer);
+    ck_assert_uint_eq(plan.events->len, 1);
+    step(s, &g_array_index(plan.events, struct supervisor_event, 0));
+    expect(s, "forget a; kill a");
+    plan_close(&plan);
+}
+END_TEST
+
+START_TEST(one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile)
+{
+    want_up(s, "a epoch=3"), started(s, "a", 1);
+    g_string_truncate(s->text, 0);
+    Brood__LiveChild older = BROOD__LIVE_CHILD__INIT;
+    Brood__LiveChild *conflict[] = {&older};
+    Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
+    older.name = (char *)(uintptr_t)"a";
+    older.epoch = 3;
+    answer.conflict = conflict;
+    answer.n_conflict = 1;
+    struct plan plan;
+    plan_open(&plan);
+    plan_from_registration(&plan, &answer);
+    ck_assert_uint_eq(plan.events->len, 1);
+    step(s, &g_array_index(plan.events, struct supervisor_event, 0));
+    expect(s, "tell a");
+    plan_close(&plan);
+    carry_out(WANTED("b"), true), expect(s, "start b 1.1; report b starting");
+    carry_out(WANTED("a epoch=9"), true);
+    expect(s, "forget a; kill a; forget b; kill b");
+}
+END_TEST
+
+START_TEST(assignments_without_a_name_are_skipped)
+{
+    Brood__Assignment nameless = BROOD__ASSIGNMENT__INIT;
+    Brood__Assignment *assignments[] = {&nameless};
+    Brood__Assignments answer = BROOD__ASSIGNMENTS__INIT;
+    answer.assignments = assignments;
+    answer.n_assignments = 1;
+    struct plan plan;
+    plan_open(&plan);
+    plan_from_assignments(&plan, s->supervisor, &answer, true);
+    ck_assert_uint_eq(plan.events->len, 0);
+    plan_close(&plan);
+}
+END_TEST
+
+Suite *suite_plan(void)
+{
+    Suite *suite = suite_create("plan");
+    TCase *plan = tcase_create("plan");
+    tcase_add_checked_fixture(plan, set_up, tear_down);
+    tcase_add_test(plan, stops_come_before_starts);
+    tcase_add_test(plan, what_a_whole_answer_lacks_is_disowned);
+    tcase_add_test(plan, what_a_partial_answer_lacks_stays);
+    tcase_add_test(plan, another_epoch_in_a_whole_answer_replaces);
+    tcase_add_test(plan, a_successor_that_a_whole_answer_lacks_is_not_started);
+    tcase_add_test(plan, an_end_that_the_control_plane_has_let_go_is_forgotten);
+    tcase_add_test(plan, a_registration_disowns_what_belongs_elsewhere);
+    tcase_add_test(plan, one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile);
+    tcase_add_test(plan, assignments_without_a_name_are_skipped);
+    suite_add_tcase(suite, plan);
+    return suite;
+}

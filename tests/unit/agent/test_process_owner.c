@@ -1,0 +1,112 @@
+#include "agent/process_owner.h"
+#include "tests/unit/agent/suites.h"
+#include <glib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static const struct belonging web = {.cgroup = "/sys/fs/cgroup/unified/sub/brood-7",
+                                     .name = "web",
+                                     .epoch = 812,
+                                     .incarnation = 2,
+                                     .fenced = true};
+
+static const struct {
+    const char *path;
+    bool inside;
+} paths[] = {
+    {"/sub/brood-7/fenced/web.812.2", true},
+    {"/sub/brood-7/fenced/web.812.2/inner/most", true},
+    {"/brood-7/fenced/web.812.2", true}, /* as seen in a namespace of cgroups */
+    {"/fenced/web.812.2", true},
+    {"/sub/brood-7/fenced/web.812.21", false},
+    {"/sub/brood-7/fenced/web.812.1", false},
+    {"/sub/brood-7/fenced/aweb.812.2", false},
+    {"/sub/brood-7/web.812.2", false},
+    {"/other/brood-7/fenced/web.812.2", false},
+    {"/sub/brood-8/fenced/web.812.2", false},
+    {"/sub/brood-7", false},
+    {"/", false},
+};
+
+START_TEST(a_cgroup_is_that_of_one_start_of_one_child)
+{
+    ck_assert_msg(belonging_has_cgroup(&web, paths[_i].path) == paths[_i].inside, "%s",
+                  paths[_i].path);
+    struct belonging held = web;
+    held.fenced = false;
+    ck_assert(belonging_has_cgroup(&held, "/sub/brood-7/web.812.2"));
+}
+END_TEST
+
+START_TEST(its_directory_is_where_the_warden_makes_it)
+{
+    g_autofree char *directory = belonging_cgroup(&web);
+    ck_assert_str_eq(directory, "/sys/fs/cgroup/unified/sub/brood-7/fenced/web.812.2");
+}
+END_TEST
+
+/* One that has begun a session of its own is known by who has started it. */
+static bool has_a_leader(const struct belonging *weak)
+{
+    pid_t other = fork();
+    if (other == 0) _exit(setsid() > 0 && belonging_has(weak, getpid()) ? 0 : 1);
+    int status = 1;
+    return other > 0 && waitpid(other, &status, 0) == other && status == 0;
+}
+
+/* In a session of its own: the one that the tests run in may have been begun outside of their
+ * namespace of processes, and getsid then says 0. */
+static int ask_within_a_session(void)
+{
+    if (setsid() < 0) return 1;
+    struct belonging weak = web;
+    weak.cgroup = NULL;
+    weak.pid = getpid();
+    pid_t member = fork();
+    if (member == 0) _exit(belonging_has(&weak, getpid()) ? 0 : 1);
+    g_autoptr(GArray) pids = belonging_pids(&weak);
+    bool found = false;
+    for (guint i = 0; i < pids->len; i++)
+        found = found || g_array_index(pids, pid_t, i) == getpid();
+    if (!found || !has_a_leader(&weak)) return 1;
+    int status = 1;
+    return member > 0 && waitpid(member, &status, 0) == member && status == 0 ? 0 : 1;
+}
+
+START_TEST(without_cgroups_it_is_the_session_that_counts)
+{
+    struct belonging weak = web;
+    weak.cgroup = NULL;
+    weak.pid = getpid();
+    ck_assert(belonging_has(&weak, getpid()));
+    ck_assert(!belonging_has(&weak, getppid()));
+    ck_assert(!belonging_has(&weak, 0));
+    weak.pid = 0;
+    ck_assert(!belonging_has(&weak, getpid()));
+    ck_assert(!belonging_has(&web, getpid()));
+    ck_assert_ptr_null(belonging_cgroup(&weak));
+}
+END_TEST
+
+START_TEST(without_cgroups_all_of_its_session_are_its_own)
+{
+    pid_t leader = fork();
+    if (leader == 0) _exit(ask_within_a_session());
+    int status = 1;
+    ck_assert_int_eq(waitpid(leader, &status, 0), leader);
+    ck_assert_int_eq(status, 0);
+}
+END_TEST
+
+Suite *suite_belonging(void)
+{
+    Suite *suite = suite_create("belonging");
+    TCase *tests = tcase_create("belonging");
+    tcase_add_loop_test(tests, a_cgroup_is_that_of_one_start_of_one_child, 0,
+                        (int)G_N_ELEMENTS(paths));
+    tcase_add_test(tests, its_directory_is_where_the_warden_makes_it);
+    tcase_add_test(tests, without_cgroups_it_is_the_session_that_counts);
+    tcase_add_test(tests, without_cgroups_all_of_its_session_are_its_own);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
