@@ -23,7 +23,7 @@
 
 /* ---------------------------------------------------------------- what the servers say */
 
-static void feed_plan(struct agent *agent, const struct plan *plan)
+static void feed_plan(struct agent *agent, const struct assignment_events *plan)
 {
     for (guint i = 0; i < plan->events->len; i++)
         agent_feed(agent, &g_array_index(plan->events, struct supervisor_event, i));
@@ -32,11 +32,11 @@ static void feed_plan(struct agent *agent, const struct plan *plan)
 static void on_registered(const Brood__AgentRegistered *answer, void *data)
 {
     struct agent *agent = data;
-    struct plan plan;
-    plan_open(&plan);
-    plan_from_registration(&plan, answer);
+    struct assignment_events plan;
+    assignment_events_open(&plan);
+    assignment_events_from_registration(&plan, answer);
     feed_plan(agent, &plan);
-    plan_close(&plan);
+    assignment_events_close(&plan);
     agent_report_all(agent);
     for (size_t i = 0; i < answer->n_kill; i++) {
         const Brood__LiveChild *killed = answer->kill[i];
@@ -49,11 +49,11 @@ static void on_registered(const Brood__AgentRegistered *answer, void *data)
 static void on_assignments(const Brood__Assignments *answer, bool whole, void *data)
 {
     struct agent *agent = data;
-    struct plan plan;
-    plan_open(&plan);
-    plan_from_assignments(&plan, agent->supervisor, answer, whole);
+    struct assignment_events plan;
+    assignment_events_open(&plan);
+    assignment_events_from_assignments(&plan, agent->supervisor, answer, whole);
     feed_plan(agent, &plan);
-    plan_close(&plan);
+    assignment_events_close(&plan);
 }
 
 /* The settings go to the disk when they change; the end itself only when the warden dies. */

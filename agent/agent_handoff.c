@@ -8,7 +8,7 @@
 #define READ_STEP_LATE_MS 1000 /* once it has taken too long */
 #define GIVE_WITHIN_MS 5000    /* of a spec that gives no time of its own */
 
-struct errand {
+struct handoff_request {
     struct agent *agent;
     char *name;
     uint64_t epoch;
@@ -24,49 +24,53 @@ struct errand {
     uint64_t within_ms;
 };
 
-static void errand_free(void *data)
+static void handoff_request_free(void *data)
 {
-    struct errand *errand = data;
-    if (errand->call != NULL) channel_cancel(errand->call);
-    g_free(errand->name);
-    g_free(errand);
+    struct handoff_request *handoff_request = data;
+    if (handoff_request->call != NULL) channel_cancel(handoff_request->call);
+    g_free(handoff_request->name);
+    g_free(handoff_request);
 }
 
-static struct errand *errand_new(struct agent *agent, const struct supervisor_effect *effect,
-                                 bool gives, uint64_t index)
+static struct handoff_request *handoff_request_new(struct agent *agent,
+                                                   const struct supervisor_effect *effect,
+                                                   bool gives, uint64_t index)
 {
-    struct errand *errand = g_new0(struct errand, 1);
-    *errand = (struct errand){.agent = agent,
-                              .name = g_strdup(effect->name),
-                              .epoch = effect->epoch,
-                              .incarnation = effect->incarnation,
-                              .index = index,
-                              .gives = gives,
-                              .look_ms = UINT64_MAX};
-    g_ptr_array_add(agent->errands, errand);
-    return errand;
+    struct handoff_request *handoff_request = g_new0(struct handoff_request, 1);
+    *handoff_request = (struct handoff_request){.agent = agent,
+                                                .name = g_strdup(effect->name),
+                                                .epoch = effect->epoch,
+                                                .incarnation = effect->incarnation,
+                                                .index = index,
+                                                .gives = gives,
+                                                .look_ms = UINT64_MAX};
+    g_ptr_array_add(agent->handoff_requests, handoff_request);
+    return handoff_request;
 }
 
 static void wake_again(struct agent *agent)
 {
     uint64_t due_ms = UINT64_MAX;
-    for (guint i = 0; i < agent->errands->len; i++)
-        due_ms = MIN(due_ms, ((struct errand *)agent->errands->pdata[i])->look_ms);
-    deadline_set(&agent->errands_look, due_ms);
+    for (guint i = 0; i < agent->handoff_requests->len; i++)
+        due_ms =
+            MIN(due_ms, ((struct handoff_request *)agent->handoff_requests->pdata[i])->look_ms);
+    deadline_set(&agent->handoff_requests_look, due_ms);
 }
 
 /* What to do about it is decided in the loop, not while effects are being carried out. */
-static void begun(struct errand *errand, struct channel_call *call, enum channel_outcome refusal)
+static void begun(struct handoff_request *handoff_request, struct channel_call *call,
+                  enum channel_outcome refusal)
 {
-    errand->call = call;
-    errand->begun = call != NULL ? CHANNEL_DONE : refusal;
-    if (call == NULL) errand->look_ms = clock_boot_ms();
-    wake_again(errand->agent);
+    handoff_request->call = call;
+    handoff_request->begun = call != NULL ? CHANNEL_DONE : refusal;
+    if (call == NULL) handoff_request->look_ms = clock_boot_ms();
+    wake_again(handoff_request->agent);
 }
 
-static char *outcome_sentence(const struct errand *errand, enum channel_outcome outcome)
+static char *outcome_sentence(const struct handoff_request *handoff_request,
+                              enum channel_outcome outcome)
 {
-    const char *does = errand->gives ? "read" : "answer";
+    const char *does = handoff_request->gives ? "read" : "answer";
     switch (outcome) {
     case CHANNEL_DONE: break;
     case CHANNEL_TIMEOUT: return g_strdup_printf("it did not %s in time", does);
@@ -83,74 +87,75 @@ static char *outcome_sentence(const struct errand *errand, enum channel_outcome 
 
 static const char *const answers[] = {"restart", "resume", "ignore", NULL};
 
-static void feed_answer(struct errand *errand, Brood__HandoffAnswer__Kind kind, char *state,
-                        char *reason)
+static void feed_answer(struct handoff_request *handoff_request, Brood__HandoffAnswer__Kind kind,
+                        char *state, char *reason)
 {
     Brood__HandoffAnswer answer = BROOD__HANDOFF_ANSWER__INIT;
-    answer.index = errand->index;
+    answer.index = handoff_request->index;
     answer.kind = kind;
     answer.state = state;
     answer.reason = reason;
-    errand->over = true;
-    log_info("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s", errand->name,
-             errand->epoch, (int)kind, state != NULL ? strlen(state) : 0,
-             reason != NULL ? reason : "");
-    agent_feed(errand->agent,
-               &(struct supervisor_event){.kind = errand->conflicts ? EVENT_CONFLICT_ANSWERED
-                                                                    : EVENT_HANDOFF_ANSWERED,
-                                          .name = errand->name,
-                                          .epoch = errand->epoch,
-                                          .incarnation = errand->incarnation,
+    handoff_request->over = true;
+    log_info("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s",
+             handoff_request->name, handoff_request->epoch, (int)kind,
+             state != NULL ? strlen(state) : 0, reason != NULL ? reason : "");
+    agent_feed(handoff_request->agent,
+               &(struct supervisor_event){.kind = handoff_request->conflicts
+                                                      ? EVENT_CONFLICT_ANSWERED
+                                                      : EVENT_HANDOFF_ANSWERED,
+                                          .name = handoff_request->name,
+                                          .epoch = handoff_request->epoch,
+                                          .incarnation = handoff_request->incarnation,
                                           .answer = &answer});
 }
 
-static void answer_nothing(struct errand *errand, enum channel_outcome outcome)
+static void answer_nothing(struct handoff_request *handoff_request, enum channel_outcome outcome)
 {
-    g_autofree char *reason = outcome_sentence(errand, outcome);
-    feed_answer(errand, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL, reason);
+    g_autofree char *reason = outcome_sentence(handoff_request, outcome);
+    feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL, reason);
 }
 
-static void take_answer(struct errand *errand, const struct channel_line *line)
+static void take_answer(struct handoff_request *handoff_request, const struct channel_line *line)
 {
     if (strcmp(line->type, "restart") == 0) {
-        feed_answer(errand, BROOD__HANDOFF_ANSWER__KIND__RESTART, NULL, NULL);
+        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__RESTART, NULL, NULL);
     } else if (strcmp(line->type, "ignore") == 0) {
-        feed_answer(errand, BROOD__HANDOFF_ANSWER__KIND__IGNORE, NULL, NULL);
+        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__IGNORE, NULL, NULL);
     } else if (line->state.size > 0) {
         g_autofree char *state = g_strndup(line->state.text, line->state.size);
-        feed_answer(errand, BROOD__HANDOFF_ANSWER__KIND__RESUME, state, NULL);
+        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__RESUME, state, NULL);
     } else {
-        feed_answer(errand, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL,
+        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL,
                     (char *)"its answer 'resume' has no state");
     }
 }
 
 static void on_answer(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
-    struct errand *errand = data;
-    errand->call = NULL;
-    errand->look_ms = clock_boot_ms(); /* to be freed */
-    if (outcome == CHANNEL_DONE) take_answer(errand, line);
-    else answer_nothing(errand, outcome);
-    wake_again(errand->agent);
+    struct handoff_request *handoff_request = data;
+    handoff_request->call = NULL;
+    handoff_request->look_ms = clock_boot_ms(); /* to be freed */
+    if (outcome == CHANNEL_DONE) take_answer(handoff_request, line);
+    else answer_nothing(handoff_request, outcome);
+    wake_again(handoff_request->agent);
 }
 
 static void ask(struct agent *agent, const struct supervisor_effect *effect, const char *type,
                 uint64_t index, int64_t within_ms)
 {
-    struct errand *errand = errand_new(agent, effect, false, index);
+    struct handoff_request *handoff_request = handoff_request_new(agent, effect, false, index);
     enum channel_outcome refusal;
     struct channel_order order = {.name = effect->name,
                                   .epoch = effect->epoch,
                                   .type = type,
                                   .timeout_ms = (uint64_t)MAX(1, within_ms),
                                   .done = on_answer,
-                                  .data = errand};
-    errand->conflicts = index == 0;
+                                  .data = handoff_request};
+    handoff_request->conflicts = index == 0;
     log_info("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, type, effect->name, effect->epoch,
              order.timeout_ms);
     struct channel_call *call = channel_ask(agent->channels, &order, answers, &refusal);
-    begun(errand, call, refusal);
+    begun(handoff_request, call, refusal);
 }
 
 void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect)
@@ -167,147 +172,152 @@ void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *eff
 
 /* ---------------------------------------------------------------- giving */
 
-static void feed_given(struct errand *errand, const char *trouble)
+static void feed_given(struct handoff_request *handoff_request, const char *trouble)
 {
-    log_info("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", errand->name, errand->epoch,
-             trouble != NULL ? trouble : "");
-    agent_feed(errand->agent, &(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
-                                                         .name = errand->name,
-                                                         .epoch = errand->epoch,
-                                                         .incarnation = errand->incarnation,
-                                                         .handoff_state_index = errand->index,
-                                                         .trouble = trouble});
+    log_info("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", handoff_request->name,
+             handoff_request->epoch, trouble != NULL ? trouble : "");
+    agent_feed(handoff_request->agent,
+               &(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
+                                          .name = handoff_request->name,
+                                          .epoch = handoff_request->epoch,
+                                          .incarnation = handoff_request->incarnation,
+                                          .handoff_state_index = handoff_request->index,
+                                          .trouble = trouble});
 }
 
 static void on_written(enum channel_outcome outcome, const struct channel_line *line, void *data);
 
-static void send_state(struct errand *errand)
+static void send_state(struct handoff_request *handoff_request)
 {
     const Brood__Assignment *assignment =
-        supervisor_assignment(errand->agent->supervisor, errand->name);
+        supervisor_assignment(handoff_request->agent->supervisor, handoff_request->name);
     const Brood__HandoffState *waiting = assignment != NULL ? assignment->handoff_state : NULL;
-    if (waiting == NULL || waiting->text == NULL || waiting->index != errand->index) {
-        errand->over = true;
+    if (waiting == NULL || waiting->text == NULL || waiting->index != handoff_request->index) {
+        handoff_request->over = true;
         return;
     }
     enum channel_outcome refusal;
-    struct channel_order order = {.name = errand->name,
-                                  .epoch = errand->epoch,
+    struct channel_order order = {.name = handoff_request->name,
+                                  .epoch = handoff_request->epoch,
                                   .type = waiting->conflict ? "resolve_conflict" : "end_handoff",
                                   .key = "state",
                                   .value = {waiting->text, strlen(waiting->text)},
-                                  .timeout_ms = errand->within_ms,
+                                  .timeout_ms = handoff_request->within_ms,
                                   .done = on_written,
-                                  .data = errand};
-    struct channel_call *call = channel_send(errand->agent->channels, &order, &refusal);
-    begun(errand, call, refusal);
+                                  .data = handoff_request};
+    struct channel_call *call = channel_send(handoff_request->agent->channels, &order, &refusal);
+    begun(handoff_request, call, refusal);
 }
 
 /* Said once; one that reads late is given its state late. */
-static void say_trouble(struct errand *errand, enum channel_outcome outcome)
+static void say_trouble(struct handoff_request *handoff_request, enum channel_outcome outcome)
 {
-    if (errand->limit_ms == 0) return;
-    g_autofree char *trouble = outcome_sentence(errand, outcome);
-    errand->limit_ms = 0;
-    feed_given(errand, trouble);
+    if (handoff_request->limit_ms == 0) return;
+    g_autofree char *trouble = outcome_sentence(handoff_request, outcome);
+    handoff_request->limit_ms = 0;
+    feed_given(handoff_request, trouble);
 }
 
-static void not_written(struct errand *errand, enum channel_outcome outcome)
+static void not_written(struct handoff_request *handoff_request, enum channel_outcome outcome)
 {
-    say_trouble(errand, outcome);
-    errand->over = outcome != CHANNEL_TIMEOUT && outcome != CHANNEL_BUSY;
-    errand->begun = CHANNEL_BUSY; /* to be sent again */
-    errand->look_ms = clock_boot_ms() + (errand->over ? 0 : READ_STEP_LATE_MS);
+    say_trouble(handoff_request, outcome);
+    handoff_request->over = outcome != CHANNEL_TIMEOUT && outcome != CHANNEL_BUSY;
+    handoff_request->begun = CHANNEL_BUSY; /* to be sent again */
+    handoff_request->look_ms = clock_boot_ms() + (handoff_request->over ? 0 : READ_STEP_LATE_MS);
 }
 
 static void on_written(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
-    struct errand *errand = data;
+    struct handoff_request *handoff_request = data;
     (void)line;
-    errand->call = NULL;
-    errand->look_ms = clock_boot_ms();
-    if (outcome != CHANNEL_DONE) not_written(errand, outcome);
-    wake_again(errand->agent);
+    handoff_request->call = NULL;
+    handoff_request->look_ms = clock_boot_ms();
+    if (outcome != CHANNEL_DONE) not_written(handoff_request, outcome);
+    wake_again(handoff_request->agent);
 }
 
 /* What is in the socket but was not read dies with the process: so it does not count as given. */
-static void look_whether_read(struct errand *errand, uint64_t now_ms)
+static void look_whether_read(struct handoff_request *handoff_request, uint64_t now_ms)
 {
     enum channel_unread unread =
-        channel_unread(errand->agent->channels, errand->name, errand->epoch, errand->incarnation);
+        channel_unread(handoff_request->agent->channels, handoff_request->name,
+                       handoff_request->epoch, handoff_request->incarnation);
     if (unread == CHANNEL_UNREAD_NONE) {
-        errand->over = true;
-        feed_given(errand, NULL);
+        handoff_request->over = true;
+        feed_given(handoff_request, NULL);
     } else if (unread == CHANNEL_UNREAD_GONE) {
-        errand->over = true; /* its next process is given the state */
-    } else if (now_ms < errand->limit_ms) {
-        errand->look_ms = now_ms + READ_STEP_MS;
+        handoff_request->over = true; /* its next process is given the state */
+    } else if (now_ms < handoff_request->limit_ms) {
+        handoff_request->look_ms = now_ms + READ_STEP_MS;
     } else {
-        say_trouble(errand, CHANNEL_TIMEOUT);
-        errand->look_ms = now_ms + READ_STEP_LATE_MS;
+        say_trouble(handoff_request, CHANNEL_TIMEOUT);
+        handoff_request->look_ms = now_ms + READ_STEP_LATE_MS;
     }
 }
 
 /* It could not be sent: said, and tried again while the process lives. */
-static void look_whether_sent(struct errand *errand)
+static void look_whether_sent(struct handoff_request *handoff_request)
 {
-    bool again = errand->limit_ms == 0;
-    if (channel_unread(errand->agent->channels, errand->name, errand->epoch, errand->incarnation) ==
-            CHANNEL_UNREAD_GONE &&
+    bool again = handoff_request->limit_ms == 0;
+    if (channel_unread(handoff_request->agent->channels, handoff_request->name,
+                       handoff_request->epoch,
+                       handoff_request->incarnation) == CHANNEL_UNREAD_GONE &&
         again) {
-        errand->over = true;
+        handoff_request->over = true;
     } else if (again) {
-        send_state(errand);
-        if (errand->call == NULL) errand->look_ms = clock_boot_ms() + READ_STEP_LATE_MS;
+        send_state(handoff_request);
+        if (handoff_request->call == NULL)
+            handoff_request->look_ms = clock_boot_ms() + READ_STEP_LATE_MS;
     } else {
-        not_written(errand, errand->begun);
+        not_written(handoff_request, handoff_request->begun);
     }
 }
 
 void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect)
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
-    struct errand *errand = errand_new(agent, effect, true, assignment->handoff_state->index);
+    struct handoff_request *handoff_request =
+        handoff_request_new(agent, effect, true, assignment->handoff_state->index);
     int64_t within_ms = assignment->spec->handoff_timeout_ms;
-    errand->within_ms = within_ms > 0 ? (uint64_t)within_ms : GIVE_WITHIN_MS;
-    errand->limit_ms = clock_boot_ms() + errand->within_ms;
-    send_state(errand);
+    handoff_request->within_ms = within_ms > 0 ? (uint64_t)within_ms : GIVE_WITHIN_MS;
+    handoff_request->limit_ms = clock_boot_ms() + handoff_request->within_ms;
+    send_state(handoff_request);
 }
 
 /* ---------------------------------------------------------------- all of them */
 
-static void look_at(struct errand *errand, uint64_t now_ms)
+static void look_at(struct handoff_request *handoff_request, uint64_t now_ms)
 {
-    errand->look_ms = UINT64_MAX;
-    if (errand->over || errand->call != NULL) return;
-    if (errand->begun != CHANNEL_DONE)
-        if (errand->gives) look_whether_sent(errand);
-        else answer_nothing(errand, errand->begun);
-    else if (errand->gives) look_whether_read(errand, now_ms);
+    handoff_request->look_ms = UINT64_MAX;
+    if (handoff_request->over || handoff_request->call != NULL) return;
+    if (handoff_request->begun != CHANNEL_DONE)
+        if (handoff_request->gives) look_whether_sent(handoff_request);
+        else answer_nothing(handoff_request, handoff_request->begun);
+    else if (handoff_request->gives) look_whether_read(handoff_request, now_ms);
 }
 
 void agent_handoff_look(void *data)
 {
     struct agent *agent = data;
     uint64_t now_ms = clock_boot_ms();
-    for (guint i = 0; i < agent->errands->len; i++) { /* it may grow on the way */
-        struct errand *errand = agent->errands->pdata[i];
-        if (errand->look_ms <= now_ms) look_at(errand, now_ms);
+    for (guint i = 0; i < agent->handoff_requests->len; i++) { /* it may grow on the way */
+        struct handoff_request *handoff_request = agent->handoff_requests->pdata[i];
+        if (handoff_request->look_ms <= now_ms) look_at(handoff_request, now_ms);
     }
-    for (guint i = agent->errands->len; i > 0; i--)
-        if (((struct errand *)agent->errands->pdata[i - 1])->over)
-            g_ptr_array_remove_index(agent->errands, i - 1);
+    for (guint i = agent->handoff_requests->len; i > 0; i--)
+        if (((struct handoff_request *)agent->handoff_requests->pdata[i - 1])->over)
+            g_ptr_array_remove_index(agent->handoff_requests, i - 1);
     wake_again(agent);
 }
 
 void agent_handoff_open(struct agent *agent)
 {
-    agent->errands = g_ptr_array_new_with_free_func(errand_free);
-    deadline_open(&agent->errands_look, &agent->loop, agent_handoff_look, agent);
+    agent->handoff_requests = g_ptr_array_new_with_free_func(handoff_request_free);
+    deadline_open(&agent->handoff_requests_look, &agent->loop, agent_handoff_look, agent);
 }
 
 void agent_handoff_close(struct agent *agent)
 {
-    g_clear_pointer(&agent->errands, g_ptr_array_unref);
-    deadline_close(&agent->errands_look);
+    g_clear_pointer(&agent->handoff_requests, g_ptr_array_unref);
+    deadline_close(&agent->handoff_requests_look);
 }

@@ -33,8 +33,8 @@ struct agent {
     struct child_checks *checks;
     struct logs *logs;
     struct channels *channels;
-    GPtrArray *errands;           /* of agent_handoff.c */
-    struct deadline errands_look; /* at one of these */
+    GPtrArray *handoff_requests;           /* of agent_handoff.c */
+    struct deadline handoff_requests_look; /* at one of these */
     struct agent_http *http;
     struct session *session;
     struct warden_link *link;

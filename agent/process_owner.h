@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct belonging {
+struct process_owner {
     const char *cgroup; /* where the children's cgroups are made; NULL: there are none */
     const char *name;
     uint64_t epoch;
@@ -18,13 +18,13 @@ struct belonging {
 };
 
 /* Is `pid` a process of this very start of the child? False when it is gone already. */
-bool belonging_has(const struct belonging *belonging, pid_t pid);
+bool process_owner_has(const struct process_owner *process_owner, pid_t pid);
 /* All processes of it that can be found now: pid_t, for g_array_unref. Without cgroups those that
  * have begun a session of their own are left out. */
-GArray *belonging_pids(const struct belonging *belonging);
+GArray *process_owner_pids(const struct process_owner *process_owner);
 /* Is `path` (of a line "0::PATH" of /proc/PID/cgroup) its cgroup, or inside of that? */
-bool belonging_has_cgroup(const struct belonging *belonging, const char *path);
+bool process_owner_has_cgroup(const struct process_owner *process_owner, const char *path);
 /* The directory of its cgroup, newly allocated; NULL where there are none. */
-char *belonging_cgroup(const struct belonging *belonging);
+char *process_owner_cgroup(const struct process_owner *process_owner);
 
 #endif

@@ -291,7 +291,7 @@ static bool is_worth_another_try(const struct question *question, const struct a
 }
 
 /* An earlier try may have been done, though the last one was refused, or found no server. */
-static void heed_earlier_try(const struct question *question, struct reply *reply)
+static void on_earlier_try(const struct question *question, struct reply *reply)
 {
     if (reply->error == NULL || strcmp(question->method, "GET") == 0) return;
     g_autofree char *error = g_steal_pointer(&reply->error);
@@ -315,7 +315,7 @@ static bool try_in_turn(struct api *api, const struct question *question, struct
     for (;;) {
         api_try(api, question, attempt, reply);
         if (is_unknown(attempt, reply)) perhaps_done = true; /* and it says so itself */
-        else if (perhaps_done) heed_earlier_try(question, reply);
+        else if (perhaps_done) on_earlier_try(question, reply);
         if (!is_worth_another_try(question, attempt, reply)) {
             endpoints_answered(api->endpoints);
             return perhaps_done;

@@ -13,7 +13,7 @@ static const GOptionEntry options[] = {{"data-dir", 0, 0, G_OPTION_ARG_FILENAME,
                                         "Digest the state at this index of the log (its end)", "N"},
                                        {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
 
-static void print(const struct raft_check *check)
+static void print(const struct raft_inspect *check)
 {
     printf("server    %" PRIu64 " at %s\n", check->id, check->address);
     printf("term      %" PRIu64 "\n", check->term);
@@ -40,12 +40,12 @@ int server_check_command(int argc, char **argv)
         .options = options,
         .plain = true};
     g_autoptr(GError) error = NULL;
-    struct raft_check check;
+    struct raft_inspect check;
     int exit_code;
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is missing");
     if (up_to < 0) return command_fail(EXIT_USAGE, "--index must be 1 or more");
-    if (!raft_check_directory(data_dir, (uint64_t)up_to, &check, &error))
+    if (!raft_inspect_directory(data_dir, (uint64_t)up_to, &check, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     print(&check);
     return EXIT_DONE;

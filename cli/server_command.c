@@ -111,22 +111,23 @@ static void removed(void *server)
     server_end_removed(server);
 }
 
-static struct departure *open_departure(struct server *server, struct join *join, GError **error)
+static struct removal_watch *open_removal_watch(struct server *server, struct join *join,
+                                                GError **error)
 {
     g_auto(GStrv) addresses = join_other_addresses(join);
     g_autofree char *cluster_id = join_cluster_id(join);
     g_autofree char *cluster_name = join_cluster_name(join);
-    struct departure_options departure_options = {.id = own_id,
-                                                  .operations = server_operations(server),
-                                                  .addresses = addresses,
-                                                  .version = PACKAGE_VERSION,
-                                                  .cluster_id = cluster_id,
-                                                  .cluster_name = cluster_name,
-                                                  .servers = join_note_servers,
-                                                  .servers_data = join,
-                                                  .removed = removed,
-                                                  .data = server};
-    return departure_open(&departure_options, error);
+    struct removal_watch_options removal_watch_options = {.id = own_id,
+                                                          .operations = server_operations(server),
+                                                          .addresses = addresses,
+                                                          .version = PACKAGE_VERSION,
+                                                          .cluster_id = cluster_id,
+                                                          .cluster_name = cluster_name,
+                                                          .servers = join_note_servers,
+                                                          .servers_data = join,
+                                                          .removed = removed,
+                                                          .data = server};
+    return removal_watch_open(&removal_watch_options, error);
 }
 
 /* What follows from one run of the server. */
@@ -139,7 +140,7 @@ static void explain(void *server, const char *why)
 
 static struct peer_options peer_options(void)
 {
-    return (struct peer_options){.id = rejoin_is_pending(config.data_dir) ? 0 : own_id,
+    return (struct peer_options){.id = readmission_is_pending(config.data_dir) ? 0 : own_id,
                                  .secret_file = config.peer_secret_file,
                                  .certificate_file = config.tls_cert,
                                  .key_file = config.tls_key,
@@ -158,23 +159,23 @@ static bool check_credentials(void)
 }
 
 /* Its files are damaged: it waits to be taken in as a new server. */
-static int rejoin(struct server *server, struct join *join, const char *damage, GError **error)
+static int readmission(struct server *server, struct join *join, const char *damage, GError **error)
 {
     const struct peer_options peers = peer_options();
-    struct rejoin_options rejoin_options = {.data_dir = config.data_dir,
-                                            .id = own_id,
-                                            .raft = config.raft,
-                                            .http = config.advertise_http,
-                                            .peers = &peers,
-                                            .damage = damage,
-                                            .explain = explain,
-                                            .data = server};
+    struct readmission_options readmission_options = {.data_dir = config.data_dir,
+                                                      .id = own_id,
+                                                      .raft = config.raft,
+                                                      .http = config.advertise_http,
+                                                      .peers = &peers,
+                                                      .damage = damage,
+                                                      .explain = explain,
+                                                      .data = server};
     server_explain(server, damage);
-    switch (rejoin_wait(join, &rejoin_options, error)) {
-    case REJOIN_DONE: return SERVE_AGAIN;
-    case REJOIN_STOPPED: return EXIT_DONE;
-    case REJOIN_REMOVED: return SERVER_EXIT_REMOVED;
-    case REJOIN_FAILED: break;
+    switch (readmission_wait(join, &readmission_options, error)) {
+    case READMISSION_DONE: return SERVE_AGAIN;
+    case READMISSION_STOPPED: return EXIT_DONE;
+    case READMISSION_REMOVED: return SERVER_EXIT_REMOVED;
+    case READMISSION_FAILED: break;
     }
     return EXIT_FAILED;
 }
@@ -198,7 +199,7 @@ static bool start(struct server *server, struct join *join, int *exit_code, GErr
     if (!server_start(server, first, count, cluster, error)) {
         if (server_is_damage(*error)) {
             damage = g_steal_pointer(error);
-            *exit_code = rejoin(server, join, damage->message, error);
+            *exit_code = readmission(server, join, damage->message, error);
         }
         return false;
     }
@@ -226,9 +227,9 @@ static int serve(const struct server_options *server_options)
     bool moved = false;
     struct join *join = NULL;
     struct http_server *http = NULL;
-    struct departure *departure = NULL;
+    struct removal_watch *removal_watch = NULL;
     struct server *server = server_open(server_options, &error);
-    if (server != NULL && rejoin_finish(config.data_dir, &moved, &error) && !moved)
+    if (server != NULL && readmission_finish(config.data_dir, &moved, &error) && !moved)
         join = open_join(&error);
     if (moved) exit_code = SERVE_AGAIN;
     if (join != NULL) http = open_http(server, join, &error);
@@ -236,11 +237,11 @@ static int serve(const struct server_options *server_options)
      * /readyz. */
     if (http != NULL) brood_notify("READY=1\nSTATUS=waits for its cluster");
     if (http != NULL && start(server, join, &exit_code, &error))
-        departure = open_departure(server, join, &error);
-    if (departure != NULL) exit_code = server_run(server);
+        removal_watch = open_removal_watch(server, join, &error);
+    if (removal_watch != NULL) exit_code = server_run(server);
     if (exit_code != SERVE_AGAIN) brood_notify("STOPPING=1");
     if (error != NULL) command_fail(EXIT_FAILED, "%s", error->message);
-    departure_close(departure);
+    removal_watch_close(removal_watch);
     http_server_close(http);
     server_close(server);
     http_server_free(http);

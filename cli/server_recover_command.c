@@ -75,11 +75,11 @@ static int recover(const struct raft_files *found)
     }
     /* The log last: until that is done the server does not start. */
     bool moved = option_raft != NULL || option_http != NULL;
-    if (moved && !join_document_readdress(option_data_dir, option_raft, option_http, &error))
+    if (moved && !identity_file_readdress(option_data_dir, option_raft, option_http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     /* The state may not know this server yet: it is a restored one, whose restore was interrupted.
      */
-    g_autofree char *http = join_document_http(option_data_dir);
+    g_autofree char *http = identity_file_http(option_data_dir);
     if (!raft_node_recover(option_data_dir, option_raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     printf(

@@ -52,7 +52,7 @@ static bool make_server(const struct snapshot_file_contents *contents, GError **
                                         .http = option_http,
                                         .records = contents->records,
                                         .size = contents->size};
-    return join_document_begin(&join, error) && raft_node_restore(option_data_dir, &restore, error);
+    return identity_file_begin(&join, error) && raft_node_restore(option_data_dir, &restore, error);
 }
 
 static bool restore_locked(const struct snapshot_file_contents *contents, GError **error)

@@ -127,7 +127,7 @@ static void name_cluster(struct leader_loop *loop)
 
 /* -------------------------------------------------------------------- hooks */
 
-static bool grant_at_election(const struct node *node, void *data)
+static bool grant_at_election(const struct node_record *node, void *data)
 {
     struct leader_loop *loop = data;
     if (node->state == BROOD__NODE_STATE__NODE_READY ||
@@ -182,7 +182,7 @@ static void on_event(void *data, const struct event *event)
     g_message("node %s: %s%s%s", event->name, event->type, event->reason != NULL ? ": " : "",
               event->reason != NULL ? event->reason : "");
     const struct state *state = operations_state(loop->operations);
-    const struct node *node = state_node(state, event->name);
+    const struct node_record *node = state_node(state, event->name);
     struct leases *leases = operations_leases(loop->operations);
     struct cluster_settings settings = state_settings(state);
     operations_write_lock(loop->operations);
@@ -198,7 +198,7 @@ static void on_event(void *data, const struct event *event)
     operations_write_unlock(loop->operations);
 }
 
-static bool grant_if_unknown(const struct node *node, void *data)
+static bool grant_if_unknown(const struct node_record *node, void *data)
 {
     struct leader_loop *loop = data;
     if (leases_end_ms(operations_leases(loop->operations), node->name, node->session) != 0)

@@ -195,12 +195,12 @@ int64_t operations_lease_remaining_ms(struct operations *operations, const char 
 }
 
 const struct agent_trouble *operations_agent_trouble(struct operations *operations,
-                                                     const struct node *node)
+                                                     const struct node_record *node)
 {
     return leases_trouble(operations->leases, node->name, node->session);
 }
 
-bool operations_may_have_heard(struct operations *operations, const struct node *node,
+bool operations_may_have_heard(struct operations *operations, const struct node_record *node,
                                int64_t within_ms)
 {
     bool alive = node->state == BROOD__NODE_STATE__NODE_READY ||

@@ -127,11 +127,11 @@ int64_t operations_lease_remaining_ms(struct operations *operations, const char 
 
 /* As leases_trouble. Call it with the read lock held. */
 const struct agent_trouble *operations_agent_trouble(struct operations *operations,
-                                                     const struct node *node);
+                                                     const struct node_record *node);
 
 /* As leases_may_have_heard, of now; also of a node that is alive and has no lease yet, since this
  * server has just been elected. Call it with the read lock held. */
-bool operations_may_have_heard(struct operations *operations, const struct node *node,
+bool operations_may_have_heard(struct operations *operations, const struct node_record *node,
                                int64_t within_ms);
 
 /* Calls `changed(data)` in the loop's thread after every turn of the loop in which the state, the

@@ -7,7 +7,7 @@
 static void answer_renewal(struct operations *operations, struct operation *operation)
 {
     const struct state *state = operations_state(operations);
-    const struct node *node = state_node(state, operation->node);
+    const struct node_record *node = state_node(state, operation->node);
     if (node == NULL || node->session != operation->session ||
         node->state == BROOD__NODE_STATE__NODE_LOST ||
         node->state == BROOD__NODE_STATE__NODE_LEFT) {

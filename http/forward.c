@@ -220,7 +220,7 @@ static void send_on(struct request *request, const char *leader)
                                 });
 }
 
-void forward_heed_leader(struct http_thread *thread)
+void forward_on_leader(struct http_thread *thread)
 {
     uint64_t leader_id = http_thread_status(thread)->leader_id;
 

@@ -15,7 +15,7 @@ void forward_to_leader(struct request *request);
 /* Another server leads: reads that were sent to the last one are sent anew. A leader that has lost
  * its power, or is cut off, would not answer them, and many wait for just what follows from that.
  */
-void forward_heed_leader(struct http_thread *thread);
+void forward_on_leader(struct http_thread *thread);
 /* Whether it was forwarded to this server as the leader of another term. A follower's connection to
  * a leader that is cut off keeps what was sent on it, and delivers it seconds later, when the wire
  * is whole: by then nobody waits for it, and its sender may be dead. */

@@ -112,10 +112,10 @@ static void on_wait_timer(uv_timer_t *timer)
 /* The groups of the child that an event is about; `child` keeps them. Not known where it may just
  * have left one: when it has been removed, or its spec has changed. */
 static struct waiter_groups groups_of(struct http_thread *thread, const struct event *event,
-                                      struct child **child, GPtrArray **names)
+                                      struct child_record **child, GPtrArray **names)
 {
     struct waiter_groups groups = {.known = false};
-    const struct child *found = NULL;
+    const struct child_record *found = NULL;
 
     if (!waiters_want_groups(thread->waiters) || event->topic != BROOD__EVENT__TOPIC__CHILD ||
         event->state < 0 || strcmp(event->type, "updated") == 0 ||
@@ -165,7 +165,7 @@ static void wake_cluster(struct http_thread *thread, uint64_t cluster_index, GPt
         thread->told_cluster_index = cluster_index;
         thread->told_leader = status->leader_id;
         waiters_wake_kind(thread->waiters, WAITER_CLUSTER, woken);
-        forward_heed_leader(thread);
+        forward_on_leader(thread);
     }
 }
 
@@ -179,7 +179,7 @@ static void tell_waiters(struct http_thread *thread)
         more = take_news(thread, &news);
         if (news.missed) waiters_wake_all(thread->waiters, woken);
         for (guint i = 0; i < events->len; i++) {
-            struct child *child = NULL;
+            struct child_record *child = NULL;
             g_autoptr(GPtrArray) names = NULL;
             struct waiter_groups groups = groups_of(thread, events->pdata[i], &child, &names);
             waiters_wake_event(thread->waiters, events->pdata[i], &groups, woken);

@@ -59,7 +59,7 @@ struct http_thread {
     char request_prefix[32];
     size_t request_prefix_size;
 
-    unsigned sendings; /* messages to children that are under way */
+    unsigned deliveries; /* messages to children that are under way */
 
     struct metrics metrics;
 

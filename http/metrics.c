@@ -73,7 +73,7 @@ struct tally {
     uint64_t aside;
 };
 
-static bool tally_node(const struct node *node, void *data)
+static bool tally_node(const struct node_record *node, void *data)
 {
     struct tally *tally = data;
     gpointer name = (gpointer)state_node_state_name(tally->state, node);

@@ -47,7 +47,7 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
 {
     const struct events *ring = state_events(state);
     uint64_t end = events_end_position(ring);
-    const struct child *child = NULL;
+    const struct child_record *child = NULL;
 
     if (index >= state_revision(state)) return false;
     switch (interest->kind) { /* some answers are known without looking at events */

@@ -191,7 +191,7 @@ void request_dispatch(struct request *request)
     case ROUTE_STALE:
     case ROUTE_WHOLE: reading_begin(request); break;
     case ROUTE_WRITE: writing_begin(request); break;
-    case ROUTE_SEND: sending_begin(request); break;
+    case ROUTE_SEND: delivery_begin(request); break;
     }
 }
 

@@ -143,7 +143,7 @@ static void release_child(void *child)
     child_unref(child);
 }
 
-void response_child_text(struct request *request, unsigned status, struct child *child,
+void response_child_text(struct request *request, unsigned status, struct child_record *child,
                          const char *text, size_t size)
 {
     if (request->pretty || is_known(request)) {

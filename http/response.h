@@ -12,7 +12,7 @@ void response_json(struct request *request, unsigned status, char *text, size_t 
 /* A message as JSON. */
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message);
 /* JSON text that belongs to `child`, whose reference is taken over. */
-void response_child_text(struct request *request, unsigned status, struct child *child,
+void response_child_text(struct request *request, unsigned status, struct child_record *child,
                          const char *text, size_t size);
 /* No body: 204, or 304. */
 void response_empty(struct request *request, unsigned status);

@@ -121,7 +121,7 @@ void writing_answer_fault(struct request *request, const struct apply_result *re
     size_t size = 0;
 
     if (result->child != NULL) {
-        struct node *node = children_node(request, result->child);
+        struct node_record *node = children_node(request, result->child);
         text = render_child_text(result->child, node, &size);
         if (node != NULL) node_unref(node);
         member = "child";

@@ -53,7 +53,7 @@ static bool check_message(const ProtobufCMessage *message, const struct json_pat
     return true;
 }
 
-bool message_is_whole(const ProtobufCMessage *message, struct fault *fault)
+bool message_check(const ProtobufCMessage *message, struct fault *fault)
 {
     struct json_path start = json_path_start("");
     return check_message(message, &start, fault);

@@ -10,6 +10,6 @@
 
 /* True when, in the message and all within it, each enum has a value of this version's schema and
  * each field `name` is set. Otherwise false, with FAULT_INVALID and the field. */
-bool message_is_whole(const ProtobufCMessage *message, struct fault *fault);
+bool message_check(const ProtobufCMessage *message, struct fault *fault);
 
 #endif

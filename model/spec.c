@@ -280,7 +280,7 @@ static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
         !check_restart_limit(spec->restart_limit, at, fault)) {
         return false;
     }
-    if (!spec_watch_check(spec, at, fault)) return false;
+    if (!spec_health_check(spec, at, fault)) return false;
     return check_time(spec->retain_ms, 0, "retain_ms", at, fault) &&
            check_time(spec->handoff_timeout_ms, 0, "handoff_timeout_ms", at, fault);
 }

@@ -163,7 +163,8 @@ static bool check_health(const Brood__ChildSpec *spec, const struct json_path *p
                           "http, tcp or exec", &at, fault);
 }
 
-bool spec_watch_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
+bool spec_health_check(const Brood__ChildSpec *spec, const struct json_path *at,
+                       struct fault *fault)
 {
     return (spec->ready == NULL || check_ready(spec, at, fault)) &&
            (spec->health == NULL || check_health(spec, at, fault));

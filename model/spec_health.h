@@ -9,7 +9,7 @@
 #include <stdbool.h>
 
 /* Checks `ready` and `health` of the spec at `at`. */
-bool spec_watch_check(const Brood__ChildSpec *spec, const struct json_path *at,
-                      struct fault *fault);
+bool spec_health_check(const Brood__ChildSpec *spec, const struct json_path *at,
+                       struct fault *fault);
 
 #endif

@@ -9,7 +9,7 @@
 struct chunk {
     gint references; /* of indexes; only the one that has the last may write */
     guint count;     /* never 0 */
-    struct child *items[CHUNK_MAX];
+    struct child_record *items[CHUNK_MAX];
 };
 
 struct child_index {
@@ -157,12 +157,12 @@ static void split_chunk(struct child_index *index, struct place *place)
     }
 }
 
-void child_index_put(struct child_index *index, struct child *child)
+void child_index_put(struct child_index *index, struct child_record *child)
 {
     struct place place = find(index, child->name);
     if (place.found) {
         struct chunk *chunk = own_chunk(index, place.chunk);
-        struct child *old = chunk->items[place.item];
+        struct child_record *old = chunk->items[place.item];
         chunk->items[place.item] = child;
         child_unref(old);
         return;
@@ -182,7 +182,7 @@ void child_index_remove(struct child_index *index, const char *name)
     struct place place = find(index, name);
     if (!place.found) return;
     struct chunk *chunk = own_chunk(index, place.chunk);
-    struct child *old = chunk->items[place.item];
+    struct child_record *old = chunk->items[place.item];
     chunk->count -= 1;
     memmove(chunk->items + place.item, chunk->items + place.item + 1,
             (chunk->count - place.item) * sizeof *chunk->items);

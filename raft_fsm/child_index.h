@@ -17,7 +17,7 @@ struct child_index *child_index_copy(const struct child_index *index);
 
 size_t child_index_count(const struct child_index *index);
 /* Takes the reference over; a child of the same name goes. */
-void child_index_put(struct child_index *index, struct child *child);
+void child_index_put(struct child_index *index, struct child_record *child);
 /* Nothing happens when there is none. */
 void child_index_remove(struct child_index *index, const char *name);
 /* From the first name after `after` (NULL: from the beginning), until `visit` returns false. */

@@ -44,17 +44,17 @@ bool state_index_is_lost(const struct state *state, uint64_t index)
     return index > state->era.copied_revision && index < state->era.index;
 }
 
-bool state_node_is_awaited(const struct state *state, const struct node *node)
+bool state_node_is_awaited(const struct state *state, const struct node_record *node)
 {
     return node->session <= state->era.index;
 }
 
 struct awaited {
     const struct state *state;
-    const struct node *found;
+    const struct node_record *found;
 };
 
-static bool find_awaited(const struct node *node, void *data)
+static bool find_awaited(const struct node_record *node, void *data)
 {
     struct awaited *awaited = data;
     if (state_node_is_awaited(awaited->state, node)) awaited->found = node;
@@ -64,7 +64,8 @@ static bool find_awaited(const struct node *node, void *data)
 /* What is held outlives its lease: on any node of which nothing is heard it may run. Also on one
  * that had left, which may have come back since; and a name that is made again may have run before.
  */
-static const struct node *may_be_held_by(const struct state *state, const struct child *child)
+static const struct node_record *may_be_held_by(const struct state *state,
+                                                const struct child_record *child)
 {
     struct awaited awaited = {.state = state};
     if (child->spec->partition == BROOD__PARTITION_POLICY__HOLD)
@@ -72,7 +73,7 @@ static const struct node *may_be_held_by(const struct state *state, const struct
     return awaited.found;
 }
 
-bool state_may_place(const struct state *state, const struct child *child, char *reason,
+bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
                      size_t reason_size)
 {
     if (state->era.number == 1) return true;
@@ -88,7 +89,7 @@ bool state_may_place(const struct state *state, const struct child *child, char 
                    "a process of it from before the recovery is being killed on '%s'", stray);
         return false;
     }
-    const struct node *holder = may_be_held_by(state, child);
+    const struct node_record *holder = may_be_held_by(state, child);
     if (holder == NULL) return true;
     g_snprintf(reason, reason_size,
                "it may still run on '%s', of which nothing was heard since the recovery: its "

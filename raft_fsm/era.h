@@ -28,10 +28,10 @@ Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
 /* Was this revision given out after the copy was made? What it stood for is lost. */
 bool state_index_is_lost(const struct state *state, uint64_t index);
 /* Has the node not registered since the era began? */
-bool state_node_is_awaited(const struct state *state, const struct node *node);
+bool state_node_is_awaited(const struct state *state, const struct node_record *node);
 /* May the child be started anywhere, as far as processes of before are concerned? Otherwise
  * `reason` is why not, in a sentence; NULL: it is not asked for. */
-bool state_may_place(const struct state *state, const struct child *child, char *reason,
+bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
                      size_t reason_size);
 
 #endif

@@ -33,7 +33,7 @@ void groups_free(struct groups *groups)
     g_free(groups);
 }
 
-static void add(struct groups *groups, const char *group, const struct child *child)
+static void add(struct groups *groups, const char *group, const struct child_record *child)
 {
     GTree *members = g_tree_lookup(groups->by_name, group);
     if (members == NULL) {
@@ -45,7 +45,8 @@ static void add(struct groups *groups, const char *group, const struct child *ch
     groups->members += (size_t)g_tree_nnodes(members);
 }
 
-static void remove_member(struct groups *groups, const char *group, const struct child *child)
+static void remove_member(struct groups *groups, const char *group,
+                          const struct child_record *child)
 {
     GTree *members = g_tree_lookup(groups->by_name, group);
     if (members == NULL || !g_tree_remove(members, child->name)) return;
@@ -53,9 +54,11 @@ static void remove_member(struct groups *groups, const char *group, const struct
     if (g_tree_nnodes(members) == 0) g_tree_remove(groups->by_name, group);
 }
 
-typedef void (*member_change)(struct groups *groups, const char *group, const struct child *child);
+typedef void (*member_change)(struct groups *groups, const char *group,
+                              const struct child_record *child);
 
-static void each_group_of(struct groups *groups, const struct child *child, member_change change)
+static void each_group_of(struct groups *groups, const struct child_record *child,
+                          member_change change)
 {
     for (size_t i = 0; i < child->spec->group_count; i++)
         change(groups, child->spec->groups[i], child);
@@ -63,17 +66,17 @@ static void each_group_of(struct groups *groups, const struct child *child, memb
         change(groups, *at, child);
 }
 
-void groups_add(struct groups *groups, const struct child *child)
+void groups_add(struct groups *groups, const struct child_record *child)
 {
     each_group_of(groups, child, add);
 }
 
-void groups_remove(struct groups *groups, const struct child *child)
+void groups_remove(struct groups *groups, const struct child_record *child)
 {
     each_group_of(groups, child, remove_member);
 }
 
-bool groups_has(const struct groups *groups, const char *group, const struct child *child)
+bool groups_has(const struct groups *groups, const char *group, const struct child_record *child)
 {
     GTree *members = g_tree_lookup(groups->by_name, group);
     return members != NULL && g_tree_lookup(members, child->name) == child;
@@ -100,7 +103,7 @@ void state_each_member(const struct state *state, const char *group, const char 
         if (!visit(g_tree_node_value(at), data)) return;
 }
 
-bool apart_names(const char *entry, const struct child *child)
+bool apart_names(const char *entry, const struct child_record *child)
 {
     return g_str_has_prefix(entry, "group:") ? child_in_group(child, entry + strlen("group:"))
                                              : strcmp(entry, child->name) == 0;
@@ -111,7 +114,7 @@ struct apart {
     const char *name, *entry;
 };
 
-static bool keep_apart(const struct child *child, void *data)
+static bool keep_apart(const struct child_record *child, void *data)
 {
     const struct apart *apart = data;
     if (child->node != NULL && strcmp(child->name, apart->name) != 0 &&

@@ -10,7 +10,7 @@ struct check {
     size_t assigned, supervised, members, overlapping, apart;
 };
 
-static void check_groups(struct check *check, const struct child *child)
+static void check_groups(struct check *check, const struct child_record *child)
 {
     g_autoptr(GPtrArray) groups = child_groups(child);
     for (guint i = 0; i < groups->len; i++)
@@ -19,7 +19,7 @@ static void check_groups(struct check *check, const struct child *child)
     check->members += groups->len;
 }
 
-static bool check_child(const struct child *child, void *data)
+static bool check_child(const struct child_record *child, void *data)
 {
     struct check *check = data;
     const struct state *state = check->state;
@@ -66,7 +66,7 @@ static bool check_child(const struct child *child, void *data)
     return check->fault == NULL;
 }
 
-static bool check_node(const struct node *node, void *data)
+static bool check_node(const struct node_record *node, void *data)
 {
     struct check *check = data;
     check->assigned -= state_node_child_count(check->state, node->name);
@@ -84,7 +84,7 @@ struct tally {
     size_t assigned;
 };
 
-static bool tally_child(const struct child *child, void *data)
+static bool tally_child(const struct child_record *child, void *data)
 {
     struct tally *tally = data;
     if (child->turn != TURN_NONE) tally->waiting += 1;
@@ -119,7 +119,7 @@ static bool check_supervisor(const struct supervisor_record *record, void *data)
     return check->fault == NULL;
 }
 
-const char *state_check(const struct state *state)
+const char *state_check_invariants(const struct state *state)
 {
     struct check check = {.state = state};
     state_each_child(state, NULL, check_child, &check);

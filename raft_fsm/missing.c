@@ -12,7 +12,7 @@ struct copies {
 };
 
 /* Those that `count` in a manifest makes of one name: front-0, front-1 … */
-static bool add_copy(const struct child *child, void *data)
+static bool add_copy(const struct child_record *child, void *data)
 {
     struct copies *copies = data;
     size_t size = strlen(copies->name);

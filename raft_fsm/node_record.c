@@ -3,9 +3,9 @@
 #include "raft_fsm/records.h"
 #include <string.h>
 
-struct node *node_new(const char *name)
+struct node_record *node_new(const char *name)
 {
-    struct node *node = g_new0(struct node, 1);
+    struct node_record *node = g_new0(struct node_record, 1);
     g_atomic_ref_count_init(&node->references);
     node->name = g_strdup(name);
     node->reason = g_strdup("");
@@ -14,7 +14,7 @@ struct node *node_new(const char *name)
     return node;
 }
 
-static void node_clear_labels(struct node *node)
+static void node_clear_labels(struct node_record *node)
 {
     for (size_t i = 0; i < node->label_count; i++) {
         g_free(node->labels[i]->key);
@@ -31,7 +31,7 @@ static int compare_labels(const void *a, const void *b)
     return strcmp((*(Brood__StringEntry *const *)a)->key, (*(Brood__StringEntry *const *)b)->key);
 }
 
-void node_set_labels(struct node *node, Brood__StringEntry *const *labels, size_t count)
+void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count)
 {
     Brood__StringEntry **copies = count > 0 ? g_new0(Brood__StringEntry *, count) : NULL;
     for (size_t i = 0; i < count; i++) {
@@ -47,7 +47,8 @@ void node_set_labels(struct node *node, Brood__StringEntry *const *labels, size_
 }
 
 /* An agent repeats its labels whenever it registers: what somebody has set since is newer. */
-static void take_agent_labels(struct node *node, Brood__StringEntry *const *labels, size_t count)
+static void take_agent_labels(struct node_record *node, Brood__StringEntry *const *labels,
+                              size_t count)
 {
     g_autoptr(GString) said = g_string_new(NULL);
     for (size_t i = 0; i < count; i++)
@@ -57,10 +58,10 @@ static void take_agent_labels(struct node *node, Brood__StringEntry *const *labe
     node_set_labels(node, labels, count);
 }
 
-struct node *node_copy(const struct node *node)
+struct node_record *node_copy(const struct node_record *node)
 {
-    struct node *copy =
-        record_copy_part(node, offsetof(struct node, name), sizeof *node, sizeof *node);
+    struct node_record *copy =
+        record_copy_part(node, offsetof(struct node_record, name), sizeof *node, sizeof *node);
     g_atomic_ref_count_init(&copy->references);
     copy->name = g_strdup(node->name);
     copy->id = g_strdup(node->id);
@@ -79,7 +80,7 @@ struct node *node_copy(const struct node *node)
     return copy;
 }
 
-void node_take_registration(struct node *node, const Brood__AgentRegistration *registration)
+void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration)
 {
     string_set(&node->id, registration->id);
     string_set(&node->boot_id, registration->boot_id);
@@ -93,14 +94,14 @@ void node_take_registration(struct node *node, const Brood__AgentRegistration *r
     take_agent_labels(node, registration->labels, registration->n_labels);
 }
 
-struct node *node_ref(const struct node *node)
+struct node_record *node_ref(const struct node_record *node)
 {
-    struct node *mutable = (struct node *)node;
+    struct node_record *mutable = (struct node_record *)node;
     g_atomic_int_inc(&mutable->references);
     return mutable;
 }
 
-void node_unref(struct node *node)
+void node_unref(struct node_record *node)
 {
     if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) return;
     node_clear_labels(node);

@@ -109,8 +109,8 @@ void penalties_add(struct penalties *penalties, const char *child, uint64_t at_m
     penalty->at_ms = MAX(penalty->at_ms, at_ms);
 }
 
-void penalties_note(struct state *state, const struct child *child, const struct child *next,
-                    const Brood__ChildStatus *status)
+void penalties_note(struct state *state, const struct child_record *child,
+                    const struct child_record *next, const Brood__ChildStatus *status)
 {
     if (status == NULL || child->want_down ||
         status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {

@@ -26,10 +26,10 @@ void penalties_add(struct penalties *penalties, const char *child, uint64_t at_m
 
 /* A child leaves its node: `next` is what becomes of it, `status` what its agent said, or NULL.
  * Counts when it failed there: when it is to be tried elsewhere, or is given up. */
-struct child;
+struct child_record;
 struct state;
-void penalties_note(struct state *state, const struct child *child, const struct child *next,
-                    const Brood__ChildStatus *status);
+void penalties_note(struct state *state, const struct child_record *child,
+                    const struct child_record *next, const Brood__ChildStatus *status);
 
 /* What this child did before says nothing of any node any more. Cost: O(nodes). */
 void penalties_forget(struct state *state, const char *child);

@@ -118,9 +118,9 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 /* --------------------------------------------------------------- children */
 
-struct child *child_record_new(const char *name, struct spec *spec)
+struct child_record *child_record_new(const char *name, struct spec *spec)
 {
-    struct child *child = g_new0(struct child, 1);
+    struct child_record *child = g_new0(struct child_record, 1);
     g_atomic_ref_count_init(&child->references);
     child->name = g_strdup(name);
     child->spec = spec;
@@ -130,10 +130,11 @@ struct child *child_record_new(const char *name, struct spec *spec)
     return child;
 }
 
-struct child *child_copy(const struct child *child)
+struct child_record *child_copy(const struct child_record *child)
 {
-    struct child *copy = record_copy_part(child, offsetof(struct child, name),
-                                          offsetof(struct child, rendered_child), sizeof *child);
+    struct child_record *copy =
+        record_copy_part(child, offsetof(struct child_record, name),
+                         offsetof(struct child_record, rendered_child), sizeof *child);
     g_atomic_ref_count_init(&copy->references);
     copy->name = g_strdup(child->name);
     copy->spec = spec_ref(child->spec);
@@ -167,7 +168,7 @@ struct child *child_copy(const struct child *child)
     return copy;
 }
 
-static void child_clear_ports(struct child *child)
+static void child_clear_ports(struct child_record *child)
 {
     for (size_t i = 0; i < child->port_count; i++)
         g_free(child->ports[i].label);
@@ -176,14 +177,14 @@ static void child_clear_ports(struct child *child)
     child->port_count = 0;
 }
 
-struct child *child_ref(const struct child *child)
+struct child_record *child_ref(const struct child_record *child)
 {
-    struct child *mutable = (struct child *)child;
+    struct child_record *mutable = (struct child_record *)child;
     g_atomic_int_inc(&mutable->references);
     return mutable;
 }
 
-void child_unref(struct child *child)
+void child_unref(struct child_record *child)
 {
     if (child == NULL || !g_atomic_int_dec_and_test(&child->references)) return;
     child_clear_ports(child);
@@ -214,7 +215,7 @@ void child_unref(struct child *child)
     g_free(child);
 }
 
-static bool has_joined(const struct child *child, const char *group)
+static bool has_joined(const struct child_record *child, const char *group)
 {
     return child->joined != NULL && g_strv_contains((const char *const *)child->joined, group);
 }
@@ -226,7 +227,7 @@ bool spec_in_group(const struct spec *spec, const char *group)
     return false;
 }
 
-bool child_in_group(const struct child *child, const char *group)
+bool child_in_group(const struct child_record *child, const char *group)
 {
     return spec_in_group(child->spec, group) || has_joined(child, group);
 }
@@ -236,7 +237,7 @@ static int compare_strings(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-GPtrArray *child_groups(const struct child *child)
+GPtrArray *child_groups(const struct child_record *child)
 {
     GPtrArray *groups = g_ptr_array_new();
     for (size_t i = 0; i < child->spec->group_count; i++)
@@ -251,7 +252,7 @@ GPtrArray *child_groups(const struct child *child)
     return groups;
 }
 
-void child_join(struct child *child, const char *group)
+void child_join(struct child_record *child, const char *group)
 {
     guint count = child->joined != NULL ? g_strv_length(child->joined) : 0;
     if (has_joined(child, group)) return;
@@ -261,7 +262,7 @@ void child_join(struct child *child, const char *group)
     qsort(child->joined, count + 1, sizeof *child->joined, compare_strings);
 }
 
-void child_leave(struct child *child, const char *group)
+void child_leave(struct child_record *child, const char *group)
 {
     char **kept = child->joined;
     if (!has_joined(child, group)) return;
@@ -272,17 +273,17 @@ void child_leave(struct child *child, const char *group)
     if (child->joined[0] == NULL) g_clear_pointer(&child->joined, g_strfreev);
 }
 
-uint64_t child_fence(const struct child *child)
+uint64_t child_fencing_token(const struct child_record *child)
 {
     return child->incarnation == 0 ? 0 : child->epoch * 65536 + child->incarnation;
 }
 
-uint32_t child_restarts(const struct child *child)
+uint32_t child_restarts(const struct child_record *child)
 {
     return child->restarts + (child->incarnation > 1 ? child->incarnation - 1 : 0);
 }
 
-void child_take_status(struct child *child, const Brood__ChildStatus *status)
+void child_take_status(struct child_record *child, const Brood__ChildStatus *status)
 {
     child->reported_state = status->state;
     string_set(&child->reported_reason, status->reason != NULL ? status->reason : "");
@@ -317,7 +318,7 @@ void child_take_status(struct child *child, const Brood__ChildStatus *status)
         g_clear_pointer(&child->tried_nodes, g_strfreev);
 }
 
-const char *child_fault(const struct child *child)
+const char *child_fault(const struct child_record *child)
 {
     if (child->generation == 0) return "a child without a generation";
     if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)

@@ -10,31 +10,31 @@ struct spec *spec_from_packed(const uint8_t *packed, size_t size);
 bool spec_in_group(const struct spec *spec, const char *group);
 bool spec_equal(const struct spec *a, const struct spec *b);
 
-struct child *child_record_new(const char *name,
-                               struct spec *spec);   /* takes the spec's reference */
-struct child *child_copy(const struct child *child); /* without the rendered caches */
+struct child_record *child_record_new(const char *name,
+                                      struct spec *spec);          /* takes the spec's reference */
+struct child_record *child_copy(const struct child_record *child); /* without the rendered caches */
 /* Takes over what an agent said (state, pid, ports, last exit …); the record must not be stored
  * yet. */
-void child_take_status(struct child *child, const Brood__ChildStatus *status);
+void child_take_status(struct child_record *child, const Brood__ChildStatus *status);
 /* The state that waits for its next process; NULL: none. Copies `text`. The record must not be
  * stored yet. (commands/handoff.c) */
-void child_set_handoff_state(struct child *child, const char *text, uint64_t index);
+void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
 /* The record must not be stored yet. Of a node that has one already it is replaced. */
-void child_add_overlap(struct child *child, const char *node, uint64_t epoch);
-void child_end_overlap(struct child *child, const char *node);
+void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch);
+void child_end_overlap(struct child_record *child, const char *node);
 struct handoff_state *handoff_state_ref(struct handoff_state *handoff); /* NULL is taken */
 void handoff_state_unref(struct handoff_state *handoff);                /* NULL is taken */
 /* Into a group that is not one of its spec's, and out of one that it has joined; the record must
  * not be stored yet. */
-void child_join(struct child *child, const char *group);
-void child_leave(struct child *child, const char *group);
+void child_join(struct child_record *child, const char *group);
+void child_leave(struct child_record *child, const char *group);
 /* The first thing that cannot be true of a record, or NULL. */
-const char *child_fault(const struct child *child);
+const char *child_fault(const struct child_record *child);
 
-struct node *node_new(const char *name);
-struct node *node_copy(const struct node *node);
-void node_take_registration(struct node *node, const Brood__AgentRegistration *registration);
-void node_set_labels(struct node *node, Brood__StringEntry *const *labels, size_t count);
+struct node_record *node_new(const char *name);
+struct node_record *node_copy(const struct node_record *node);
+void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration);
+void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
 
 struct supervisor_record *supervisor_record_new(const char *name);
 struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor);

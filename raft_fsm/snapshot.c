@@ -216,7 +216,7 @@ void snapshot_append_supervisor(GByteArray *bytes, const struct supervisor_recor
 
 void snapshot_append_node(GByteArray *bytes, const struct kept_node *kept)
 {
-    const struct node *node = kept->record;
+    const struct node_record *node = kept->record;
     Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotNode message = BROOD__SNAPSHOT_NODE__INIT;
     Brood__AgentRegistration registration = BROOD__AGENT_REGISTRATION__INIT;
@@ -257,7 +257,7 @@ void snapshot_append_node(GByteArray *bytes, const struct kept_node *kept)
 }
 
 /* `status` and what it points at live as long as the caller's frame. */
-static void fill_status(const struct child *child, Brood__ChildStatus *status,
+static void fill_status(const struct child_record *child, Brood__ChildStatus *status,
                         Brood__LastExit *last_exit)
 {
     status->has_incarnation = status->has_state = status->has_pid = status->has_ready = true;
@@ -288,7 +288,7 @@ static void fill_status(const struct child *child, Brood__ChildStatus *status,
     status->last_exit = last_exit;
 }
 
-static void fill_handoff(const struct child *child, Brood__SnapshotChild *message)
+static void fill_handoff(const struct child_record *child, Brood__SnapshotChild *message)
 {
     bool is_asked = child->handoff_index != 0;
     message->has_handoff_index = message->has_handoff_leaves = is_asked;
@@ -305,7 +305,7 @@ static void fill_handoff(const struct child *child, Brood__SnapshotChild *messag
     message->has_handoff_conflict = message->handoff_conflict = child->handoff_conflict;
 }
 
-static void fill_child(const struct child *child, Brood__SnapshotChild *message)
+static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)
 {
     message->spec.data = (uint8_t *)child->spec->packed;
     message->spec.len = child->spec->size;
@@ -350,7 +350,7 @@ static void fill_child(const struct child *child, Brood__SnapshotChild *message)
     fill_handoff(child, message);
 }
 
-static void fill_supervision(const struct child *child, Brood__SnapshotSupervision *message)
+static void fill_supervision(const struct child_record *child, Brood__SnapshotSupervision *message)
 {
     brood__snapshot_supervision__init(message);
     message->n_restarts_ms = child->window != NULL ? child->window->count : 0;
@@ -368,7 +368,7 @@ static void fill_supervision(const struct child *child, Brood__SnapshotSupervisi
     message->place = child->place;
 }
 
-void snapshot_append_child(GByteArray *bytes, const struct child *child)
+void snapshot_append_child(GByteArray *bytes, const struct child_record *child)
 {
     Brood__SnapshotSupervision supervision;
     Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;

@@ -8,7 +8,7 @@
 #include "raft_fsm/state_internal.h"
 
 struct kept_node {
-    struct node *record;
+    struct node_record *record;
     uint64_t wanted_index, report_sequence;
     struct penalties *penalties;
 };
@@ -28,6 +28,6 @@ struct snapshot {
 
 void snapshot_append_supervisor(GByteArray *bytes, const struct supervisor_record *record);
 void snapshot_append_node(GByteArray *bytes, const struct kept_node *kept);
-void snapshot_append_child(GByteArray *bytes, const struct child *child);
+void snapshot_append_child(GByteArray *bytes, const struct child_record *child);
 
 #endif

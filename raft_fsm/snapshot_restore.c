@@ -82,7 +82,7 @@ static const char *restore_supervisor(struct state *state, const Brood__Snapshot
 static const char *restore_node(struct state *state, const Brood__SnapshotNode *message)
 {
     if (message->name == NULL || message->registration == NULL) return "a node has no name";
-    struct node *node = node_new(message->name);
+    struct node_record *node = node_new(message->name);
     node_take_registration(node, message->registration);
     node->state = message->state;
     string_set(&node->reason, message->reason != NULL ? message->reason : "");
@@ -101,7 +101,8 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
                : "what failed on a node has no name";
 }
 
-static void restore_supervision(struct child *child, const Brood__SnapshotSupervision *message)
+static void restore_supervision(struct child_record *child,
+                                const Brood__SnapshotSupervision *message)
 {
     if (message == NULL) return;
     child->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
@@ -113,7 +114,7 @@ static void restore_supervision(struct child *child, const Brood__SnapshotSuperv
     child->place = message->place;
 }
 
-static void restore_fields(struct child *child, const Brood__SnapshotChild *message)
+static void restore_fields(struct child_record *child, const Brood__SnapshotChild *message)
 {
     child->generation = message->generation;
     child->desired = message->desired;
@@ -173,7 +174,8 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
     struct arena arena;
     arena_begin(&arena);
     const Brood__ChildSpec *unpacked = spec_unpack_in(spec, &arena.allocator);
-    struct child *child = unpacked->name != NULL ? child_record_new(unpacked->name, spec) : NULL;
+    struct child_record *child =
+        unpacked->name != NULL ? child_record_new(unpacked->name, spec) : NULL;
     arena_end(&arena);
     if (child == NULL) {
         spec_unref(spec);
@@ -301,7 +303,7 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
     }
     g_tree_remove_all(state->touched); /* its plans had gone as far as they could */
     g_tree_remove_all(state->touched_places);
-    if (fault == NULL) fault = state_check(state);
+    if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;
     if (fault == too_new) {
         g_set_error_literal(error, snapshot_error_quark(), SNAPSHOT_TOO_NEW, too_new);

@@ -58,7 +58,7 @@ struct run {
     size_t enough;
 };
 
-static bool visit_child(const struct child *child, void *data)
+static bool visit_child(const struct child_record *child, void *data)
 {
     struct run *run = data;
     snapshot_append_child(run->bytes, child);

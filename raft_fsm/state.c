@@ -12,8 +12,8 @@ static int compare_names(const void *a, const void *b, void *data)
 
 static int compare_wanted(const void *a, const void *b, void *data)
 {
-    const struct child *left = ((const struct child_slot *)a)->record;
-    const struct child *right = ((const struct child_slot *)b)->record;
+    const struct child_record *left = ((const struct child_slot *)a)->record;
+    const struct child_record *right = ((const struct child_slot *)b)->record;
     (void)data;
     if (left->wanted_index != right->wanted_index)
         return left->wanted_index < right->wanted_index ? -1 : 1;
@@ -121,7 +121,7 @@ const struct events *state_events(const struct state *state)
     return state->events;
 }
 
-const struct child *state_child(const struct state *state, const char *name)
+const struct child_record *state_child(const struct state *state, const char *name)
 {
     const struct child_slot *slot = g_hash_table_lookup(state->names, name);
     return slot != NULL ? slot->record : NULL;
@@ -137,7 +137,7 @@ struct supervisor_slot *state_supervisor_slot(const struct state *state, const c
     return g_tree_lookup(state->supervisors, name);
 }
 
-const struct node *state_node(const struct state *state, const char *name)
+const struct node_record *state_node(const struct state *state, const char *name)
 {
     const struct node_slot *slot = state_node_slot(state, name);
     return slot != NULL ? slot->record : NULL;
@@ -178,7 +178,7 @@ void state_each_assigned(const struct state *state, const char *node, uint64_t a
     const struct node_slot *slot = state_node_slot(state, node);
     if (slot == NULL) return;
     /* No name is greater than this one, so the bound lies behind all children of index `after`. */
-    struct child last = {.wanted_index = after, .name = (char *)"\xff"};
+    struct child_record last = {.wanted_index = after, .name = (char *)"\xff"};
     const struct child_slot bound = {.record = &last};
     each_child(slot->assigned, after == 0 ? NULL : &bound, visit, data);
 }
@@ -273,7 +273,7 @@ uint64_t state_rebalance_index(const struct state *state)
     return state->rebalance_index;
 }
 
-const char *state_node_state_name(const struct state *state, const struct node *node)
+const char *state_node_state_name(const struct state *state, const struct node_record *node)
 {
     switch (node->state) {
     case BROOD__NODE_STATE__NODE_SILENT: return "silent";
@@ -285,7 +285,7 @@ const char *state_node_state_name(const struct state *state, const struct node *
     return state_node_child_count(state, node->name) > 0 ? "draining" : "drained";
 }
 
-const char *node_unmet_constraint(const struct node *node, const Brood__ChildSpec *spec)
+const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec)
 {
     struct constraint parsed;
     for (size_t i = 0; spec->placement != NULL && i < spec->placement->n_require; i++) {
@@ -297,7 +297,7 @@ const char *node_unmet_constraint(const struct node *node, const Brood__ChildSpe
     return NULL;
 }
 
-const char *state_node_refuses(const struct node *node, const Brood__ChildSpec *spec,
+const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
                                const char **constraint)
 {
     if (constraint != NULL) *constraint = NULL;
@@ -333,7 +333,7 @@ void state_add_event(struct state *state, Brood__Event__Topic topic, const char 
     events_add(state->events, event);
 }
 
-void state_load_node(struct state *state, struct node *node, uint64_t wanted_index)
+void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index)
 {
     struct node_slot *slot = state_node_slot(state, node->name);
     if (slot == NULL) {
@@ -344,7 +344,7 @@ void state_load_node(struct state *state, struct node *node, uint64_t wanted_ind
         g_tree_insert(state->nodes, node->name, slot);
     } else {
         /* The tree's key belongs to the record, so the slot is put in again under the new one. */
-        struct node *old = slot->record;
+        struct node_record *old = slot->record;
         g_tree_steal(state->nodes, old->name);
         slot->record = node;
         g_tree_insert(state->nodes, node->name, slot);
@@ -354,14 +354,14 @@ void state_load_node(struct state *state, struct node *node, uint64_t wanted_ind
 }
 
 /* What a node's event says: draining is a state to those who read, too. */
-static int event_node_state(const struct node *node)
+static int event_node_state(const struct node_record *node)
 {
     return node->state == BROOD__NODE_STATE__NODE_READY && node->draining
                ? (int)BROOD__NODE_STATE__NODE_DRAINING
                : (int)node->state;
 }
 
-static bool has_labels_of(const struct node *a, const struct node *b)
+static bool has_labels_of(const struct node_record *a, const struct node_record *b)
 {
     if (a->label_count != b->label_count) return false;
     for (size_t i = 0; i < a->label_count; i++) {
@@ -373,9 +373,9 @@ static bool has_labels_of(const struct node *a, const struct node *b)
     return true;
 }
 
-void state_store_node(struct state *state, struct node *next, const char *type)
+void state_store_node(struct state *state, struct node_record *next, const char *type)
 {
-    const struct node *old = state_node(state, next->name);
+    const struct node_record *old = state_node(state, next->name);
     if (old != NULL && !has_labels_of(old, next)) place_touch(state, next->name, PLACE_TERMS);
     next->modify_index = state->revision;
     if (type != NULL) {
@@ -387,7 +387,7 @@ void state_store_node(struct state *state, struct node *next, const char *type)
 
 void state_remove_node(struct state *state, const char *name)
 {
-    const struct node *old = state_node(state, name);
+    const struct node_record *old = state_node(state, name);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
                     NULL);
     g_tree_remove(state->nodes, name);

@@ -61,7 +61,7 @@ enum child_turn {
 struct handoff_state;
 const char *handoff_state_text(const struct handoff_state *handoff);
 
-struct child {
+struct child_record {
     gatomicrefcount references;
     char *name;
     struct spec *spec;
@@ -150,21 +150,21 @@ struct child {
     char *rendered_child,
         *rendered_name; /* caches of http/: JSON, set once, atomically; NULL until asked for */
 };
-struct child *child_ref(const struct child *child);
-void child_unref(struct child *child);
-uint64_t
-child_fence(const struct child *child); /* epoch · 65536 + incarnation; 0 before the first start */
-uint32_t child_restarts(const struct child *child);
+struct child_record *child_ref(const struct child_record *child);
+void child_unref(struct child_record *child);
+uint64_t child_fencing_token(
+    const struct child_record *child); /* epoch · 65536 + incarnation; 0 before the first start */
+uint32_t child_restarts(const struct child_record *child);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
-bool child_has_tried(const struct child *child, const char *node);
+bool child_has_tried(const struct child_record *child, const char *node);
 /* The older epoch that may live on that node; 0: none. */
-uint64_t child_overlap_on(const struct child *child, const char *node);
+uint64_t child_overlap_on(const struct child_record *child, const char *node);
 /* Is it in the group, by its spec or by having joined? */
-bool child_in_group(const struct child *child, const char *group);
+bool child_in_group(const struct child_record *child, const char *group);
 /* All of them, sorted, each once: char *, borrowed from the child. The caller unrefs the array. */
-GPtrArray *child_groups(const struct child *child);
+GPtrArray *child_groups(const struct child_record *child);
 
-struct node {
+struct node_record {
     gatomicrefcount references;
     char *name, *id, *address, *http, *boot_id, *version;
     char *machine, *instance; /* NULL: it did not say */
@@ -181,8 +181,8 @@ struct node {
     uint64_t session;
     uint64_t create_index, modify_index;
 };
-struct node *node_ref(const struct node *node);
-void node_unref(struct node *node);
+struct node_record *node_ref(const struct node_record *node);
+void node_unref(struct node_record *node);
 
 /* A restart of several children, which apply takes one step further whenever one of them changes:
  * they stop in the reverse order of their creation, and once all have stopped they start in order.
@@ -235,8 +235,8 @@ uint64_t state_at_ms(const struct state *state);
 const struct events *state_events(const struct state *state);
 
 /* Look-ups return borrowed pointers, valid until the state changes; NULL when there is none. */
-const struct child *state_child(const struct state *state, const char *name);
-const struct node *state_node(const struct state *state, const char *name);
+const struct child_record *state_child(const struct state *state, const char *name);
+const struct node_record *state_node(const struct state *state, const char *name);
 const struct supervisor_record *state_supervisor(const struct state *state, const char *name);
 
 /* What somebody has registered under a name; never beside a child of that name. */
@@ -256,8 +256,8 @@ bool state_no_child(const struct state *state, const char *name, const char *fie
 
 /* Walks in the order of names, from the first name after `after` (NULL: from the beginning), until
  * `visit` returns false. */
-typedef bool (*child_visitor)(const struct child *child, void *data);
-typedef bool (*node_visitor)(const struct node *node, void *data);
+typedef bool (*child_visitor)(const struct child_record *child, void *data);
+typedef bool (*node_visitor)(const struct node_record *node, void *data);
 typedef bool (*supervisor_visitor)(const struct supervisor_record *supervisor, void *data);
 void state_each_child(const struct state *state, const char *after, child_visitor visit,
                       void *data);
@@ -312,23 +312,23 @@ uint64_t state_children_index(const struct state *state);
 uint64_t state_cluster_index(const struct state *state);
 /* A node's state as it is shown: "ready", "silent", "lost", "draining", "drained" or "left".
  * Static. */
-const char *state_node_state_name(const struct state *state, const struct node *node);
+const char *state_node_state_name(const struct state *state, const struct node_record *node);
 /* May a child be placed on this node: is it ready and eligible, and do the spec's constraints hold?
  * NULL, or why not
  * ("draining", "constraint not met"; static). For a constraint `*constraint` (where `constraint` is
  * not NULL) is its text, borrowed from the spec. */
-const char *state_node_refuses(const struct node *node, const Brood__ChildSpec *spec,
+const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
                                const char **constraint);
 
 /* The entry of placement.require that the node does not meet; NULL: it meets all. */
-const char *node_unmet_constraint(const struct node *node, const Brood__ChildSpec *spec);
+const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec);
 
 /* The nodes that a child keeps apart from by its placement.apart_from: node → the entry that
  * forbids it, both borrowed from the state and the spec. Cost: O(members of what it names). */
 GHashTable *state_apart_nodes(const struct state *state, const char *name,
                               const Brood__ChildSpec *spec);
 /* Is `child` what an entry of apart_from names? */
-bool apart_names(const char *entry, const struct child *child);
+bool apart_names(const char *entry, const struct child_record *child);
 
 struct cluster_settings {
     const char *cluster_id; /* "" until the first leader has named it */

@@ -15,7 +15,7 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
 
 /* What a supervisor counts of its children; and the next step of its plan may have come. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
-                        const struct child *child, bool one_more)
+                        const struct child_record *child, bool one_more)
 {
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     supervisor->by_state[child->state] += step;
@@ -29,7 +29,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
 
 static void unindex_child(struct state *state, struct child_slot *slot)
 {
-    const struct child *child = slot->record;
+    const struct child_record *child = slot->record;
     struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
     count_child(state, supervisor, child, false);
     count_on_node(supervisor, child->node, false);
@@ -40,7 +40,7 @@ static void unindex_child(struct state *state, struct child_slot *slot)
 
 static void index_assignment(struct state *state, struct child_slot *slot)
 {
-    const struct child *child = slot->record;
+    const struct child_record *child = slot->record;
     if (child->node == NULL) return;
     struct node_slot *node = state_node_slot(state, child->node);
     g_tree_insert(node->assigned, slot, slot);
@@ -49,7 +49,7 @@ static void index_assignment(struct state *state, struct child_slot *slot)
 
 static void index_child(struct state *state, struct child_slot *slot)
 {
-    const struct child *child = slot->record;
+    const struct child_record *child = slot->record;
     struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
     count_child(state, supervisor, child, true);
     count_on_node(supervisor, child->node, true);
@@ -58,7 +58,7 @@ static void index_child(struct state *state, struct child_slot *slot)
     index_assignment(state, slot);
 }
 
-static void add_slot(struct state *state, struct child *child)
+static void add_slot(struct state *state, struct child_record *child)
 {
     size_t size = strlen(child->name) + 1;
     struct child_slot *slot = g_malloc(sizeof *slot + size);
@@ -69,9 +69,9 @@ static void add_slot(struct state *state, struct child *child)
 }
 
 /* Gives the slot a new record; the trees whose order it changes are taken along. */
-static void change_slot(struct state *state, struct child_slot *slot, struct child *next)
+static void change_slot(struct state *state, struct child_slot *slot, struct child_record *next)
 {
-    const struct child *old = slot->record;
+    const struct child_record *old = slot->record;
     if (strcmp(old->spec->supervisor, next->spec->supervisor) != 0) {
         unindex_child(state, slot);
         slot->record = next;
@@ -94,7 +94,7 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
     if (!stays) index_assignment(state, slot);
 }
 
-void state_load_child(struct state *state, struct child *child)
+void state_load_child(struct state *state, struct child_record *child)
 {
     struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
     if (slot == NULL) add_slot(state, child);
@@ -103,7 +103,7 @@ void state_load_child(struct state *state, struct child *child)
 }
 
 /* A child that runs again has no reason any more: what its event is about is how it ended. */
-static char *event_reason(const struct child *old, const struct child *next)
+static char *event_reason(const struct child_record *old, const struct child_record *next)
 {
     if (next == NULL) return NULL;
     if (next->reason[0] != '\0') return g_strdup(next->reason);
@@ -119,9 +119,9 @@ static char *event_reason(const struct child *old, const struct child *next)
 }
 
 static struct event *child_event(const struct state *state, const char *type,
-                                 const struct child *old, const struct child *next)
+                                 const struct child_record *old, const struct child_record *next)
 {
-    const struct child *shown = next != NULL ? next : old;
+    const struct child_record *shown = next != NULL ? next : old;
     struct event *event = g_new0(struct event, 1);
     g_atomic_ref_count_init(&event->references);
     event->index = state->revision;
@@ -144,7 +144,7 @@ static struct event *child_event(const struct state *state, const char *type,
     return event;
 }
 
-void state_note_child(struct state *state, const struct child *shown, const char *type,
+void state_note_child(struct state *state, const struct child_record *shown, const char *type,
                       const char *reason)
 {
     struct event *event = child_event(state, type, shown, shown);
@@ -154,7 +154,8 @@ void state_note_child(struct state *state, const struct child *shown, const char
 }
 
 /* Whether it, or its neighbours, may be where they are is looked at again. */
-static void touch_places(struct state *state, const struct child *old, const struct child *next)
+static void touch_places(struct state *state, const struct child_record *old,
+                         const struct child_record *next)
 {
     const char *was = old != NULL ? old->node : NULL;
     if (g_strcmp0(was, next->node) != 0) {
@@ -168,10 +169,10 @@ static void touch_places(struct state *state, const struct child *old, const str
     }
 }
 
-void state_store_child(struct state *state, struct child *next, const char *type)
+void state_store_child(struct state *state, struct child_record *next, const char *type)
 {
     const char *fault = child_fault(next);
-    const struct child *old = state_child(state, next->name);
+    const struct child_record *old = state_child(state, next->name);
     if (G_UNLIKELY(fault != NULL)) {
         g_error("child '%s' at revision %" G_GUINT64_FORMAT ": %s", next->name, state->revision,
                 fault);
@@ -187,7 +188,7 @@ void state_store_child(struct state *state, struct child *next, const char *type
 
 void state_remove_child(struct state *state, const char *name)
 {
-    struct child *old = child_ref(state_child(state, name));
+    struct child_record *old = child_ref(state_child(state, name));
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
     state->children_index = state->revision;
     state->specs_index = state->revision;

@@ -13,14 +13,14 @@
 /* A child's place, which stays as long as its name does: so a new record of it touches no tree,
  * unless the child goes to another supervisor, or its assignment changes. */
 struct child_slot {
-    struct child *record; /* borrowed from state->children */
+    struct child_record *record; /* borrowed from state->children */
     char name[];
 };
 
 /* What belongs to a node's name beside its record. The tree's keys and values are child_slot, in
  * the order of (wanted_index, name). */
 struct node_slot {
-    struct node *record;
+    struct node_record *record;
     GTree *assigned;
     uint64_t wanted_index;
     uint64_t report_sequence; /* of the newest report in the node's session */
@@ -40,9 +40,9 @@ struct groups;
 struct groups *groups_new(void);
 void groups_free(struct groups *groups);
 /* The record is borrowed until it is taken out again. */
-void groups_add(struct groups *groups, const struct child *child);
-void groups_remove(struct groups *groups, const struct child *child);
-bool groups_has(const struct groups *groups, const char *group, const struct child *child);
+void groups_add(struct groups *groups, const struct child_record *child);
+void groups_remove(struct groups *groups, const struct child_record *child);
+bool groups_has(const struct groups *groups, const char *group, const struct child_record *child);
 /* Of all groups together. */
 size_t groups_member_total(const struct groups *groups);
 
@@ -148,9 +148,9 @@ void place_touch(struct state *state, const char *node, enum place_change change
 
 /* Each store takes the record over, stamps modify_index, keeps the secondary indexes, and adds an
  * event of `type` (NULL: none). Records must satisfy child_fault. */
-void state_store_child(struct state *state, struct child *next, const char *type);
+void state_store_child(struct state *state, struct child_record *next, const char *type);
 void state_remove_child(struct state *state, const char *name);
-void state_store_node(struct state *state, struct node *next, const char *type);
+void state_store_node(struct state *state, struct node_record *next, const char *type);
 void state_remove_node(struct state *state, const char *name);
 void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type);
 void state_remove_supervisor(struct state *state, const char *name);
@@ -159,7 +159,7 @@ void state_remove_supervisor(struct state *state, const char *name);
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
                              const char *reason);
 /* An event about a child as `shown`, for something beside the change that is stored. */
-void state_note_child(struct state *state, const struct child *shown, const char *type,
+void state_note_child(struct state *state, const struct child_record *shown, const char *type,
                       const char *reason);
 /* -1, NULL: says nothing of it. */
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
@@ -169,8 +169,8 @@ void state_put_server(struct state *state, const Brood__ServerRecord *server, co
 void state_remove_server(struct state *state, uint64_t id);
 Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server);
 /* The same without a stamp and an event: for a restore. */
-void state_load_child(struct state *state, struct child *child);
-void state_load_node(struct state *state, struct node *node, uint64_t wanted_index);
+void state_load_child(struct state *state, struct child_record *child);
+void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index);
 void state_load_supervisor(struct state *state, struct supervisor_record *supervisor);
 void state_load_server(struct state *state, const Brood__ServerRecord *server);
 void state_load_removed_server(struct state *state, uint64_t id);

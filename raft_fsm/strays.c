@@ -44,7 +44,7 @@ const char *state_stray_node(const struct state *state, const char *name)
 /* The child's own event has it looked at again: a node's would have all that wait for a place. */
 static void note_end(struct state *state, const struct stray *stray)
 {
-    const struct child *child = state_child(state, stray->name);
+    const struct child_record *child = state_child(state, stray->name);
     if (child == NULL) return;
     g_autofree char *reason = g_strdup_printf(
         "its process from before the recovery, epoch %" G_GUINT64_FORMAT ", is dead on '%s'",
@@ -71,7 +71,7 @@ struct ending {
 
 static bool is_held(const struct state *state, const char *name)
 {
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     return child != NULL && child->spec->partition == BROOD__PARTITION_POLICY__HOLD;
 }
 

@@ -92,7 +92,7 @@ static bool read_document(struct join *join, const struct join_options *options,
         g_set_error(error, JOIN_ERROR, 0, "'%s' is damaged: %s", join->path, fault.detail);
         return false;
     }
-    contradiction = join_document_contradiction(kept, options);
+    contradiction = identity_file_contradiction(kept, options);
     if (contradiction == NULL) {
         join->self->members = g_steal_pointer(&kept->members);
         join->self->n_members = kept->n_members;
@@ -121,7 +121,7 @@ struct join *join_open(const struct join_options *options, GError **error)
     join->expect = options->expect;
     if (join->expect > 0)
         g_snprintf(join->expected_text, sizeof join->expected_text, ", %u in all", join->expect);
-    join->self = join_document_new(options);
+    join->self = identity_file_new(options);
     pthread_mutex_init(&join->mutex, NULL);
     show_unwritten(join);
     /* Written anew, because an address may have changed as long as nobody has agreed on it. */

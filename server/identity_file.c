@@ -4,7 +4,7 @@
 #include "model/json.h"
 #include <string.h>
 
-Brood__ServerSelf *join_document_new(const struct join_options *options)
+Brood__ServerSelf *identity_file_new(const struct join_options *options)
 {
     Brood__ServerSelf *self = g_new(Brood__ServerSelf, 1);
     brood__server_self__init(self);
@@ -25,7 +25,7 @@ Brood__ServerSelf *join_document_new(const struct join_options *options)
     "lost "                                                                                        \
     "for good, `brood server recover` takes new addresses"
 
-char *join_document_contradiction(const Brood__ServerSelf *kept, const struct join_options *options)
+char *identity_file_contradiction(const Brood__ServerSelf *kept, const struct join_options *options)
 {
     if (kept->id != options->id) {
         return g_strdup_printf("belongs to server %" G_GUINT64_FORMAT " with --raft %s", kept->id,
@@ -80,7 +80,7 @@ static void replace_address(char **address, const char *with)
     *address = g_strdup(with);
 }
 
-bool join_document_readdress(const char *data_dir, const char *raft, const char *http,
+bool identity_file_readdress(const char *data_dir, const char *raft, const char *http,
                              GError **error)
 {
     g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
@@ -101,7 +101,7 @@ bool join_document_readdress(const char *data_dir, const char *raft, const char 
     return new_file_replace(path, text, size, error);
 }
 
-char *join_document_http(const char *data_dir)
+char *identity_file_http(const char *data_dir)
 {
     g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
     Brood__ServerSelf *self = read_document(path, NULL);
@@ -125,11 +125,11 @@ uint64_t join_own_id(const char *data_dir, uint64_t given)
 
 /* What the servers of a cluster know each other by is made anew: former ones, which may still run
  * somewhere, are none of this one. */
-bool join_document_begin(const struct join_options *options, GError **error)
+bool identity_file_begin(const struct join_options *options, GError **error)
 {
     g_autofree char *path = g_build_filename(options->data_dir, "server.json", NULL);
     g_autofree char *random = g_uuid_string_random();
-    Brood__ServerSelf *self = join_document_new(options);
+    Brood__ServerSelf *self = identity_file_new(options);
     size_t size;
     self->cluster = g_strconcat("restored ", random, NULL);
     g_autofree char *text = json_encode_text(&self->base, &size);

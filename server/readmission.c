@@ -12,13 +12,13 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#define REJOIN_ERROR g_quark_from_static_string("brood-rejoin")
+#define READMISSION_ERROR g_quark_from_static_string("brood-rejoin")
 #define ASK_MS 1000
 #define ASK_TIMEOUT_MS 3000
 #define SAY_MS 10000
 
-struct rejoin {
-    const struct rejoin_options *options;
+struct readmission {
+    const struct readmission_options *options;
     char **addresses;
     Brood__Rejoin *kept; /* rejoin.json, or what it will be */
     uv_loop_t loop;
@@ -29,7 +29,7 @@ struct rejoin {
     bool asking, over;
     uint64_t said_ms;
     char *said;
-    enum rejoin_outcome outcome;
+    enum readmission_outcome outcome;
     GError *error;
 };
 
@@ -55,7 +55,7 @@ static bool read_message(const char *path, const ProtobufCMessageDescriptor *des
     }
     *message = json_decode_tolerant(descriptor, text, size, &fault);
     if (*message != NULL) return true;
-    g_set_error(error, REJOIN_ERROR, 0, "'%s' is damaged: %s", path, fault.detail);
+    g_set_error(error, READMISSION_ERROR, 0, "'%s' is damaged: %s", path, fault.detail);
     return false;
 }
 
@@ -66,130 +66,131 @@ static bool write_message(const char *path, const ProtobufCMessage *message, GEr
     return new_file_replace(path, text, size, error);
 }
 
-static bool keep(struct rejoin *rejoin)
+static bool keep(struct readmission *readmission)
 {
-    g_autofree char *path = kept_path(rejoin->options->data_dir);
-    return write_message(path, &rejoin->kept->base, &rejoin->error);
+    g_autofree char *path = kept_path(readmission->options->data_dir);
+    return write_message(path, &readmission->kept->base, &readmission->error);
 }
 
 /* The token is made once: by it the cluster knows that the same server asks again. */
-static bool open_kept(struct rejoin *rejoin)
+static bool open_kept(struct readmission *readmission)
 {
-    g_autofree char *path = kept_path(rejoin->options->data_dir);
+    g_autofree char *path = kept_path(readmission->options->data_dir);
     ProtobufCMessage *message;
     uint8_t random[16];
     char token[2 * sizeof random + 1];
-    if (!read_message(path, &brood__rejoin__descriptor, &message, &rejoin->error)) return false;
-    rejoin->kept = (Brood__Rejoin *)message;
-    if (rejoin->kept != NULL && rejoin->kept->old_id == rejoin->options->id &&
-        rejoin->kept->token != NULL) {
+    if (!read_message(path, &brood__rejoin__descriptor, &message, &readmission->error))
+        return false;
+    readmission->kept = (Brood__Rejoin *)message;
+    if (readmission->kept != NULL && readmission->kept->old_id == readmission->options->id &&
+        readmission->kept->token != NULL) {
         return true;
     }
     if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
-    rejoin->kept = g_new(Brood__Rejoin, 1);
-    brood__rejoin__init(rejoin->kept);
+    readmission->kept = g_new(Brood__Rejoin, 1);
+    brood__rejoin__init(readmission->kept);
     if (getrandom(random, sizeof random, 0) != sizeof random) {
-        g_set_error_literal(&rejoin->error, REJOIN_ERROR, 0, "cannot read random bytes");
+        g_set_error_literal(&readmission->error, READMISSION_ERROR, 0, "cannot read random bytes");
         return false;
     }
     for (size_t i = 0; i < sizeof random; i++)
         g_snprintf(token + 2 * i, 3, "%02x", random[i]);
-    rejoin->kept->has_old_id = true;
-    rejoin->kept->old_id = rejoin->options->id;
-    rejoin->kept->token = g_strdup(token);
+    readmission->kept->has_old_id = true;
+    readmission->kept->old_id = readmission->options->id;
+    readmission->kept->token = g_strdup(token);
     return true;
 }
 
 /* ------------------------------------------------------------ the waiting */
 
-static void end(struct rejoin *rejoin, enum rejoin_outcome outcome)
+static void end(struct readmission *readmission, enum readmission_outcome outcome)
 {
-    rejoin->over = true;
-    rejoin->outcome = outcome;
-    uv_timer_stop(&rejoin->timer);
-    uv_stop(&rejoin->loop);
+    readmission->over = true;
+    readmission->outcome = outcome;
+    uv_timer_stop(&readmission->timer);
+    uv_stop(&readmission->loop);
 }
 
-static void fail(struct rejoin *rejoin)
+static void fail(struct readmission *readmission)
 {
-    end(rejoin, REJOIN_FAILED);
+    end(readmission, READMISSION_FAILED);
 }
 
 /* Why it is not over yet: in the log when it is new, and every now and then. */
-static void say(struct rejoin *rejoin, const char *why)
+static void say(struct readmission *readmission, const char *why)
 {
-    uint64_t now = uv_now(&rejoin->loop);
-    if (g_strcmp0(why, rejoin->said) == 0 && now < rejoin->said_ms + SAY_MS) return;
-    if (g_strcmp0(why, rejoin->said) != 0) {
+    uint64_t now = uv_now(&readmission->loop);
+    if (g_strcmp0(why, readmission->said) == 0 && now < readmission->said_ms + SAY_MS) return;
+    if (g_strcmp0(why, readmission->said) != 0) {
         g_autofree char *whole = g_strdup_printf(
             "%s; no file is touched before the others take it in as a new server: %s",
-            rejoin->options->damage, why);
-        rejoin->options->explain(rejoin->options->data, whole);
-        g_free(rejoin->said);
-        rejoin->said = g_strdup(why);
+            readmission->options->damage, why);
+        readmission->options->explain(readmission->options->data, whole);
+        g_free(readmission->said);
+        readmission->said = g_strdup(why);
     }
-    rejoin->said_ms = now;
+    readmission->said_ms = now;
     g_warning("server %" G_GUINT64_FORMAT " cannot take part, for %s. It waits until the others "
               "take it in as a new server, and touches no file before: %s",
-              rejoin->options->id, rejoin->options->damage, why);
+              readmission->options->id, readmission->options->damage, why);
 }
 
 /* Another id than any other server has or had; it is on the disk before it is asked for, since the
  * answer may get lost. */
-static bool choose_id(struct rejoin *rejoin, uint64_t id)
+static bool choose_id(struct readmission *readmission, uint64_t id)
 {
-    rejoin->kept->has_asked_id = true;
-    rejoin->kept->asked_id = id;
-    return keep(rejoin);
+    readmission->kept->has_asked_id = true;
+    readmission->kept->asked_id = id;
+    return keep(readmission);
 }
 
-static bool has_certificate(struct rejoin *rejoin)
+static bool has_certificate(struct readmission *readmission)
 {
     g_autoptr(GError) error = NULL;
-    if (rejoin->options->peers->certificate_file == NULL) return true;
-    struct peer_options peers = *rejoin->options->peers;
-    peers.id = rejoin->kept->asked_id;
+    if (readmission->options->peers->certificate_file == NULL) return true;
+    struct peer_options peers = *readmission->options->peers;
+    peers.id = readmission->kept->asked_id;
     struct peer_credentials *credentials = peer_credentials_read(&peers, NULL, &error);
     peer_credentials_unref(credentials);
     if (credentials != NULL) return true;
     g_autofree char *why =
         g_strdup_printf("it would be server %" G_GUINT64_FORMAT ", which needs a certificate for "
                         "server-%" G_GUINT64_FORMAT ".brood: %s",
-                        rejoin->kept->asked_id, rejoin->kept->asked_id, error->message);
-    say(rejoin, why);
+                        readmission->kept->asked_id, readmission->kept->asked_id, error->message);
+    say(readmission, why);
     return false;
 }
 
-static void agreed(struct rejoin *rejoin)
+static void agreed(struct readmission *readmission)
 {
     g_autoptr(GDateTime) now = g_date_time_new_now_utc();
     g_autofree char *time = g_date_time_format(now, "%Y%m%dT%H%M%SZ");
-    rejoin->kept->has_new_id = true;
-    rejoin->kept->new_id = rejoin->kept->asked_id;
-    rejoin->kept->aside =
-        g_strdup_printf("damaged-%s-server-%" G_GUINT64_FORMAT, time, rejoin->options->id);
-    if (!keep(rejoin)) {
-        fail(rejoin);
+    readmission->kept->has_new_id = true;
+    readmission->kept->new_id = readmission->kept->asked_id;
+    readmission->kept->aside =
+        g_strdup_printf("damaged-%s-server-%" G_GUINT64_FORMAT, time, readmission->options->id);
+    if (!keep(readmission)) {
+        fail(readmission);
         return;
     }
     g_message("the cluster takes server %" G_GUINT64_FORMAT
               " in again, as server %" G_GUINT64_FORMAT,
-              rejoin->options->id, rejoin->kept->new_id);
-    end(rejoin, REJOIN_DONE);
+              readmission->options->id, readmission->kept->new_id);
+    end(readmission, READMISSION_DONE);
 }
 
 static void on_registered(void *data, enum registration_outcome outcome, const char *why)
 {
-    struct rejoin *rejoin = data;
-    rejoin->asking = false;
-    if (rejoin->over) return;
+    struct readmission *readmission = data;
+    readmission->asking = false;
+    if (readmission->over) return;
     if (outcome == REGISTRATION_DONE) {
-        agreed(rejoin);
+        agreed(readmission);
         return;
     }
-    say(rejoin, why);
+    say(readmission, why);
     if (outcome == REGISTRATION_REFUSED) {
-        rejoin->kept->asked_id = 0;
+        readmission->kept->asked_id = 0;
     } /* somebody else has it */
 }
 
@@ -217,130 +218,133 @@ static bool is_at(const cJSON *server, const char *raft)
 
 /* What to do, as the leader sees its cluster: whoever is removed on purpose does not come back by
  * itself. True: ask. */
-static bool judge(struct rejoin *rejoin, const cJSON *cluster)
+static bool judge(struct readmission *readmission, const cJSON *cluster)
 {
-    const cJSON *old = find_server(cluster, rejoin->options->id);
-    const cJSON *asked = find_server(cluster, rejoin->kept->asked_id);
+    const cJSON *old = find_server(cluster, readmission->options->id);
+    const cJSON *asked = find_server(cluster, readmission->kept->asked_id);
     uint64_t next_id = number_of(cluster, "next_server_id");
     if (!cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(cluster, "leader")) || next_id == 0) {
-        say(rejoin, "the others have no leader");
+        say(readmission, "the others have no leader");
         return false;
     }
-    if (asked != NULL && is_at(asked, rejoin->options->raft)) return true;
+    if (asked != NULL && is_at(asked, readmission->options->raft)) return true;
     if (old == NULL || cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(old, "leaving"))) {
         g_warning("server %" G_GUINT64_FORMAT " has been removed from the cluster, and its files "
                   "are damaged: it ends; a server that is to take its place needs an empty "
                   "directory and a new --id",
-                  rejoin->options->id);
-        end(rejoin, REJOIN_REMOVED);
+                  readmission->options->id);
+        end(readmission, READMISSION_REMOVED);
         return false;
     }
-    if (!is_at(old, rejoin->options->raft)) {
-        say(rejoin, "the others know a server of its id at another address: is this its cluster?");
+    if (!is_at(old, readmission->options->raft)) {
+        say(readmission,
+            "the others know a server of its id at another address: is this its cluster?");
         return false;
     }
-    if (rejoin->kept->asked_id < next_id && !choose_id(rejoin, next_id)) {
-        fail(rejoin);
+    if (readmission->kept->asked_id < next_id && !choose_id(readmission, next_id)) {
+        fail(readmission);
         return false;
     }
-    return has_certificate(rejoin);
+    return has_certificate(readmission);
 }
 
 static void on_cluster(const struct client_answer *answer, void *data)
 {
-    struct rejoin *rejoin = data;
+    struct readmission *readmission = data;
     struct fault fault;
-    rejoin->asking = false;
-    if (rejoin->over) return;
-    const char *address = rejoin->addresses[rejoin->round % g_strv_length(rejoin->addresses)];
-    rejoin->round++;
+    readmission->asking = false;
+    if (readmission->over) return;
+    const char *address =
+        readmission->addresses[readmission->round % g_strv_length(readmission->addresses)];
+    readmission->round++;
     if (answer->outcome != CLIENT_ANSWERED || answer->status != 200) {
         g_autofree char *why =
             answer->outcome != CLIENT_ANSWERED
                 ? g_strdup_printf("no answer from %s (%s)", address, answer->error)
                 : g_strdup_printf("%s answers with status %u: no quorum, it seems", address,
                                   answer->status);
-        say(rejoin, why);
+        say(readmission, why);
         return;
     }
     cJSON *cluster = json_parse(answer->body, answer->size, &fault);
-    bool ask = cluster != NULL && judge(rejoin, cluster);
+    bool ask = cluster != NULL && judge(readmission, cluster);
     cJSON_Delete(cluster);
     if (!ask) return;
     Brood__ServerSelf self = BROOD__SERVER_SELF__INIT;
-    self.id = rejoin->kept->asked_id;
-    self.raft = (char *)rejoin->options->raft;
-    self.http = (char *)rejoin->options->http;
-    self.token = rejoin->kept->token;
-    rejoin->asking = true;
-    registration_ask(rejoin->client, address, &self, rejoin->options->id, on_registered, rejoin);
+    self.id = readmission->kept->asked_id;
+    self.raft = (char *)readmission->options->raft;
+    self.http = (char *)readmission->options->http;
+    self.token = readmission->kept->token;
+    readmission->asking = true;
+    registration_ask(readmission->client, address, &self, readmission->options->id, on_registered,
+                     readmission);
 }
 
 /* Through the leader: what a server alone believes may be old. */
 static void on_ask(uv_timer_t *timer)
 {
-    struct rejoin *rejoin = timer->data;
-    if (rejoin->asking) return;
-    g_autofree char *url =
-        g_strdup_printf("http://%s/v1/cluster",
-                        rejoin->addresses[rejoin->round % g_strv_length(rejoin->addresses)]);
+    struct readmission *readmission = timer->data;
+    if (readmission->asking) return;
+    g_autofree char *url = g_strdup_printf(
+        "http://%s/v1/cluster",
+        readmission->addresses[readmission->round % g_strv_length(readmission->addresses)]);
     struct client_request request = {.method = "GET",
                                      .url = url,
                                      .timeout_ms = ASK_TIMEOUT_MS,
                                      .body_size_max = 1024 * 1024,
-                                     .data = rejoin,
+                                     .data = readmission,
                                      .done = on_cluster};
-    rejoin->asking = true;
-    client_send(rejoin->client, &request);
+    readmission->asking = true;
+    client_send(readmission->client, &request);
 }
 
 static void on_stop(void *data)
 {
-    end(data, REJOIN_STOPPED);
+    end(data, READMISSION_STOPPED);
 }
 
-static void run(struct rejoin *rejoin)
+static void run(struct readmission *readmission)
 {
-    uv_loop_init(&rejoin->loop);
-    rejoin->client = client_open(&rejoin->loop, &rejoin->error);
-    if (rejoin->client == NULL) {
-        rejoin->outcome = REJOIN_FAILED;
-        uv_loop_close(&rejoin->loop);
+    uv_loop_init(&readmission->loop);
+    readmission->client = client_open(&readmission->loop, &readmission->error);
+    if (readmission->client == NULL) {
+        readmission->outcome = READMISSION_FAILED;
+        uv_loop_close(&readmission->loop);
         return;
     }
-    uv_timer_init(&rejoin->loop, &rejoin->timer);
-    rejoin->timer.data = rejoin;
-    stop_signals_open(&rejoin->signals, &rejoin->loop, on_stop, rejoin);
-    uv_timer_start(&rejoin->timer, on_ask, 0, ASK_MS);
-    while (!rejoin->over)
-        uv_run(&rejoin->loop, UV_RUN_DEFAULT);
-    stop_signals_close(&rejoin->signals);
-    uv_close((uv_handle_t *)&rejoin->timer, NULL);
-    client_close(rejoin->client, NULL, NULL);
-    uv_run(&rejoin->loop, UV_RUN_DEFAULT);
-    uv_loop_close(&rejoin->loop);
+    uv_timer_init(&readmission->loop, &readmission->timer);
+    readmission->timer.data = readmission;
+    stop_signals_open(&readmission->signals, &readmission->loop, on_stop, readmission);
+    uv_timer_start(&readmission->timer, on_ask, 0, ASK_MS);
+    while (!readmission->over)
+        uv_run(&readmission->loop, UV_RUN_DEFAULT);
+    stop_signals_close(&readmission->signals);
+    uv_close((uv_handle_t *)&readmission->timer, NULL);
+    client_close(readmission->client, NULL, NULL);
+    uv_run(&readmission->loop, UV_RUN_DEFAULT);
+    uv_loop_close(&readmission->loop);
 }
 
-enum rejoin_outcome rejoin_wait(struct join *join, const struct rejoin_options *options,
-                                GError **error)
+enum readmission_outcome readmission_wait(struct join *join,
+                                          const struct readmission_options *options, GError **error)
 {
-    struct rejoin rejoin = {.options = options, .outcome = REJOIN_FAILED};
-    rejoin.addresses = join_other_addresses(join);
-    if (rejoin.addresses[0] == NULL) {
+    struct readmission readmission = {.options = options, .outcome = READMISSION_FAILED};
+    readmission.addresses = join_other_addresses(join);
+    if (readmission.addresses[0] == NULL) {
         g_set_error(
-            &rejoin.error, REJOIN_ERROR, 0,
+            &readmission.error, READMISSION_ERROR, 0,
             "%s. No other server is known that could bring it back (--join), and nothing "
             "has been changed: put the data directory of a backup in its place, or see with "
             "`brood server recover --data-dir %s --show` how far the log can be read",
             options->damage, options->data_dir);
-    } else if (open_kept(&rejoin)) {
-        run(&rejoin);
+    } else if (open_kept(&readmission)) {
+        run(&readmission);
     }
-    g_strfreev(rejoin.addresses);
-    if (rejoin.kept != NULL) brood__rejoin__free_unpacked(rejoin.kept, NULL);
-    g_free(rejoin.said);
-    if (rejoin.error != NULL) g_propagate_error(error, rejoin.error);
-    return rejoin.outcome;
+    g_strfreev(readmission.addresses);
+    if (readmission.kept != NULL) brood__rejoin__free_unpacked(readmission.kept, NULL);
+    g_free(readmission.said);
+    if (readmission.error != NULL) g_propagate_error(error, readmission.error);
+    return readmission.outcome;
 }
 
 /* ------------------------------------------------------- the files' move */
@@ -357,8 +361,8 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
     if (self == NULL || self->id != kept->old_id) {
         bool done = self != NULL && self->id == kept->new_id; /* before a crash */
         if (!done) {
-            g_set_error(error, REJOIN_ERROR, 0, "'%s' is not server %" G_GUINT64_FORMAT "'s", path,
-                        kept->old_id);
+            g_set_error(error, READMISSION_ERROR, 0, "'%s' is not server %" G_GUINT64_FORMAT "'s",
+                        path, kept->old_id);
         }
         if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
         return done;
@@ -383,13 +387,13 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
     return written;
 }
 
-bool rejoin_is_pending(const char *data_dir)
+bool readmission_is_pending(const char *data_dir)
 {
     g_autofree char *path = kept_path(data_dir);
     return g_file_test(path, G_FILE_TEST_EXISTS);
 }
 
-bool rejoin_finish(const char *data_dir, bool *moved, GError **error)
+bool readmission_finish(const char *data_dir, bool *moved, GError **error)
 {
     g_autofree char *path = kept_path(data_dir);
     ProtobufCMessage *message;
@@ -402,7 +406,8 @@ bool rejoin_finish(const char *data_dir, bool *moved, GError **error)
         done = raft_directory_move_aside(data_dir, aside, error) &&
                write_successor(data_dir, aside, kept, error);
         if (done && unlink(path) != 0) {
-            g_set_error(error, REJOIN_ERROR, errno, "remove '%s': %s", path, g_strerror(errno));
+            g_set_error(error, READMISSION_ERROR, errno, "remove '%s': %s", path,
+                        g_strerror(errno));
             done = false;
         }
         *moved = done;

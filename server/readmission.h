@@ -12,7 +12,7 @@
 #include "controlplane/peers/peer_options.h"
 #include "server/first_start.h"
 
-struct rejoin_options {
+struct readmission_options {
     const char *data_dir;
     uint64_t id; /* under which it ran */
     const char *raft, *http;
@@ -23,21 +23,21 @@ struct rejoin_options {
     void *data;
 };
 
-enum rejoin_outcome {
-    REJOIN_DONE,    /* begin anew: join_own_id tells the new id */
-    REJOIN_STOPPED, /* SIGTERM or SIGINT */
-    REJOIN_REMOVED, /* the cluster has removed this server before */
-    REJOIN_FAILED,  /* it never will: there is an error */
+enum readmission_outcome {
+    READMISSION_DONE,    /* begin anew: join_own_id tells the new id */
+    READMISSION_STOPPED, /* SIGTERM or SIGINT */
+    READMISSION_REMOVED, /* the cluster has removed this server before */
+    READMISSION_FAILED,  /* it never will: there is an error */
 };
 /* Blocks the caller's thread, for as long as it takes; says on stderr what it waits for. */
-enum rejoin_outcome rejoin_wait(struct join *join, const struct rejoin_options *options,
-                                GError **error);
+enum readmission_outcome
+readmission_wait(struct join *join, const struct readmission_options *options, GError **error);
 
 /* Does it wait to be taken in under another id, for which its certificate may be by now? */
-bool rejoin_is_pending(const char *data_dir);
+bool readmission_is_pending(const char *data_dir);
 
 /* Once the cluster has agreed: moves the files aside, if that is not done yet. `*moved`: it was
  * done now. To be called before anything in the directory is looked at. */
-bool rejoin_finish(const char *data_dir, bool *moved, GError **error);
+bool readmission_finish(const char *data_dir, bool *moved, GError **error);
 
 #endif

@@ -8,7 +8,7 @@
 #include "controlplane/operations.h"
 #include <glib.h>
 
-struct departure_options {
+struct removal_watch_options {
     uint64_t id;
     struct operations *operations;
     char *const *addresses;   /* host:port: more servers to ask than those of the state */
@@ -24,10 +24,11 @@ struct departure_options {
     void *data;
 };
 
-struct departure;
+struct removal_watch;
 /* Options are copied. */
-struct departure *departure_open(const struct departure_options *options, GError **error);
+struct removal_watch *removal_watch_open(const struct removal_watch_options *options,
+                                         GError **error);
 /* Waits for its thread. NULL is taken. */
-void departure_close(struct departure *departure);
+void removal_watch_close(struct removal_watch *removal_watch);
 
 #endif

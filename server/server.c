@@ -185,7 +185,7 @@ static struct raft_node *open_node(struct server *server, const struct raft_node
 
 /* With so little room not even the names of a lost node are moved; another server may have more. If
  * none has, leadership must not go round faster than leases end. */
-static void heed_scarcity(struct server *server, const struct disk_state *disk)
+static void on_scarcity(struct server *server, const struct disk_state *disk)
 {
     struct raft_node_peer second;
     if (disk->level != DISK_SCARCE || server->node == NULL || !raft_node_can_change(server->node) ||
@@ -203,7 +203,7 @@ static void on_disk(void *data, const struct disk_state *disk)
 {
     struct server *server = data;
     operations_set_disk(server->operations, disk);
-    heed_scarcity(server, disk);
+    on_scarcity(server, disk);
 }
 
 bool server_is_damage(const GError *error)

@@ -44,7 +44,7 @@ struct subject {
     struct check_order *order; /* NULL: no command was run yet */
     bool order_is_old;         /* its spec may have another command now */
     bool owns_port;            /* it was seen that the child itself answers */
-    struct belonging belonging;
+    struct process_owner process_owner;
     char name[WARDEN_NAME_SIZE];
 };
 
@@ -226,11 +226,11 @@ static void on_deadline(void *data)
 
 /* ---------------------------------------------------------------- probes */
 
-static struct belonging belonging_of(const struct subject *subject,
-                                     const struct supervisor_watched *watched)
+static struct process_owner process_owner_of(const struct subject *subject,
+                                             const struct supervisor_watched *watched)
 {
     const Brood__ChildSpec *spec = watched->assignment->spec;
-    return (struct belonging){
+    return (struct process_owner){
         .cgroup = subject->checks->cgroup,
         .name = subject->name,
         .epoch = subject->epoch,
@@ -257,7 +257,7 @@ static void run_command(const struct launch_order *order, const char *failure, v
         on_answered(false, why, subject);
         return;
     }
-    g_autofree char *cgroup = belonging_cgroup(&subject->belonging);
+    g_autofree char *cgroup = process_owner_cgroup(&subject->process_owner);
     subject->command = check_command_begin(subject->checks->loop, order, cgroup,
                                            subject->policy.probe_limit_ms, on_answered, subject);
 }
@@ -282,7 +282,7 @@ static void begin_probe(struct subject *subject)
     struct supervisor_watched watched = checks->hooks.watched(subject->name, checks->hooks.data);
     if (watched.watch == WATCH_NOTHING || watched.incarnation != subject->incarnation) return;
     cancel_probe(subject);
-    subject->belonging = belonging_of(subject, &watched);
+    subject->process_owner = process_owner_of(subject, &watched);
     const Brood__Ready *ready = watched.assignment->spec->ready;
     const Brood__Health *health = watched.assignment->spec->health;
     bool readiness = subject->policy.phase == CHECK_READINESS;
@@ -297,7 +297,7 @@ static void begin_probe(struct subject *subject)
         .port = port_of(&watched, readiness ? ready->port : health->port),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
         .host = readiness ? ready->host : health->host,
-        .child = subject->owns_port ? NULL : &subject->belonging,
+        .child = subject->owns_port ? NULL : &subject->process_owner,
         .owners = checks->owners,
         .limit_ms = subject->policy.probe_limit_ms,
     };
@@ -363,8 +363,8 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
         close(socket);
         return;
     }
-    struct belonging belonging = belonging_of(subject, &watched);
-    subject->notify = notify_open(checks->loop, socket, &belonging, on_said, subject);
+    struct process_owner process_owner = process_owner_of(subject, &watched);
+    subject->notify = notify_open(checks->loop, socket, &process_owner, on_said, subject);
 }
 
 void child_checks_set_address(struct child_checks *checks, const char *address)

@@ -132,13 +132,13 @@ static enum listener look_at(pid_t pid, const GArray *inodes)
     return LISTENER_FOREIGN;
 }
 
-enum listener listener_of(const struct sockaddr_storage *address, const struct belonging *belonging,
-                          unsigned long *inode)
+enum listener listener_of(const struct sockaddr_storage *address,
+                          const struct process_owner *process_owner, unsigned long *inode)
 {
     g_autoptr(GArray) inodes = find_inodes(address);
     if (inodes->len == 0) return LISTENER_UNKNOWN;
     *inode = g_array_index(inodes, unsigned long, 0);
-    g_autoptr(GArray) pids = belonging_pids(belonging);
+    g_autoptr(GArray) pids = process_owner_pids(process_owner);
     enum listener found = LISTENER_FOREIGN;
     for (guint i = 0; i < pids->len && found != LISTENER_OWN; i++) {
         enum listener one = look_at(g_array_index(pids, pid_t, i), inodes);

@@ -11,7 +11,7 @@
 struct notify {
     uv_poll_t poll;
     int socket;
-    struct belonging belonging;
+    struct process_owner process_owner;
     bool closing, stranger_told;
     void (*said)(const struct notify_message *message, void *data);
     void *data;
@@ -56,7 +56,7 @@ static bool hear_one(struct notify *notify)
     pid_t sender;
     ssize_t size = peek(notify, bytes, sizeof bytes, &sender);
     if (size < 0) return errno == EINTR;
-    if (belonging_has(&notify->belonging, sender)) {
+    if (process_owner_has(&notify->process_owner, sender)) {
         struct notify_message message;
         notify_message_parse(&message, bytes, (size_t)size);
         notify->said(&message, notify->data);
@@ -64,7 +64,7 @@ static bool hear_one(struct notify *notify)
         notify->stranger_told = true;
         log_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
                     "one of this child's",
-                    notify->belonging.name, (int)sender);
+                    notify->process_owner.name, (int)sender);
     }
     if (!notify->closing) drop(notify);
     return !notify->closing;
@@ -80,27 +80,27 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     struct notify *notify = poll->data;
     (void)events;
     if (status < 0) {
-        log_warning("notify name=%s: %s", notify->belonging.name, uv_strerror(status));
+        log_warning("notify name=%s: %s", notify->process_owner.name, uv_strerror(status));
         uv_poll_stop(poll);
         return;
     }
     notify_drain(notify);
 }
 
-struct notify *notify_open(uv_loop_t *loop, int socket, const struct belonging *belonging,
+struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
                            void (*said)(const struct notify_message *message, void *data),
                            void *data)
 {
     struct notify *notify = g_new0(struct notify, 1);
     notify->socket = socket;
-    notify->belonging = *belonging;
+    notify->process_owner = *process_owner;
     notify->said = said;
     notify->data = data;
     notify->poll.data = notify;
     int status = uv_poll_init(loop, &notify->poll, socket);
     if (status == 0) status = uv_poll_start(&notify->poll, UV_READABLE, on_readable);
     if (status == 0) return notify;
-    log_warning("notify name=%s: %s", belonging->name, uv_strerror(status));
+    log_warning("notify name=%s: %s", process_owner->name, uv_strerror(status));
     close(socket);
     g_free(notify);
     return NULL;

@@ -11,7 +11,7 @@
 struct notify;
 /* Takes `socket` over, also when it fails (NULL). `belonging` is copied, but for the name and the
  * cgroup's path, which stay the caller's. `said` may close it. */
-struct notify *notify_open(uv_loop_t *loop, int socket, const struct belonging *belonging,
+struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
                            void (*said)(const struct notify_message *message, void *data),
                            void *data);
 /* Hears what waits already. */

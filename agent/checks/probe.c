@@ -28,7 +28,7 @@ struct probe {
     bool told; /* `answered` was called, or is not to be; the rest may still be read */
     bool over; /* the handles are being closed */
     bool checks_owner;
-    struct belonging child;
+    struct process_owner child;
     struct port_owners *owners;
     void (*answered)(bool good, const char *why, void *data);
     void *data;

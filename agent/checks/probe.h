@@ -17,7 +17,7 @@ struct probe_question {
     const char *host; /* that is said with it; NULL: localhost */
     /* Another program's answers do not count; NULL: who answers is known. What it points at
      * outlives the probe, and so does `owners`. */
-    const struct belonging *child;
+    const struct process_owner *child;
     struct port_owners *owners;
     uint64_t limit_ms;
 };

@@ -1,18 +1,18 @@
 #include "agent/decide/assignment_events.h"
 
-void plan_open(struct plan *plan)
+void assignment_events_open(struct assignment_events *plan)
 {
     plan->events = g_array_new(FALSE, FALSE, sizeof(struct supervisor_event));
     plan->names = g_ptr_array_new_with_free_func(g_free);
 }
 
-void plan_close(struct plan *plan)
+void assignment_events_close(struct assignment_events *plan)
 {
     g_array_free(plan->events, TRUE);
     g_ptr_array_free(plan->names, TRUE);
 }
 
-static void add_disown(struct plan *plan, const char *name, uint64_t epoch)
+static void add_disown(struct assignment_events *plan, const char *name, uint64_t epoch)
 {
     char *copy = g_strdup(name); /* the supervisor's own goes with the child */
     g_ptr_array_add(plan->names, copy);
@@ -21,7 +21,7 @@ static void add_disown(struct plan *plan, const char *name, uint64_t epoch)
 }
 
 struct missing {
-    struct plan *plan;
+    struct assignment_events *plan;
     GHashTable *wanted; /* name → Brood__Assignment */
 };
 
@@ -41,7 +41,8 @@ static bool is_usable(const Brood__Assignment *assignment)
     return assignment->spec != NULL && assignment->spec->name != NULL;
 }
 
-static void disown_what_is_missing(struct plan *plan, const struct supervisor *supervisor,
+static void disown_what_is_missing(struct assignment_events *plan,
+                                   const struct supervisor *supervisor,
                                    const Brood__Assignments *answer)
 {
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
@@ -53,7 +54,7 @@ static void disown_what_is_missing(struct plan *plan, const struct supervisor *s
     supervisor_each(supervisor, disown_missing, &missing);
 }
 
-static void add_wanted(struct plan *plan, const Brood__Assignments *answer,
+static void add_wanted(struct assignment_events *plan, const Brood__Assignments *answer,
                        Brood__Assignment__Want want)
 {
     for (size_t i = 0; i < answer->n_assignments; i++) {
@@ -69,15 +70,17 @@ static void add_wanted(struct plan *plan, const Brood__Assignments *answer,
     }
 }
 
-void plan_from_assignments(struct plan *plan, const struct supervisor *supervisor,
-                           const Brood__Assignments *answer, bool whole)
+void assignment_events_from_assignments(struct assignment_events *plan,
+                                        const struct supervisor *supervisor,
+                                        const Brood__Assignments *answer, bool whole)
 {
     if (whole) disown_what_is_missing(plan, supervisor, answer);
     add_wanted(plan, answer, BROOD__ASSIGNMENT__WANT__DOWN);
     add_wanted(plan, answer, BROOD__ASSIGNMENT__WANT__UP);
 }
 
-void plan_from_registration(struct plan *plan, const Brood__AgentRegistered *answer)
+void assignment_events_from_registration(struct assignment_events *plan,
+                                         const Brood__AgentRegistered *answer)
 {
     for (size_t i = 0; i < answer->n_conflict; i++) {
         struct supervisor_event event = {.kind = EVENT_CONFLICT,

@@ -7,18 +7,20 @@
 
 /* Events in the order in which to feed them: what is to go before what is to come, so that ports
  * and places are free. Each borrows from the answer, or from the plan itself. */
-struct plan {
+struct assignment_events {
     GArray *events; /* struct supervisor_event */
     GPtrArray *names;
 };
-void plan_open(struct plan *plan);
-void plan_close(struct plan *plan);
+void assignment_events_open(struct assignment_events *plan);
+void assignment_events_close(struct assignment_events *plan);
 
 /* `whole`: the answer holds all assignments of the node, so that what is not in it (or is there
  * with another epoch) is disowned. */
-void plan_from_assignments(struct plan *plan, const struct supervisor *supervisor,
-                           const Brood__Assignments *answer, bool whole);
+void assignment_events_from_assignments(struct assignment_events *plan,
+                                        const struct supervisor *supervisor,
+                                        const Brood__Assignments *answer, bool whole);
 /* A registration's answer: what belongs elsewhere by now is disowned. */
-void plan_from_registration(struct plan *plan, const Brood__AgentRegistered *answer);
+void assignment_events_from_registration(struct assignment_events *plan,
+                                         const Brood__AgentRegistered *answer);
 
 #endif

@@ -36,7 +36,7 @@ struct supervisor *supervisor_new(void)
     supervisor->children = g_tree_new_full(compare_names, NULL, NULL, (GDestroyNotify)child_free);
     supervisor->deadlines = g_tree_new_full(compare_deadlines, NULL, NULL, NULL);
     supervisor->waiting = g_tree_new_full(compare_names, NULL, NULL, NULL);
-    supervisor->floors = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    supervisor->ended_epochs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     supervisor->gone = g_ptr_array_new_with_free_func((GDestroyNotify)child_free);
     return supervisor;
 }
@@ -47,7 +47,7 @@ void supervisor_free(struct supervisor *supervisor)
     g_tree_destroy(supervisor->waiting);
     g_tree_destroy(supervisor->deadlines);
     g_tree_destroy(supervisor->children);
-    g_hash_table_destroy(supervisor->floors);
+    g_hash_table_destroy(supervisor->ended_epochs);
     g_ptr_array_free(supervisor->gone, TRUE);
     g_free(supervisor);
 }
@@ -115,7 +115,7 @@ static bool step_started(struct supervisor *supervisor, const struct supervisor_
     limits_in_force_set(child->status, event->limits);
     bool checked = child_checks_readiness(child);
     uint64_t wait_ms = stable_ms(child);
-    supervisor_move(supervisor, child, checked || wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
+    supervisor_enter(supervisor, child, checked || wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
     supervisor_await_ready(supervisor, child);
     if (child->state == CHILD_STARTING || child->state == CHILD_RUNNING)
         supervisor_deliver_signal(supervisor, child);
@@ -130,8 +130,8 @@ static bool step_not_started(struct supervisor *supervisor, const struct supervi
     if (child->executed)
         return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "has been started");
     if (event->failure.unused) child_give_back(child);
-    supervisor_move(supervisor, child,
-                    supervisor_ask_not_started(supervisor, child, &event->failure));
+    supervisor_enter(supervisor, child,
+                     supervisor_ask_not_started(supervisor, child, &event->failure));
     return true;
 }
 
@@ -144,7 +144,7 @@ static bool step_exited(struct supervisor *supervisor, const struct supervisor_e
         return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "exited twice");
     child->ended_ms = supervisor->now_ms;
     if (event->exit.left > 0) child_note_left(child, &event->exit);
-    supervisor_move(supervisor, child, LIFE_EXITED);
+    supervisor_enter(supervisor, child, LIFE_EXITED);
     if (child->state == CHILD_ENDING && child->left != NULL)
         supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
     return true;
@@ -176,7 +176,7 @@ static bool step_ready(struct supervisor *supervisor, const struct supervisor_ev
         return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "is not awaited");
     child->passed_ms = supervisor->now_ms;
     uint64_t wait_ms = stable_ms(child);
-    supervisor_move(supervisor, child, wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
+    supervisor_enter(supervisor, child, wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
     supervisor_await_ready(supervisor, child);
     return true;
 }
@@ -190,7 +190,7 @@ static bool step_unhealthy(struct supervisor *supervisor, const struct superviso
     if (!judged || !child->executed)
         return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "is not checked");
     child_note_failing(child, event->failure.class, event->failure.reason);
-    supervisor_move(supervisor, child, LIFE_UNHEALTHY);
+    supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
     return true;
 }
 
@@ -225,7 +225,7 @@ static bool step_empty(struct supervisor *supervisor, const struct supervisor_ev
 {
     struct child *child = find_process(supervisor, event, error);
     if (child == NULL) return false;
-    supervisor_move(supervisor, child, supervisor_ask_end(supervisor, child, &event->exit));
+    supervisor_enter(supervisor, child, supervisor_ask_end(supervisor, child, &event->exit));
     return true;
 }
 
@@ -247,7 +247,7 @@ static void adopt_to_kill(struct supervisor *supervisor, struct child *child,
     child->live_epoch = event->epoch;
     child->live_incarnation = event->incarnation;
     child->executed = event->executed;
-    supervisor_move(supervisor, child, LIFE_ADOPT_KILL);
+    supervisor_enter(supervisor, child, LIFE_ADOPT_KILL);
 }
 
 static bool is_same(const struct child *child, const struct supervisor_event *event)
@@ -270,11 +270,11 @@ static void adopt_checked(struct supervisor *supervisor, struct child *child)
 {
     bool was_ready = child->status->ready && child->executed;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE && child->executed) {
-        supervisor_move(supervisor, child, LIFE_ADOPT_UNHEALTHY);
+        supervisor_enter(supervisor, child, LIFE_ADOPT_UNHEALTHY);
     } else if (was_ready) {
-        supervisor_move(supervisor, child, LIFE_ADOPT_RUNNING);
+        supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
     } else {
-        supervisor_move(supervisor, child, LIFE_ADOPT_STARTING);
+        supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);
         supervisor_await_ready(supervisor, child);
     }
 }
@@ -300,14 +300,15 @@ static bool step_alive(struct supervisor *supervisor, const struct supervisor_ev
     limits_in_force_set(child->status, event->limits);
     uint64_t stable_at_ms = event->started_ms + stable_ms(child);
     if (!child_wants_up(child)) {
-        supervisor_move(supervisor, child, event->stopping ? LIFE_ADOPT_STOPPING : LIFE_ADOPT_STOP);
+        supervisor_enter(supervisor, child,
+                         event->stopping ? LIFE_ADOPT_STOPPING : LIFE_ADOPT_STOP);
     } else if (child_checks_readiness(child) ||
                child->failing != BROOD__CHILD_STATUS__FAILURE__NONE) {
         adopt_checked(supervisor, child);
     } else if (event->executed && stable_at_ms <= supervisor->now_ms) {
-        supervisor_move(supervisor, child, LIFE_ADOPT_RUNNING);
+        supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
     } else {
-        supervisor_move(supervisor, child, LIFE_ADOPT_STARTING);
+        supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);
         supervisor_await_ready(supervisor, child);
     }
     return true;
@@ -328,7 +329,7 @@ static void step_listed(struct supervisor *supervisor)
     g_tree_foreach(supervisor->children, collect_recalled, recalled);
     for (guint i = 0; i < recalled->len; i++) {
         struct child *child = g_ptr_array_index(recalled, i);
-        supervisor_move(supervisor, child, supervisor_ask_missing(supervisor, child));
+        supervisor_enter(supervisor, child, supervisor_ask_missing(supervisor, child));
     }
 }
 
@@ -348,7 +349,7 @@ static void step_lease(struct supervisor *supervisor, const struct lease *lease)
     g_tree_foreach(supervisor->waiting, collect_all, waiting);
     for (guint i = 0; i < waiting->len; i++) {
         struct child *child = g_ptr_array_index(waiting, i);
-        supervisor_move(supervisor, child, supervisor_ask_start(supervisor, child));
+        supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
     }
 }
 
@@ -357,8 +358,8 @@ static void step_timer(struct supervisor *supervisor)
     while (supervisor_deadline_ms(supervisor) <= supervisor->now_ms) {
         struct child *child = g_tree_node_value(g_tree_node_first(supervisor->deadlines));
         if (child->state == CHILD_BACKOFF)
-            supervisor_move(supervisor, child, supervisor_ask_start(supervisor, child));
-        else supervisor_move(supervisor, child, LIFE_READY);
+            supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
+        else supervisor_enter(supervisor, child, LIFE_READY);
     }
 }
 

@@ -2,7 +2,7 @@
 #include "model/spec.h"
 #include <signal.h>
 
-#define FLOORS_MAX 16384u
+#define ENDED_EPOCHS_MAX 16384u
 #define UNHEALTHY_STOP_MS 30000
 
 void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
@@ -60,22 +60,22 @@ static void add_stop(struct supervisor *supervisor, const struct child *child)
     supervisor_add_effect(supervisor, child, EFFECT_STOP, limit_ms == 0 ? 0 : signal, limit_ms);
 }
 
-void supervisor_raise_floor(struct supervisor *supervisor, const struct child *child)
+void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child)
 {
-    struct floor *floor = g_hash_table_lookup(supervisor->floors, child->name);
+    struct ended_epoch *ended_epoch = g_hash_table_lookup(supervisor->ended_epochs, child->name);
     uint32_t resume_after = child->unrecorded ? child->live_incarnation : 0;
-    if (floor != NULL) {
-        if (child->live_epoch >= floor->epoch)
-            *floor = (struct floor){child->live_epoch, resume_after};
+    if (ended_epoch != NULL) {
+        if (child->live_epoch >= ended_epoch->epoch)
+            *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
         return;
     }
     /* The control plane's growing index already keeps old epochs out; this is a second line, so
      * that it may forget. */
-    if (g_hash_table_size(supervisor->floors) >= FLOORS_MAX)
-        g_hash_table_remove_all(supervisor->floors);
-    floor = g_new(struct floor, 1);
-    *floor = (struct floor){child->live_epoch, resume_after};
-    g_hash_table_insert(supervisor->floors, g_strdup(child->name), floor);
+    if (g_hash_table_size(supervisor->ended_epochs) >= ENDED_EPOCHS_MAX)
+        g_hash_table_remove_all(supervisor->ended_epochs);
+    ended_epoch = g_new(struct ended_epoch, 1);
+    *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
+    g_hash_table_insert(supervisor->ended_epochs, g_strdup(child->name), ended_epoch);
 }
 
 static void act(struct supervisor *supervisor, struct child *child, unsigned actions)
@@ -94,12 +94,12 @@ static void act(struct supervisor *supervisor, struct child *child, unsigned act
 
 static void bury(struct supervisor *supervisor, struct child *child)
 {
-    supervisor_raise_floor(supervisor, child);
+    supervisor_note_ended_epoch(supervisor, child);
     g_tree_steal(supervisor->children, child->name);
     g_ptr_array_add(supervisor->gone, child);
 }
 
-void supervisor_move(struct supervisor *supervisor, struct child *child, enum life_event event)
+void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event)
 {
     const struct life_rule *rule = life_rule(child->state, event);
     if (!rule->possible) {

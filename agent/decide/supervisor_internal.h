@@ -7,17 +7,17 @@
 #include "agent/decide/supervisor_child.h"
 
 /* The newest epoch that is over here. */
-struct floor {
+struct ended_epoch {
     uint64_t epoch;
     uint32_t resume_after; /* not 0: it may go on after this incarnation, whose record was lost */
 };
 
 struct supervisor {
-    GTree *children;    /* name → struct child, owned */
-    GTree *deadlines;   /* those that have one, soonest first */
-    GTree *waiting;     /* name → struct child: start them when the lease allows it */
-    GHashTable *floors; /* name → struct floor */
-    GPtrArray *gone;    /* freed at the next step: effects may still name them */
+    GTree *children;          /* name → struct child, owned */
+    GTree *deadlines;         /* those that have one, soonest first */
+    GTree *waiting;           /* name → struct child: start them when the lease allows it */
+    GHashTable *ended_epochs; /* name → struct floor */
+    GPtrArray *gone;          /* freed at the next step: effects may still name them */
     struct lease lease;
     size_t alive;
     bool listed; /* the warden has told what lives; nothing is started before */
@@ -29,13 +29,13 @@ struct supervisor {
 };
 
 /* supervisor_enter.c: the only place where a child's state changes. The event must be possible. */
-void supervisor_move(struct supervisor *supervisor, struct child *child, enum life_event event);
+void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
 void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
                              uint64_t deadline_ms);
 void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
                            enum supervisor_effect_kind kind, int signal, int64_t kill_after_ms);
 /* Remembers that the child's epoch is over on this node. */
-void supervisor_raise_floor(struct supervisor *supervisor, const struct child *child);
+void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
 /* When one that was started, and is not ready yet, will be by the time alone. */
 void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
 struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);

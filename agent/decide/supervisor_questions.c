@@ -71,7 +71,7 @@ static enum life_event ask_next(struct supervisor *supervisor, struct child *chi
         return LIFE_END_GONE;
     }
     uint32_t incarnation = child->next_incarnation;
-    supervisor_raise_floor(supervisor, child);
+    supervisor_note_ended_epoch(supervisor, child);
     child_take_assignment(child, g_steal_pointer(&child->next), incarnation);
     child->next_incarnation = 0;
     if (incarnation > 0 && supervisor_is_temporary(child->assignment)) {

@@ -5,26 +5,28 @@
 static void begin_epoch(struct supervisor *supervisor, struct child *child,
                         const Brood__Assignment *assignment)
 {
-    const struct floor *floor = g_hash_table_lookup(supervisor->floors, child->name);
-    bool resumed = floor != NULL && floor->epoch == assignment->epoch && floor->resume_after > 0;
-    uint32_t incarnation = MAX(assignment->incarnation, resumed ? floor->resume_after : 0);
+    const struct ended_epoch *ended_epoch =
+        g_hash_table_lookup(supervisor->ended_epochs, child->name);
+    bool resumed = ended_epoch != NULL && ended_epoch->epoch == assignment->epoch &&
+                   ended_epoch->resume_after > 0;
+    uint32_t incarnation = MAX(assignment->incarnation, resumed ? ended_epoch->resume_after : 0);
     supervisor_set_deadline(supervisor, child, NO_DEADLINE);
     if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
     child->state = CHILD_NEW;
     child_take_assignment(child, assignment_copy(assignment), incarnation);
     if (!child_wants_up(child)) {
-        supervisor_move(supervisor, child, LIFE_WANT_DOWN);
-    } else if (floor != NULL && !resumed && assignment->epoch <= floor->epoch) {
+        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    } else if (ended_epoch != NULL && !resumed && assignment->epoch <= ended_epoch->epoch) {
         child_set_why(child,
                       "epoch %" G_GUINT64_FORMAT
                       " is over on this node, which has seen %" G_GUINT64_FORMAT,
-                      assignment->epoch, floor->epoch);
-        supervisor_move(supervisor, child, LIFE_REFUSED);
+                      assignment->epoch, ended_epoch->epoch);
+        supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else if (incarnation > 0 && supervisor_is_temporary(assignment)) {
         child_set_why(child, "its record was lost, and it is temporary");
-        supervisor_move(supervisor, child, LIFE_REFUSED);
+        supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else {
-        supervisor_move(supervisor, child, supervisor_ask_start(supervisor, child));
+        supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
     }
 }
 
@@ -33,11 +35,11 @@ static void replace_epoch(struct supervisor *supervisor, struct child *child,
                           const Brood__Assignment *assignment)
 {
     if (!child_state_is_alive(child->state)) {
-        supervisor_raise_floor(supervisor, child);
+        supervisor_note_ended_epoch(supervisor, child);
         begin_epoch(supervisor, child, assignment);
         return;
     }
-    if (child->state != CHILD_DISOWNED) supervisor_move(supervisor, child, LIFE_DISOWNED);
+    if (child->state != CHILD_DISOWNED) supervisor_enter(supervisor, child, LIFE_DISOWNED);
     assignment_free(child->next);
     child->next = assignment_copy(assignment);
     bool same = child->live_epoch == assignment->epoch;
@@ -75,9 +77,9 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
                  (now->spec->shutdown_ms < 0 || now->spec->shutdown_ms > patience_ms);
     if (!child_wants_up(child) &&
         (was_up || sooner || other_signal || child_state_is_final(child->state))) {
-        supervisor_move(supervisor, child, LIFE_WANT_DOWN);
+        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
     } else {
-        supervisor_move(supervisor, child, LIFE_CHANGED);
+        supervisor_enter(supervisor, child, LIFE_CHANGED);
         supervisor_await_ready(supervisor, child); /* as its spec says now */
     }
     if (later && child->state == CHILD_STOPPING && !was_up)
@@ -151,7 +153,7 @@ bool supervisor_step_disown(struct supervisor *supervisor, const struct supervis
         return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name,
                                  "another epoch is known");
     child->unwanted = true;
-    supervisor_move(supervisor, child, LIFE_DISOWNED);
+    supervisor_enter(supervisor, child, LIFE_DISOWNED);
     return true;
 }
 
@@ -161,12 +163,12 @@ bool supervisor_step_acknowledged(struct supervisor *supervisor,
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child != NULL && child->conflict && child_has_told_conflict(child) &&
         child->live_epoch == event->epoch && !child_state_is_final(child->state)) {
-        supervisor_move(supervisor, child, LIFE_DISOWNED); /* its state is kept: it may go */
+        supervisor_enter(supervisor, child, LIFE_DISOWNED); /* its state is kept: it may go */
         return true;
     }
     if (child == NULL || !child_state_is_final(child->state) || child->live_epoch != event->epoch)
         return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "has not ended");
-    supervisor_move(supervisor, child, LIFE_ACKNOWLEDGED);
+    supervisor_enter(supervisor, child, LIFE_ACKNOWLEDGED);
     return true;
 }
 
@@ -188,7 +190,7 @@ static gboolean leave_one(gpointer key, gpointer value, gpointer data)
         assignment->has_stop_within_ms = TRUE;
         assignment->stop_within_ms = supervisor->leave_limit_ms;
     }
-    supervisor_move(supervisor, child, LIFE_WANT_DOWN);
+    supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
     return FALSE;
 }
 

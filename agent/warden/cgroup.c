@@ -156,7 +156,7 @@ static bool try_out(const char **what)
         good = start_probe(directory);
         if (!good && errno == ECHILD) {
             log_line("what is born in another cgroup is killed, for ours has been: processes move");
-            launch_move();
+            launch_enter_cgroup_late();
             good = start_probe(directory);
         }
     }

@@ -8,7 +8,7 @@
 
 static struct request_strings strings; /* too large for a stack that must not grow */
 
-bool obey(void *message, size_t size)
+bool dispatch(void *message, size_t size)
 {
     const char *fault =
         size > WARDEN_MESSAGE_SIZE_MAX ? "it is too large" : request_check(message, size, &strings);
@@ -21,7 +21,7 @@ bool obey(void *message, size_t size)
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
     case WARDEN_LEASE: stop_take_lease(message); break;
-    case WARDEN_FORGET: child_forget(&((const struct warden_forget *)message)->identity); break;
+    case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
     case WARDEN_SERVING: brood_notify("READY=1"); break;
     case WARDEN_SHUTDOWN: return true;
     }

@@ -7,6 +7,6 @@
 
 /* Checks the message (request.h) and carries it out; one that is not well formed is refused with a
  * line in the log, whatever its bytes are. True: the agent is leaving. */
-bool obey(void *message, size_t size);
+bool dispatch(void *message, size_t size);
 
 #endif

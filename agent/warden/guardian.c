@@ -91,14 +91,14 @@ static void question(int warden, struct doubt *doubt)
 }
 
 /* A warden that is halted, or waits for a disk, fences nothing: so this does, in its place. */
-static void heed_deadline(const int descriptors[static KEPT], uint64_t *heeded_ms,
-                          struct doubt *doubt)
+static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms,
+                        struct doubt *doubt)
 {
     uint64_t deadline_ms = atomic_load(&shared->deadline_ms);
     struct itimerspec when = {.it_value = {.tv_sec = 0}};
-    if (deadline_ms != NEVER_MS && deadline_ms != *heeded_ms) {
+    if (deadline_ms != NEVER_MS && deadline_ms != *handled_ms) {
         if (loop_now_ms() >= deadline_ms) {
-            *heeded_ms = deadline_ms;
+            *handled_ms = deadline_ms;
             bool late = cgroup_is_populated(descriptors[KEPT_FENCED]);
             ssize_t ignored = write(descriptors[KEPT_KILL_FENCED], "1", 1);
             (void)ignored;
@@ -117,13 +117,13 @@ static void heed_deadline(const int descriptors[static KEPT], uint64_t *heeded_m
 /* Until the warden has ended. */
 static void stand_by(const int descriptors[static KEPT])
 {
-    uint64_t heeded_ms = 0, ignored;
+    uint64_t handled_ms = 0, ignored;
     struct doubt doubt = {.since_ms = 0};
     struct pollfd polled[] = {{.fd = descriptors[KEPT_WARDEN], .events = POLLIN},
                               {.fd = descriptors[KEPT_POKE], .events = POLLIN},
                               {.fd = descriptors[KEPT_TIMER], .events = POLLIN}};
     for (;;) {
-        heed_deadline(descriptors, &heeded_ms, &doubt);
+        on_deadline(descriptors, &handled_ms, &doubt);
         int ready = poll(polled, 3, doubt.since_ms != 0 ? QUESTION_MS : -1);
         if (ready == 0) question(descriptors[KEPT_WARDEN], &doubt);
         if (ready < 1) continue;
@@ -222,7 +222,7 @@ void guardian_close(void)
     guardian.pid = 0;
 }
 
-bool guardian_heed_end(pid_t pid)
+bool guardian_on_end(pid_t pid)
 {
     if (pid != guardian.pid) return false;
     guardian.pid = 0;
@@ -237,7 +237,7 @@ bool guardian_heed_end(pid_t pid)
     return true;
 }
 
-void guardian_heed_tick(uint64_t now_ms)
+void guardian_on_tick(uint64_t now_ms)
 {
     if (guardian.restart_ms == NEVER_MS) return;
     if (now_ms >= guardian.restart_ms) start();

@@ -27,7 +27,7 @@ void guardian_note_turn(void);
 void guardian_close(void);
 /* Whether `pid` was the guardian that has been reaped; then another one is started, after a while
  * when it did not live long. */
-bool guardian_heed_end(pid_t pid);
-void guardian_heed_tick(uint64_t now_ms);
+bool guardian_on_end(pid_t pid);
+void guardian_on_tick(uint64_t now_ms);
 
 #endif

@@ -22,7 +22,7 @@ _Static_assert(WARDEN_CHANNEL_FD == STDERR_FILENO + 1, "the outcome pipe comes r
 
 static bool moves; /* processes are cloned into our own cgroup, and move */
 
-void launch_move(void)
+void launch_enter_cgroup_late(void)
 {
     moves = true;
 }

@@ -29,7 +29,7 @@ struct launch_news {
 /* From now on new processes move into their cgroup instead of being born there. Linux 6.14 and some
  * later ones kill what is born in another cgroup than its parent's when that one's cgroup.kill has
  * ever been written (they compare the kills of two different cgroups). */
-void launch_move(void);
+void launch_enter_cgroup_late(void);
 
 /* Like fork, into the cgroup of the descriptor `cgroup` (-1: into ours). With *shared the new
  * process has not a copy of our descriptors but these themselves (cleared where the kernel

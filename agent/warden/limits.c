@@ -210,19 +210,19 @@ static bool set_cgroup1(enum warden_resource resource, uint64_t limit,
     return false;
 }
 
-bool limits_prepare(struct child *child, const struct warden_start *start, int cgroup)
+bool limits_prepare(struct process *process, const struct warden_start *start, int cgroup)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
         enum warden_resource resource = (enum warden_resource)i;
         enum warden_force force = choose(resource, start);
-        child->limits[i] = (uint8_t)force;
+        process->limits[i] = (uint8_t)force;
         bool done = true;
         if (force == WARDEN_CGROUP2) done = set_cgroup2(resource, start->limits[i], cgroup);
         if (force == WARDEN_CGROUP1)
             done = set_cgroup1(resource, start->limits[i], &start->identity);
         if (done) continue;
         int saved = errno;
-        limits_remove(child);
+        limits_remove(process);
         errno = saved;
         return false;
     }
@@ -254,12 +254,12 @@ bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_
     return true;
 }
 
-void limits_remove(struct child *child)
+void limits_remove(struct process *process)
 {
     char place[PLACE_SIZE];
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
-        if (child->limits[i] != WARDEN_CGROUP1) continue;
-        place_of(place, (enum warden_resource)i, &child->identity, "");
+        if (process->limits[i] != WARDEN_CGROUP1) continue;
+        place_of(place, (enum warden_resource)i, &process->identity, "");
         if (!tree_remove(AT_FDCWD, place)) log_line("remove %s: %s", place, log_why(errno));
     }
 }
@@ -278,10 +278,10 @@ static unsigned long number_of(const char *text, const char *word)
     return 0;
 }
 
-static bool read_cgroup1(const struct child *child, const char *file, char *text, size_t size)
+static bool read_cgroup1(const struct process *process, const char *file, char *text, size_t size)
 {
     char place[PLACE_SIZE];
-    place_of(place, WARDEN_MEMORY, &child->identity, file);
+    place_of(place, WARDEN_MEMORY, &process->identity, file);
     int opened = open(place, O_RDONLY | O_CLOEXEC);
     if (opened < 0) return false;
     ssize_t got = read(opened, text, size - 1);
@@ -290,31 +290,31 @@ static bool read_cgroup1(const struct child *child, const char *file, char *text
     return got > 0;
 }
 
-static uint64_t read_number(const struct child *child, const char *file)
+static uint64_t read_number(const struct process *process, const char *file)
 {
     char text[32];
-    return read_cgroup1(child, file, text, sizeof text) ? strtoull(text, NULL, 10) : 0;
+    return read_cgroup1(process, file, text, sizeof text) ? strtoull(text, NULL, 10) : 0;
 }
 
-enum warden_oom limits_find_oom(const struct child *child)
+enum warden_oom limits_find_oom(const struct process *process)
 {
     char text[1024];
-    if (child->limits[WARDEN_MEMORY] == WARDEN_CGROUP2) {
-        if (!cgroup_read(&child->identity, child->fence, "/memory.events", text, sizeof text) ||
+    if (process->limits[WARDEN_MEMORY] == WARDEN_CGROUP2) {
+        if (!cgroup_read(&process->identity, process->fence, "/memory.events", text, sizeof text) ||
             number_of(text, "oom_kill") == 0) {
             return WARDEN_OOM_NONE;
         }
         return number_of(text, "oom") > 0 ? WARDEN_OOM_LIMIT : WARDEN_OOM_MACHINE;
     }
-    if (child->limits[WARDEN_MEMORY] != WARDEN_CGROUP1 ||
-        !read_cgroup1(child, "/memory.oom_control", text, sizeof text) ||
+    if (process->limits[WARDEN_MEMORY] != WARDEN_CGROUP1 ||
+        !read_cgroup1(process, "/memory.oom_control", text, sizeof text) ||
         number_of(text, "oom_kill") == 0) {
         return WARDEN_OOM_NONE;
     }
     /* Newer kernels do not count what they refuse, but the most that they granted. */
-    uint64_t most = read_number(child, "/memory.max_usage_in_bytes");
-    uint64_t limit = read_number(child, "/memory.limit_in_bytes");
-    bool reached = read_number(child, "/memory.failcnt") > 0 ||
-                   read_number(child, "/memory.memsw.failcnt") > 0 || most >= limit - limit / 16;
+    uint64_t most = read_number(process, "/memory.max_usage_in_bytes");
+    uint64_t limit = read_number(process, "/memory.limit_in_bytes");
+    bool reached = read_number(process, "/memory.failcnt") > 0 ||
+                   read_number(process, "/memory.memsw.failcnt") > 0 || most >= limit - limit / 16;
     return reached ? WARDEN_OOM_LIMIT : WARDEN_OOM_MACHINE;
 }

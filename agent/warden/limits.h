@@ -16,13 +16,13 @@ void limits_close(void);
 
 /* Chooses by what the child's limits will be in force, and makes that ready, before its clone.
  * `cgroup`: the descriptor of its own one, or -1. False with errno, and nothing is left behind. */
-bool limits_prepare(struct child *child, const struct warden_start *start, int cgroup);
+bool limits_prepare(struct process *process, const struct warden_start *start, int cgroup);
 /* In the new process, before it changes its user: puts itself under them. False with errno. */
 bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES]);
 /* Whether the kernel has killed a process of it for want of memory, as far as that can be seen:
  * asked before limits_remove and before its cgroup is removed. */
-enum warden_oom limits_find_oom(const struct child *child);
+enum warden_oom limits_find_oom(const struct process *process);
 /* Once nothing of it lives. */
-void limits_remove(struct child *child);
+void limits_remove(struct process *process);
 
 #endif

@@ -67,11 +67,11 @@ static bool send_with(const void *message, size_t size, const int *descriptors, 
 }
 
 /* With the descriptors of `child`, unless that is NULL or has none any more. */
-static bool send_message(const void *message, size_t size, const struct child *child)
+static bool send_message(const void *message, size_t size, const struct process *process)
 {
-    if (child == NULL || child->output[0] < 0) return send_with(message, size, NULL, 0);
-    const int descriptors[3] = {child->output[0], child->output[1], child->channel};
-    return send_with(message, size, descriptors, child->channel < 0 ? 2 : 3);
+    if (process == NULL || process->output[0] < 0) return send_with(message, size, NULL, 0);
+    const int descriptors[3] = {process->output[0], process->output[1], process->channel};
+    return send_with(message, size, descriptors, process->channel < 0 ? 2 : 3);
 }
 
 static struct warden_header header_of(enum warden_message_kind kind, size_t size)
@@ -79,116 +79,116 @@ static struct warden_header header_of(enum warden_message_kind kind, size_t size
     return (struct warden_header){.kind = kind, .size = (uint32_t)size};
 }
 
-static bool send_child(struct child *child)
+static bool send_child(struct process *process)
 {
     struct warden_child message = {
         .header = header_of(WARDEN_CHILD, sizeof message),
-        .identity = child->identity,
-        .pid = child->pid,
-        .exec_done = child->exec_done,
-        .stopping = child->stopping,
-        .started_ms = child->started_ms,
-        .ended = child->state >= CHILD_EXITED,
+        .identity = process->identity,
+        .pid = process->pid,
+        .exec_done = process->exec_done,
+        .stopping = process->stopping,
+        .started_ms = process->started_ms,
+        .ended = process->state >= PROCESS_EXITED,
     };
-    memcpy(message.limits, child->limits, sizeof child->limits);
-    if (!send_message(&message, sizeof message, child)) return false;
-    child->unsent &= (uint8_t)~(NEWS_CHILD | NEWS_STARTED);
+    memcpy(message.limits, process->limits, sizeof process->limits);
+    if (!send_message(&message, sizeof message, process)) return false;
+    process->unsent &= (uint8_t)~(NEWS_CHILD | NEWS_STARTED);
     return true;
 }
 
-static bool send_started(const struct child *child)
+static bool send_started(const struct process *process)
 {
     struct warden_started message = {
         .header = header_of(WARDEN_STARTED, sizeof message),
-        .identity = child->identity,
-        .pid = child->pid,
-        .started_ms = child->started_ms,
+        .identity = process->identity,
+        .pid = process->pid,
+        .started_ms = process->started_ms,
     };
-    memcpy(message.limits, child->limits, sizeof child->limits);
-    return send_message(&message, sizeof message, child);
+    memcpy(message.limits, process->limits, sizeof process->limits);
+    return send_message(&message, sizeof message, process);
 }
 
-static bool send_not_started(const struct child *child)
+static bool send_not_started(const struct process *process)
 {
     struct warden_not_started message = {
         .header = header_of(WARDEN_NOT_STARTED, sizeof message),
-        .identity = child->identity,
-        .step = child->failed_step,
-        .error = child->failed_error,
+        .identity = process->identity,
+        .step = process->failed_step,
+        .error = process->failed_error,
     };
     return send_message(&message, sizeof message, NULL);
 }
 
-static bool send_exited(const struct child *child, enum warden_message_kind kind)
+static bool send_exited(const struct process *process, enum warden_message_kind kind)
 {
     struct warden_exited message = {
         .header = header_of(kind, sizeof message),
-        .identity = child->identity,
-        .code = child->code,
-        .signal = child->signal,
-        .fenced = child->fenced,
-        .stopped = child->stopping,
-        .ended_ms = child->ended_ms,
-        .oom = child->oom,
-        .late = child->late,
-        .limit_ms = child->late ? (int64_t)(child->kill_ms - child->asked_ms) : 0,
-        .asked = child->asked,
-        .left = child->left,
+        .identity = process->identity,
+        .code = process->code,
+        .signal = process->signal,
+        .fenced = process->fenced,
+        .stopped = process->stopping,
+        .ended_ms = process->ended_ms,
+        .oom = process->oom,
+        .late = process->late,
+        .limit_ms = process->late ? (int64_t)(process->kill_ms - process->asked_ms) : 0,
+        .asked = process->asked,
+        .left = process->left,
     };
-    memcpy(message.left_names, child->left_names, sizeof message.left_names);
+    memcpy(message.left_names, process->left_names, sizeof message.left_names);
     return send_message(&message, sizeof message, NULL);
 }
 
-static bool send_unkillable(const struct child *child)
+static bool send_unkillable(const struct process *process)
 {
     struct warden_unkillable message = {
         .header = header_of(WARDEN_UNKILLABLE, sizeof message),
-        .identity = child->identity,
+        .identity = process->identity,
     };
     return send_message(&message, sizeof message, NULL);
 }
 
 /* A socket that is closed by now had nothing to say any more. */
-static bool send_notify(const struct child *child)
+static bool send_notify(const struct process *process)
 {
     struct warden_notify message = {
         .header = header_of(WARDEN_NOTIFY, sizeof message),
-        .identity = child->identity,
+        .identity = process->identity,
     };
-    return child->notify < 0 || send_with(&message, sizeof message, &child->notify, 1);
+    return process->notify < 0 || send_with(&message, sizeof message, &process->notify, 1);
 }
 
-static bool send_lost(struct child *child)
+static bool send_lost(struct process *process)
 {
     struct warden_lost message = {
         .header = header_of(WARDEN_LOST, sizeof message),
-        .identity = child->identity,
-        .bytes = child->lost,
+        .identity = process->identity,
+        .bytes = process->lost,
     };
     if (!send_message(&message, sizeof message, NULL)) return false;
-    child->lost = 0;
+    process->lost = 0;
     return true;
 }
 
 /* In the order of a child's life. False: the socket is full. */
-static bool send_news(struct child *child)
+static bool send_news(struct process *process)
 {
-    if (child->unsent & NEWS_STARTED && !send_started(child)) return false;
-    child->unsent &= (uint8_t)~NEWS_STARTED;
-    if (child->unsent & NEWS_NOTIFY && !send_notify(child)) return false;
-    child->unsent &= (uint8_t)~NEWS_NOTIFY;
+    if (process->unsent & NEWS_STARTED && !send_started(process)) return false;
+    process->unsent &= (uint8_t)~NEWS_STARTED;
+    if (process->unsent & NEWS_NOTIFY && !send_notify(process)) return false;
+    process->unsent &= (uint8_t)~NEWS_NOTIFY;
     /* What is told after its end may not be heard. */
-    bool is_due = child->lost > 0 && child->unsent & (NEWS_LOST | NEWS_EXITED);
-    if (is_due && !send_lost(child)) return false;
-    child->unsent &= (uint8_t)~NEWS_LOST;
-    if (child->unsent & NEWS_NOT_STARTED && !send_not_started(child)) return false;
-    child->unsent &= (uint8_t)~NEWS_NOT_STARTED;
-    if (child->unsent & NEWS_EXITED && !send_exited(child, WARDEN_EXITED)) return false;
-    child->unsent &= (uint8_t)~NEWS_EXITED;
-    if (child->unsent & NEWS_UNKILLABLE && !send_unkillable(child)) return false;
-    child->unsent &= (uint8_t)~NEWS_UNKILLABLE;
-    if (child->unsent & NEWS_EMPTY && !send_exited(child, WARDEN_EMPTY)) return false;
-    child->unsent &= (uint8_t)~NEWS_EMPTY;
+    bool is_due = process->lost > 0 && process->unsent & (NEWS_LOST | NEWS_EXITED);
+    if (is_due && !send_lost(process)) return false;
+    process->unsent &= (uint8_t)~NEWS_LOST;
+    if (process->unsent & NEWS_NOT_STARTED && !send_not_started(process)) return false;
+    process->unsent &= (uint8_t)~NEWS_NOT_STARTED;
+    if (process->unsent & NEWS_EXITED && !send_exited(process, WARDEN_EXITED)) return false;
+    process->unsent &= (uint8_t)~NEWS_EXITED;
+    if (process->unsent & NEWS_UNKILLABLE && !send_unkillable(process)) return false;
+    process->unsent &= (uint8_t)~NEWS_UNKILLABLE;
+    if (process->unsent & NEWS_EMPTY && !send_exited(process, WARDEN_EMPTY)) return false;
+    process->unsent &= (uint8_t)~NEWS_EMPTY;
     return true;
 }
 
@@ -200,8 +200,9 @@ static bool introduce(void)
         agent.phase = PHASE_CHILDREN;
     }
     if (agent.phase == PHASE_CHILDREN) {
-        for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
-            if (child->unsent & NEWS_CHILD && !send_child(child)) return false;
+        for (struct process *process = table_next(NULL); process != NULL;
+             process = table_next(process))
+            if (process->unsent & NEWS_CHILD && !send_child(process)) return false;
         agent.phase = PHASE_READY;
     }
     if (agent.phase == PHASE_READY) {
@@ -231,8 +232,8 @@ static bool send_fenced(void)
 void link_flush(void)
 {
     if (agent.socket < 0 || !introduce() || !send_refusal() || !send_fenced()) return;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
-        if (child->unsent != 0 && !send_news(child)) return;
+    for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
+        if (process->unsent != 0 && !send_news(process)) return;
     if (agent.blocked) set_blocked(false, EPOLLIN);
 }
 
@@ -250,17 +251,18 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
         .agent_starts = agent_starts,
     };
     snprintf(agent.hello.cgroup, sizeof agent.hello.cgroup, "%s", cgroup_path());
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        child->unsent = NEWS_CHILD;
-        if (child->lost > 0) child->unsent |= NEWS_LOST;
-        if (child->notify >= 0 && child->exec_done) child->unsent |= NEWS_NOTIFY;
-        if (child->failed_step != 0) {
-            if (child->state == CHILD_ENDED) child->unsent |= NEWS_NOT_STARTED;
+    for (struct process *process = table_next(NULL); process != NULL;
+         process = table_next(process)) {
+        process->unsent = NEWS_CHILD;
+        if (process->lost > 0) process->unsent |= NEWS_LOST;
+        if (process->notify >= 0 && process->exec_done) process->unsent |= NEWS_NOTIFY;
+        if (process->failed_step != 0) {
+            if (process->state == PROCESS_ENDED) process->unsent |= NEWS_NOT_STARTED;
             continue;
         }
-        if (child->state >= CHILD_EXITED) child->unsent |= NEWS_EXITED;
-        if (child->state == CHILD_ENDED) child->unsent |= NEWS_EMPTY;
-        else if (child->unkillable) child->unsent |= NEWS_UNKILLABLE;
+        if (process->state >= PROCESS_EXITED) process->unsent |= NEWS_EXITED;
+        if (process->state == PROCESS_ENDED) process->unsent |= NEWS_EMPTY;
+        else if (process->unkillable) process->unsent |= NEWS_UNKILLABLE;
     }
     loop_add(descriptor, EPOLLIN, SOURCE_AGENT, 0);
     link_flush();
@@ -283,11 +285,11 @@ bool link_is_blocked(void)
     return agent.blocked;
 }
 
-void link_tell(struct child *child, enum child_news news)
+void link_tell(struct process *process, enum process_news news)
 {
     if (agent.socket < 0) return; /* link_open works out what the next agent must hear */
-    child->unsent |= (uint8_t)news;
-    if (!agent.blocked && agent.phase == PHASE_NEWS) send_news(child);
+    process->unsent |= (uint8_t)news;
+    if (!agent.blocked && agent.phase == PHASE_NEWS) send_news(process);
 }
 
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error)

@@ -13,7 +13,7 @@ void link_close(void);
 bool link_is_open(void);
 
 /* Marks news of a child, and sends them if possible. */
-void link_tell(struct child *child, enum child_news news);
+void link_tell(struct process *process, enum process_news news);
 /* Answers a WARDEN_START that was refused before it had a place in the table. */
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
 void link_tell_fenced(void);

@@ -55,16 +55,16 @@ static bool visit_process(int at, const char *name, void *group)
     return true;
 }
 
-static void find(const struct child *child, unsigned depth)
+static void find(const struct process *process, unsigned depth)
 {
     count = 0;
     if (!cgroup_is_weak()) {
-        int directory = cgroup_open_directory(&child->identity, child->fence);
+        int directory = cgroup_open_directory(&process->identity, process->fence);
         if (directory >= 0) add_cgroup(directory, depth);
         return;
     }
     int processes = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    pid_t group = child->pid;
+    pid_t group = process->pid;
     if (processes < 0) return;
     tree_each_directory(processes, visit_process, &group);
     close(processes);
@@ -90,11 +90,11 @@ static bool was_started_before(pid_t pid, uint64_t time_ms)
            (start + 1) * 10 <= time_ms;
 }
 
-void members_signal(const struct child *child, int number, uint64_t before_ms)
+void members_signal(const struct process *process, int number, uint64_t before_ms)
 {
-    find(child, DEPTH_MAX);
+    find(process, DEPTH_MAX);
     for (size_t i = 0; i < count; i++)
-        if (members[i] != child->pid && was_started_before(members[i], before_ms))
+        if (members[i] != process->pid && was_started_before(members[i], before_ms))
             kill(members[i], number);
 }
 
@@ -109,15 +109,15 @@ static void read_name(pid_t pid, char name[static 32])
     lines_close(&lines);
 }
 
-unsigned members_name(const struct child *child, char *text, size_t size)
+unsigned members_name(const struct process *process, char *text, size_t size)
 {
     unsigned others = 0;
     size_t used = 0;
     text[0] = '\0';
-    find(child, 0);
+    find(process, 0);
     for (size_t i = 0; i < count; i++) {
         char name[32];
-        if (members[i] == child->pid || others++ >= NAMED_MAX) continue;
+        if (members[i] == process->pid || others++ >= NAMED_MAX) continue;
         read_name(members[i], name);
         int more = snprintf(text + used, size - used, "%s%s (pid %d)", used > 0 ? ", " : "", name,
                             members[i]);

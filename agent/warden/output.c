@@ -42,9 +42,9 @@ bool output_open(void)
     return nowhere >= 0 && shared != MAP_FAILED;
 }
 
-static bool may_write(const struct child *child)
+static bool may_write(const struct process *process)
 {
-    return child->state != CHILD_ENDED && child->output[0] >= 0;
+    return process->state != PROCESS_ENDED && process->output[0] >= 0;
 }
 
 /* ---- the emptier ---- */
@@ -56,9 +56,10 @@ static void keep_pipes(void)
     static bool kept[DESCRIPTORS_MAX];
     unsigned next = 0;
     kept[nowhere] = true;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        for (int i = 0; i < 2 && may_write(child); i++)
-            if (child->output[i] < DESCRIPTORS_MAX) kept[child->output[i]] = true;
+    for (struct process *process = table_next(NULL); process != NULL;
+         process = table_next(process)) {
+        for (int i = 0; i < 2 && may_write(process); i++)
+            if (process->output[i] < DESCRIPTORS_MAX) kept[process->output[i]] = true;
     }
     for (unsigned i = 0; i < DESCRIPTORS_MAX; i++) {
         if (!kept[i]) continue;
@@ -86,25 +87,25 @@ static _Noreturn void empty_pipes(pid_t warden, uint64_t silence)
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != warden) _exit(0);
     keep_pipes();
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
-        for (int i = 0; i < 2 && may_write(child); i++)
-            empty_pipe(child->output[i], silence, &shared->lost[child->identity.slot]);
+    for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
+        for (int i = 0; i < 2 && may_write(process); i++)
+            empty_pipe(process->output[i], silence, &shared->lost[process->identity.slot]);
     _exit(0);
 }
 
 /* ---- the warden ---- */
 
-bool output_waits(const struct child *child)
+bool output_waits(const struct process *process)
 {
-    struct pollfd polled[] = {{.fd = child->output[0], .events = POLLIN},
-                              {.fd = child->output[1], .events = POLLIN}};
+    struct pollfd polled[] = {{.fd = process->output[0], .events = POLLIN},
+                              {.fd = process->output[1], .events = POLLIN}};
     return poll(polled, 2, 0) > 0 && ((polled[0].revents | polled[1].revents) & POLLIN) != 0;
 }
 
 static bool any_waits(void)
 {
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
-        if (may_write(child) && output_waits(child)) return true;
+    for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
+        if (may_write(process) && output_waits(process)) return true;
     return false;
 }
 
@@ -119,10 +120,10 @@ static void start_emptier(void)
     if (pid > 0) emptier = pid; /* else it is tried again soon */
 }
 
-void output_count(struct child *child)
+void output_count(struct process *process)
 {
-    uint64_t lost = atomic_exchange(&shared->lost[child->identity.slot], 0);
-    child->lost += lost;
+    uint64_t lost = atomic_exchange(&shared->lost[process->identity.slot], 0);
+    process->lost += lost;
     if (lost == 0 || loses) return;
     loses = true;
     log_line("output is lost: no agent reads it");
@@ -130,13 +131,14 @@ void output_count(struct child *child)
 
 static void tell_lost(void)
 {
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        output_count(child);
-        if (child->lost > 0 && !silent) link_tell(child, NEWS_LOST);
+    for (struct process *process = table_next(NULL); process != NULL;
+         process = table_next(process)) {
+        output_count(process);
+        if (process->lost > 0 && !silent) link_tell(process, NEWS_LOST);
     }
 }
 
-bool output_heed_end(pid_t pid)
+bool output_on_end(pid_t pid)
 {
     if (pid != emptier) return false;
     emptier = 0;

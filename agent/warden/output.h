@@ -14,10 +14,10 @@ bool output_open(void);
 /* To be called whenever the timer comes. */
 void output_look(uint64_t now_ms);
 /* Whether it was that process which ended. */
-bool output_heed_end(pid_t pid);
+bool output_on_end(pid_t pid);
 /* Brings `child->lost` up to date. */
-void output_count(struct child *child);
+void output_count(struct process *process);
 /* Whether some of its output was not read yet. */
-bool output_waits(const struct child *child);
+bool output_waits(const struct process *process);
 
 #endif

@@ -17,198 +17,199 @@
 
 static unsigned live_count;
 
-void child_close_one(int *descriptor)
+void process_close_one(int *descriptor)
 {
     if (*descriptor < 0) return;
     close(*descriptor);
     *descriptor = -1;
 }
 
-void child_close(struct child *child)
+void process_close(struct process *process)
 {
-    child_close_one(&child->pidfd);
-    child_close_one(&child->output[0]);
-    child_close_one(&child->output[1]);
-    child_close_one(&child->notify);
-    child_close_one(&child->channel);
-    child_close_one(&child->outcome);
-    start_close_given(child);
-    child_close_one(&child->events);
+    process_close_one(&process->pidfd);
+    process_close_one(&process->output[0]);
+    process_close_one(&process->output[1]);
+    process_close_one(&process->notify);
+    process_close_one(&process->channel);
+    process_close_one(&process->outcome);
+    start_close_given(process);
+    process_close_one(&process->events);
 }
 
-unsigned child_live_count(void)
+unsigned process_live_count(void)
 {
     return live_count;
 }
 
-void child_begin(struct child *child, pid_t pid)
+void process_begin(struct process *process, pid_t pid)
 {
-    table_set_pid(child, pid);
+    table_set_pid(process, pid);
     live_count++;
-    child->state = CHILD_STARTING;
-    child->started_ms = loop_now_ms();
+    process->state = PROCESS_STARTING;
+    process->started_ms = loop_now_ms();
 }
 
-void child_fail(struct child *child, enum warden_step step, int error)
+void process_fail(struct process *process, enum warden_step step, int error)
 {
-    log_line("%s %llu/%u: not started, step %d: %s", child->identity.name,
-             (unsigned long long)child->identity.epoch, child->identity.incarnation, (int)step,
+    log_line("%s %llu/%u: not started, step %d: %s", process->identity.name,
+             (unsigned long long)process->identity.epoch, process->identity.incarnation, (int)step,
              log_why(error));
-    child_close(child);
-    child->failed_step = (uint8_t)step;
-    child->failed_error = error;
-    child->state = CHILD_ENDED;
-    child->ended_ms = loop_now_ms();
-    link_tell(child, NEWS_NOT_STARTED);
+    process_close(process);
+    process->failed_step = (uint8_t)step;
+    process->failed_error = error;
+    process->state = PROCESS_ENDED;
+    process->ended_ms = loop_now_ms();
+    link_tell(process, NEWS_NOT_STARTED);
 }
 
 /* Nothing of it lives. */
-static void become_ended(struct child *child)
+static void become_ended(struct process *process)
 {
-    child->state = CHILD_ENDED;
+    process->state = PROCESS_ENDED;
     live_count--;
-    child_close_one(&child->events);
-    limits_remove(child);
-    if (child->failed_step != 0) {
-        child_fail(child, child->failed_step, child->failed_error);
+    process_close_one(&process->events);
+    limits_remove(process);
+    if (process->failed_step != 0) {
+        process_fail(process, process->failed_step, process->failed_error);
         return;
     }
-    link_tell(child, NEWS_EMPTY);
+    link_tell(process, NEWS_EMPTY);
     loop_wake_at(loop_now_ms() + OUTPUT_POLL_MS);
 }
 
 /* The number of its group is not given to others while a process of it lives. */
-static bool session_is_empty(const struct child *child)
+static bool session_is_empty(const struct process *process)
 {
-    return kill(-child->pid, 0) != 0 && errno == ESRCH;
+    return kill(-process->pid, 0) != 0 && errno == ESRCH;
 }
 
 /* Whether anything of it lives still, now that its main process does not. */
-static bool has_emptied(struct child *child)
+static bool has_emptied(struct process *process)
 {
-    if (cgroup_is_weak()) return session_is_empty(child);
-    if (child->events >= 0 && cgroup_is_populated(child->events)) return false;
-    if (cgroup_remove(&child->identity, child->fence)) return true;
-    if (child->events < 0) return false; /* asked again by the tick */
-    if (!cgroup_remove_tree(&child->identity, child->fence)) {
-        log_line("%s %llu/%u: its empty cgroup cannot be removed: %s", child->identity.name,
-                 (unsigned long long)child->identity.epoch, child->identity.incarnation,
+    if (cgroup_is_weak()) return session_is_empty(process);
+    if (process->events >= 0 && cgroup_is_populated(process->events)) return false;
+    if (cgroup_remove(&process->identity, process->fence)) return true;
+    if (process->events < 0) return false; /* asked again by the tick */
+    if (!cgroup_remove_tree(&process->identity, process->fence)) {
+        log_line("%s %llu/%u: its empty cgroup cannot be removed: %s", process->identity.name,
+                 (unsigned long long)process->identity.epoch, process->identity.incarnation,
                  log_why(errno));
     }
     return true;
 }
 
-static void watch(struct child *child)
+static void watch(struct process *process)
 {
-    if (!cgroup_is_weak()) child->events = cgroup_watch(&child->identity, child->fence);
-    if (child->events >= 0 &&
-        !loop_add(child->events, EPOLLPRI | EPOLLERR, SOURCE_EVENTS, child->identity.slot)) {
-        child_close_one(&child->events);
+    if (!cgroup_is_weak()) process->events = cgroup_watch(&process->identity, process->fence);
+    if (process->events >= 0 &&
+        !loop_add(process->events, EPOLLPRI | EPOLLERR, SOURCE_EVENTS, process->identity.slot)) {
+        process_close_one(&process->events);
     }
-    if (child->events < 0) loop_wake_at(loop_now_ms() + SESSION_POLL_MS);
+    if (process->events < 0) loop_wake_at(loop_now_ms() + SESSION_POLL_MS);
 }
 
 /* Its main process was reaped: is that the end of it? Mostly it is, which one rmdir proves. What
  * that process has left is asked to end, too. */
-static void settle(struct child *child)
+static void settle(struct process *process)
 {
-    bool empty = has_emptied(child);
+    bool empty = has_emptied(process);
     if (!empty) {
-        watch(child);
-        empty = has_emptied(child); /* it may have become so before it was watched */
+        watch(process);
+        empty = has_emptied(process); /* it may have become so before it was watched */
     }
-    if (!empty) stop_rest(child);
-    output_count(child);
-    if (child->failed_step == 0) link_tell(child, NEWS_EXITED);
-    if (empty) become_ended(child);
+    if (!empty) stop_rest(process);
+    output_count(process);
+    if (process->failed_step == 0) link_tell(process, NEWS_EXITED);
+    if (empty) become_ended(process);
 }
 
-void child_heed_events(struct child *child)
+void process_on_events(struct process *process)
 {
-    if (child->state == CHILD_EXITED && has_emptied(child)) become_ended(child);
+    if (process->state == PROCESS_EXITED && has_emptied(process)) become_ended(process);
 }
 
-bool child_heed_end(pid_t pid, int code, int signal)
+bool process_on_end(pid_t pid, int code, int signal)
 {
-    struct child *child = table_find_pid(pid);
-    if (child == NULL) return false;
-    start_close_given(child); /* a dead process shares nothing any more */
-    start_heed_outcome(child, true);
-    table_unset_pid(child);
-    child_close_one(&child->pidfd);
-    child_close_one(&child->notify);
-    child_close_one(&child->channel); /* its last words are in the agent's copy */
-    child->code = code;
-    child->signal = signal;
-    child->ended_ms = loop_now_ms();
-    child->state = CHILD_EXITED;
-    child->oom = (uint8_t)limits_find_oom(child);
-    if (child->failed_step == 0) {
-        log_line("%s %llu/%u: ended %s %d%s%s", child->identity.name,
-                 (unsigned long long)child->identity.epoch, child->identity.incarnation,
+    struct process *process = table_find_pid(pid);
+    if (process == NULL) return false;
+    start_close_given(process); /* a dead process shares nothing any more */
+    start_on_outcome(process, true);
+    table_unset_pid(process);
+    process_close_one(&process->pidfd);
+    process_close_one(&process->notify);
+    process_close_one(&process->channel); /* its last words are in the agent's copy */
+    process->code = code;
+    process->signal = signal;
+    process->ended_ms = loop_now_ms();
+    process->state = PROCESS_EXITED;
+    process->oom = (uint8_t)limits_find_oom(process);
+    if (process->failed_step == 0) {
+        log_line("%s %llu/%u: ended %s %d%s%s", process->identity.name,
+                 (unsigned long long)process->identity.epoch, process->identity.incarnation,
                  signal != 0 ? "by signal" : "with code", signal != 0 ? signal : code,
-                 child->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
-                 child->fenced ? " (the lease has ended)" : "");
+                 process->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
+                 process->fenced ? " (the lease has ended)" : "");
     }
-    settle(child);
+    settle(process);
     return true;
 }
 
 /* The read ends are kept until all was read: by the agent, which has copies of them. */
-static void close_drained(struct child *child)
+static void close_drained(struct process *process)
 {
-    if (output_waits(child)) {
+    if (output_waits(process)) {
         loop_wake_at(loop_now_ms() + OUTPUT_POLL_MS);
     } else {
-        child_close_one(&child->output[0]);
-        child_close_one(&child->output[1]);
+        process_close_one(&process->output[0]);
+        process_close_one(&process->output[1]);
     }
 }
 
-void child_heed_tick(uint64_t now_ms)
+void process_on_tick(uint64_t now_ms)
 {
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        if (child->kill_sent && child->state != CHILD_ENDED && !child->unkillable) {
-            if (now_ms >= child->killed_ms + UNKILLABLE_MS) child_complain(child);
-            else loop_wake_at(child->killed_ms + UNKILLABLE_MS);
+    for (struct process *process = table_next(NULL); process != NULL;
+         process = table_next(process)) {
+        if (process->kill_sent && process->state != PROCESS_ENDED && !process->unkillable) {
+            if (now_ms >= process->killed_ms + UNKILLABLE_MS) process_complain(process);
+            else loop_wake_at(process->killed_ms + UNKILLABLE_MS);
         }
-        if (child->state == CHILD_ENDED && child->output[0] >= 0) {
-            close_drained(child);
-        } else if (child->state == CHILD_EXITED && child->events < 0) {
+        if (process->state == PROCESS_ENDED && process->output[0] >= 0) {
+            close_drained(process);
+        } else if (process->state == PROCESS_EXITED && process->events < 0) {
             loop_wake_at(now_ms + SESSION_POLL_MS);
-            child_heed_events(child);
+            process_on_events(process);
         }
     }
 }
 
-void child_complain(struct child *child)
+void process_complain(struct process *process)
 {
-    if (child->unkillable) return;
+    if (process->unkillable) return;
     /* A warden that was halted itself may not have seen the end yet. */
-    if (child->state == CHILD_EXITED && !cgroup_is_weak()) child_heed_events(child);
-    if (child->state == CHILD_ENDED) return;
-    child->unkillable = true;
-    log_line("%s %llu/%u: was killed and lives on: unkillable", child->identity.name,
-             (unsigned long long)child->identity.epoch, child->identity.incarnation);
-    link_tell(child, NEWS_UNKILLABLE);
+    if (process->state == PROCESS_EXITED && !cgroup_is_weak()) process_on_events(process);
+    if (process->state == PROCESS_ENDED) return;
+    process->unkillable = true;
+    log_line("%s %llu/%u: was killed and lives on: unkillable", process->identity.name,
+             (unsigned long long)process->identity.epoch, process->identity.incarnation);
+    link_tell(process, NEWS_UNKILLABLE);
 }
 
-void child_kill(struct child *child)
+void process_kill(struct process *process)
 {
-    if (!child->kill_sent) child->killed_ms = loop_now_ms();
-    child->kill_sent = true;
-    loop_wake_at(child->killed_ms + UNKILLABLE_MS);
-    /* Itself first: one that was just cloned may not be in its cgroup yet (launch_move), nor have
-     * made its session. */
-    if (child->state < CHILD_EXITED) kill(child->pid, SIGKILL);
-    if (cgroup_is_weak()) kill(-child->pid, SIGKILL);
-    else cgroup_kill(&child->identity, child->fence);
+    if (!process->kill_sent) process->killed_ms = loop_now_ms();
+    process->kill_sent = true;
+    loop_wake_at(process->killed_ms + UNKILLABLE_MS);
+    /* Itself first: one that was just cloned may not be in its cgroup yet
+     * (launch_enter_cgroup_late), nor have made its session. */
+    if (process->state < PROCESS_EXITED) kill(process->pid, SIGKILL);
+    if (cgroup_is_weak()) kill(-process->pid, SIGKILL);
+    else cgroup_kill(&process->identity, process->fence);
 }
 
-void child_forget(const struct warden_identity *identity)
+void process_forget(const struct warden_identity *identity)
 {
-    struct child *child = table_find(identity);
-    if (child == NULL || child->state != CHILD_ENDED) return;
-    child_close(child);
-    table_remove(child);
+    struct process *process = table_find(identity);
+    if (process == NULL || process->state != PROCESS_ENDED) return;
+    process_close(process);
+    table_remove(process);
 }

@@ -38,11 +38,11 @@ static void refuse(const struct warden_identity *identity, enum warden_step step
 }
 
 /* The place of a child that may be started, or NULL after a refusal. */
-static struct child *admit(const struct warden_start *start)
+static struct process *admit(const struct warden_start *start)
 {
     const struct warden_identity *identity = &start->identity;
-    struct child *former = table_find_name(identity->name);
-    if (former != NULL && former->state != CHILD_ENDED) {
+    struct process *former = table_find_name(identity->name);
+    if (former != NULL && former->state != PROCESS_ENDED) {
         if (former == table_find(identity)) {
             log_line("%s %llu/%u: lives already", identity->name,
                      (unsigned long long)identity->epoch, identity->incarnation);
@@ -60,18 +60,18 @@ static struct child *admit(const struct warden_start *start)
         return NULL;
     }
     if (former != NULL) {
-        child_close(former);
+        process_close(former);
         table_remove(former);
     }
-    struct child *child = table_add(identity, child_close);
-    if (child == NULL) refuse(identity, WARDEN_STEP_TABLE, ENOSPC);
-    return child;
+    struct process *process = table_add(identity, process_close);
+    if (process == NULL) refuse(identity, WARDEN_STEP_TABLE, ENOSPC);
+    return process;
 }
 
 static void close_pair(int pair[2])
 {
-    child_close_one(&pair[0]);
-    child_close_one(&pair[1]);
+    process_close_one(&pair[0]);
+    process_close_one(&pair[1]);
 }
 
 /* Up where no new process finds it that shares our descriptors until it has copied the low ones. */
@@ -99,8 +99,8 @@ static bool give_output(const struct pipes *pipes, const struct warden_start *st
 }
 
 /* … and the place where it will be: its cgroup, its limits. */
-static bool open_pipes(struct pipes *pipes, struct child *child, const struct warden_start *start,
-                       enum warden_step *step)
+static bool open_pipes(struct pipes *pipes, struct process *process,
+                       const struct warden_start *start, enum warden_step *step)
 {
     *pipes = (struct pipes){{-1, -1}, {-1, -1}, {-1, -1}, {-1, -1}, -1};
     *step = WARDEN_STEP_CLONE;
@@ -114,11 +114,11 @@ static bool open_pipes(struct pipes *pipes, struct child *child, const struct wa
     if (!give_output(pipes, start)) return false;
     if (!cgroup_is_weak()) {
         *step = WARDEN_STEP_CGROUP;
-        pipes->cgroup = cgroup_make(&child->identity, child->fence);
+        pipes->cgroup = cgroup_make(&process->identity, process->fence);
         if (pipes->cgroup < 0) return false;
     }
     *step = WARDEN_STEP_LIMITS;
-    return limits_prepare(child, start, pipes->cgroup);
+    return limits_prepare(process, start, pipes->cgroup);
 }
 
 static void close_pipes(struct pipes *pipes)
@@ -127,13 +127,13 @@ static void close_pipes(struct pipes *pipes)
     close_pair(pipes->error);
     close_pair(pipes->outcome);
     close_pair(pipes->channel);
-    child_close_one(&pipes->cgroup);
+    process_close_one(&pipes->cgroup);
 }
 
 /* Clones it; -1 with errno. The new process shares our descriptors until it has copied those below
  * LAUNCH_LOW_DESCRIPTORS: to copy, and to close, the pipes of all other children would cost far
  * more than all the rest (a millisecond at 3000 children). */
-static pid_t spawn(struct child *child, const struct warden_start *start,
+static pid_t spawn(struct process *process, const struct warden_start *start,
                    const struct request_strings *strings, struct pipes *pipes)
 {
     struct launch launch = {
@@ -144,27 +144,27 @@ static pid_t spawn(struct child *child, const struct warden_start *start,
         .output = pipes->output[1],
         .error = pipes->error[1],
         .outcome = pipes->outcome[1],
-        .limits = child->limits,
+        .limits = process->limits,
         .channel = pipes->channel[1],
         .latest_ms = stop_latest_start_ms(start->fence),
     };
     launch.shared =
         launch.output < LAUNCH_LOW_DESCRIPTORS && launch.error < LAUNCH_LOW_DESCRIPTORS &&
         launch.outcome < LAUNCH_LOW_DESCRIPTORS && launch.channel < LAUNCH_LOW_DESCRIPTORS;
-    pid_t pid = launch_clone(pipes->cgroup, &launch.shared, &child->pidfd);
+    pid_t pid = launch_clone(pipes->cgroup, &launch.shared, &process->pidfd);
     if (pid == 0) launch_run(&launch);
     if (pid < 0) return pid;
-    child->output[0] = raised(pipes->output[0]);
-    child->output[1] = raised(pipes->error[0]);
-    child->outcome = raised(pipes->outcome[0]);
-    if (child->pidfd >= 0) child->pidfd = raised(child->pidfd);
-    if (pipes->channel[0] >= 0) child->channel = raised(pipes->channel[0]);
+    process->output[0] = raised(pipes->output[0]);
+    process->output[1] = raised(pipes->error[0]);
+    process->outcome = raised(pipes->outcome[0]);
+    if (process->pidfd >= 0) process->pidfd = raised(process->pidfd);
+    if (pipes->channel[0] >= 0) process->channel = raised(pipes->channel[0]);
     pipes->output[0] = pipes->error[0] = pipes->outcome[0] = pipes->channel[0] = -1;
     if (launch.shared) { /* it says when they may be closed here */
-        child->given[0] = launch.output;
-        child->given[1] = launch.error;
-        child->given[2] = launch.outcome;
-        child->given[3] = launch.channel;
+        process->given[0] = launch.output;
+        process->given[1] = launch.error;
+        process->given[2] = launch.outcome;
+        process->given[3] = launch.channel;
         pipes->output[1] = pipes->error[1] = pipes->outcome[1] = pipes->channel[1] = -1;
     }
     return pid;
@@ -172,51 +172,51 @@ static pid_t spawn(struct child *child, const struct warden_start *start,
 
 void start_child(const struct warden_start *start, const struct request_strings *strings)
 {
-    struct child *child = admit(start);
-    if (child == NULL) return;
+    struct process *process = admit(start);
+    if (process == NULL) return;
     enum warden_step step;
     struct pipes pipes;
     pid_t pid = -1;
-    child->fence = start->fence != 0;
-    if (start->notify && (child->notify = raised(notify_open(strings->variables))) < 0) {
-        child_fail(child, WARDEN_STEP_NOTIFY, errno);
+    process->fence = start->fence != 0;
+    if (start->notify && (process->notify = raised(notify_open(strings->variables))) < 0) {
+        process_fail(process, WARDEN_STEP_NOTIFY, errno);
         return;
     }
-    if (open_pipes(&pipes, child, start, &step)) {
+    if (open_pipes(&pipes, process, start, &step)) {
         step = WARDEN_STEP_CLONE;
-        pid = spawn(child, start, strings, &pipes);
+        pid = spawn(process, start, strings, &pipes);
     }
     int error = errno;
     bool made_cgroup = pipes.cgroup >= 0;
     close_pipes(&pipes);
     if (pid < 0) {
-        if (made_cgroup) cgroup_remove(&child->identity, child->fence);
-        limits_remove(child);
-        child_fail(child, step, error);
+        if (made_cgroup) cgroup_remove(&process->identity, process->fence);
+        limits_remove(process);
+        process_fail(process, step, error);
         return;
     }
-    child_begin(child, pid);
-    child->stop_signal = start->stop_signal;
-    child->shutdown_ms = start->shutdown_ms;
-    stop_watch(child);
-    if (!loop_add(child->outcome, EPOLLIN, SOURCE_OUTCOME, child->identity.slot)) {
+    process_begin(process, pid);
+    process->stop_signal = start->stop_signal;
+    process->shutdown_ms = start->shutdown_ms;
+    stop_watch(process);
+    if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {
         /* Its end will tell; until then the agent takes it for one that is starting. */
-        log_line("%s: watch its exec: %s", child->identity.name, log_why(errno));
+        log_line("%s: watch its exec: %s", process->identity.name, log_why(errno));
     }
 }
 
-void start_close_given(struct child *child)
+void start_close_given(struct process *process)
 {
-    for (size_t i = 0; i < sizeof child->given / sizeof child->given[0]; i++)
-        child_close_one(&child->given[i]);
+    for (size_t i = 0; i < sizeof process->given / sizeof process->given[0]; i++)
+        process_close_one(&process->given[i]);
 }
 
-void start_heed_outcome(struct child *child, bool dead)
+void start_on_outcome(struct process *process, bool dead)
 {
     struct launch_news news;
-    if (child->outcome < 0) return;
+    if (process->outcome < 0) return;
     for (;;) {
-        ssize_t size = read(child->outcome, &news, sizeof news);
+        ssize_t size = read(process->outcome, &news, sizeof news);
         if (size < 0) {
             if (errno == EINTR) continue;
             /* Another new process may hold a copy of the pipe for another moment. */
@@ -225,19 +225,20 @@ void start_heed_outcome(struct child *child, bool dead)
         }
         if (size == 0) break;
         if (news.step != 0) {
-            child_close_one(&child->outcome);
-            start_close_given(child);
-            child->failed_step = (uint8_t)news.step;
-            child->failed_error = news.error;
+            process_close_one(&process->outcome);
+            start_close_given(process);
+            process->failed_step = (uint8_t)news.step;
+            process->failed_error = news.error;
             return; /* told when it is reaped */
         }
-        start_close_given(child);
+        start_close_given(process);
     }
-    child_close_one(&child->outcome);
-    child->exec_done = true;
-    child->state = CHILD_RUNNING;
-    log_line("%s %llu/%u: started, pid %d", child->identity.name,
-             (unsigned long long)child->identity.epoch, child->identity.incarnation, child->pid);
-    link_tell(child, NEWS_STARTED);
-    if (child->notify >= 0) link_tell(child, NEWS_NOTIFY);
+    process_close_one(&process->outcome);
+    process->exec_done = true;
+    process->state = PROCESS_RUNNING;
+    log_line("%s %llu/%u: started, pid %d", process->identity.name,
+             (unsigned long long)process->identity.epoch, process->identity.incarnation,
+             process->pid);
+    link_tell(process, NEWS_STARTED);
+    if (process->notify >= 0) link_tell(process, NEWS_NOTIFY);
 }

@@ -12,8 +12,8 @@ void start_child(const struct warden_start *start, const struct request_strings 
 /* From now on nothing is started. */
 void start_refuse_all(void);
 /* Its outcome pipe has something to say, or the process is dead, so that it will say no more. */
-void start_heed_outcome(struct child *child, bool dead);
+void start_on_outcome(struct process *process, bool dead);
 /* Closes the ends of the pipes that are the new process's own. */
-void start_close_given(struct child *child);
+void start_close_given(struct process *process);
 
 #endif

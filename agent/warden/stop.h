@@ -18,17 +18,17 @@ bool stop_has_unkillable(void);
 bool stop_allows_start(bool fenced, int64_t shutdown_ms);
 
 /* Sees to it that a new child is ended in time. */
-void stop_watch(const struct child *child);
+void stop_watch(const struct process *process);
 void stop_child(const struct warden_stop *message);
 /* The main process has ended and others of the child live: asks those to end as well. They have the
  * time of the stop that is under way; of one that ended by itself `shutdown_ms`, less after a
  * crash. */
-void stop_rest(struct child *child);
+void stop_rest(struct process *process);
 void stop_signal(const struct warden_signal *message);
 /* Asks all that have not been asked yet to end, by their own signals and within their own
  * times. */
 void stop_all(void);
 /* Does what is due. */
-void stop_heed_tick(uint64_t now_ms);
+void stop_on_tick(uint64_t now_ms);
 
 #endif

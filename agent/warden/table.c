@@ -5,7 +5,7 @@
 
 _Static_assert(LIMIT_NODE_CHILDREN < UINT16_MAX, "slots are kept in 16 bits");
 
-static struct child children[LIMIT_NODE_CHILDREN];
+static struct process children[LIMIT_NODE_CHILDREN];
 static uint16_t by_name[BUCKETS], by_pid[BUCKETS]; /* slots; 0 ends a chain */
 static uint16_t free_slots[LIMIT_NODE_CHILDREN];   /* given back, last one first */
 static unsigned used, freed;                       /* `used` first places were ever taken */
@@ -23,27 +23,29 @@ static uint16_t *pid_chain(pid_t pid)
     return &by_pid[(uint32_t)pid % BUCKETS];
 }
 
-static struct child *oldest_ended(void)
+static struct process *oldest_ended(void)
 {
-    struct child *oldest = NULL;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        if (child->state != CHILD_ENDED) continue;
-        if (oldest == NULL || child->ended_ms < oldest->ended_ms) oldest = child;
+    struct process *oldest = NULL;
+    for (struct process *process = table_next(NULL); process != NULL;
+         process = table_next(process)) {
+        if (process->state != PROCESS_ENDED) continue;
+        if (oldest == NULL || process->ended_ms < oldest->ended_ms) oldest = process;
     }
     return oldest;
 }
 
-struct child *table_add(const struct warden_identity *identity, void (*evict)(struct child *child))
+struct process *table_add(const struct warden_identity *identity,
+                          void (*evict)(struct process *process))
 {
     if (freed == 0 && used == LIMIT_NODE_CHILDREN) {
-        struct child *oldest = oldest_ended();
+        struct process *oldest = oldest_ended();
         if (oldest == NULL) return NULL;
         evict(oldest);
         table_remove(oldest);
     }
     uint32_t slot = freed > 0 ? free_slots[--freed] : ++used;
-    struct child *child = &children[slot - 1];
-    *child = (struct child){
+    struct process *process = &children[slot - 1];
+    *process = (struct process){
         .identity = *identity,
         .pidfd = -1,
         .output = {-1, -1},
@@ -55,77 +57,77 @@ struct child *table_add(const struct warden_identity *identity, void (*evict)(st
         .code = -1,
         .kill_ms = NEVER_MS,
     };
-    child->identity.slot = slot;
-    uint16_t *chain = name_chain(child->identity.name);
-    child->next_by_name = *chain;
+    process->identity.slot = slot;
+    uint16_t *chain = name_chain(process->identity.name);
+    process->next_by_name = *chain;
     *chain = (uint16_t)slot;
-    return child;
+    return process;
 }
 
-void table_remove(struct child *child)
+void table_remove(struct process *process)
 {
-    table_unset_pid(child);
-    uint16_t slot = (uint16_t)child->identity.slot;
-    uint16_t *link = name_chain(child->identity.name);
+    table_unset_pid(process);
+    uint16_t slot = (uint16_t)process->identity.slot;
+    uint16_t *link = name_chain(process->identity.name);
     while (*link != slot)
         link = &children[*link - 1].next_by_name;
-    *link = child->next_by_name;
-    child->state = CHILD_FREE;
-    child->identity.slot = 0;
+    *link = process->next_by_name;
+    process->state = PROCESS_FREE;
+    process->identity.slot = 0;
     free_slots[freed++] = slot;
 }
 
-void table_set_pid(struct child *child, pid_t pid)
+void table_set_pid(struct process *process, pid_t pid)
 {
-    child->pid = pid;
+    process->pid = pid;
     uint16_t *chain = pid_chain(pid);
-    child->next_by_pid = *chain;
-    *chain = (uint16_t)child->identity.slot;
+    process->next_by_pid = *chain;
+    *chain = (uint16_t)process->identity.slot;
 }
 
-void table_unset_pid(struct child *child)
+void table_unset_pid(struct process *process)
 {
-    for (uint16_t *link = pid_chain(child->pid); *link != 0;
+    for (uint16_t *link = pid_chain(process->pid); *link != 0;
          link = &children[*link - 1].next_by_pid) {
-        if (*link != child->identity.slot) continue;
-        *link = child->next_by_pid;
+        if (*link != process->identity.slot) continue;
+        *link = process->next_by_pid;
         return;
     }
 }
 
-struct child *table_find_name(const char *name)
+struct process *table_find_name(const char *name)
 {
     for (uint16_t slot = *name_chain(name); slot != 0; slot = children[slot - 1].next_by_name)
         if (strcmp(children[slot - 1].identity.name, name) == 0) return &children[slot - 1];
     return NULL;
 }
 
-struct child *table_find(const struct warden_identity *identity)
+struct process *table_find(const struct warden_identity *identity)
 {
-    struct child *child = table_find_name(identity->name);
-    if (child == NULL || child->identity.epoch != identity->epoch ||
-        child->identity.incarnation != identity->incarnation) {
+    struct process *process = table_find_name(identity->name);
+    if (process == NULL || process->identity.epoch != identity->epoch ||
+        process->identity.incarnation != identity->incarnation) {
         return NULL;
     }
-    return child;
+    return process;
 }
 
-struct child *table_find_pid(pid_t pid)
+struct process *table_find_pid(pid_t pid)
 {
     for (uint16_t slot = *pid_chain(pid); slot != 0; slot = children[slot - 1].next_by_pid)
         if (children[slot - 1].pid == pid) return &children[slot - 1];
     return NULL;
 }
 
-struct child *table_find_slot(uint32_t slot)
+struct process *table_find_slot(uint32_t slot)
 {
     if (slot == 0 || slot > used || children[slot - 1].identity.slot == 0) return NULL;
     return &children[slot - 1];
 }
 
-struct child *table_next(const struct child *child)
+struct process *table_next(const struct process *process)
 {
-    for (size_t i = child == NULL ? 0 : (size_t)(child - children) + 1; i < used; i++)
+    for (size_t i = process == NULL ? 0 : (size_t)(process - children) + 1; i < used; i++)
         if (children[i].identity.slot != 0) return &children[i];
     return NULL;
 }

@@ -8,16 +8,16 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-enum child_state {
-    CHILD_FREE,     /* the place is free */
-    CHILD_STARTING, /* cloned; whether exec happens is not known yet */
-    CHILD_RUNNING,
-    CHILD_EXITED, /* its main process is gone, its cgroup not yet empty */
-    CHILD_ENDED,  /* nothing of it lives; remembered for the agent */
+enum process_state {
+    PROCESS_FREE,     /* the place is free */
+    PROCESS_STARTING, /* cloned; whether exec happens is not known yet */
+    PROCESS_RUNNING,
+    PROCESS_EXITED, /* its main process is gone, its cgroup not yet empty */
+    PROCESS_ENDED,  /* nothing of it lives; remembered for the agent */
 };
 
 /* What the agent has not been told yet: bits of `child.unsent`. */
-enum child_news {
+enum process_news {
     NEWS_CHILD = 1,
     NEWS_STARTED = 2,
     NEWS_NOT_STARTED = 4,
@@ -30,7 +30,7 @@ enum child_news {
 
 #define NEVER_MS UINT64_MAX
 
-struct child {
+struct process {
     struct warden_identity identity; /* its slot is set */
     pid_t pid;                       /* of the main process; not valid for signals once EXITED */
     int pidfd;                       /* -1 when there is none; so all below */
@@ -40,8 +40,8 @@ struct child {
     int outcome;                     /* read end: struct launch_news, or EOF on exec */
     int given[4];                    /* its ends of all these, while it may share ours */
     int events;                      /* cgroup.events, while it is awaited that it gets empty */
-    uint8_t state;                   /* enum child_state */
-    uint8_t unsent;                  /* enum child_news */
+    uint8_t state;                   /* enum process_state */
+    uint8_t unsent;                  /* enum process_news */
     bool fence, fenced, stopping, exec_done, kill_sent, unkillable;
     bool rest_asked;                  /* also all beside the main process were asked to end */
     bool late;                        /* as in struct warden_exited; so asked and the left ones */
@@ -66,22 +66,23 @@ struct child {
 /* A place with the identity of `identity`, CHILD_FREE still and with no descriptors. When no place
  * is free that of the child which ended first is given, after `evict` was called on it. NULL: all
  * places are taken by the living. */
-struct child *table_add(const struct warden_identity *identity, void (*evict)(struct child *child));
+struct process *table_add(const struct warden_identity *identity,
+                          void (*evict)(struct process *process));
 /* Gives the place back. */
-void table_remove(struct child *child);
+void table_remove(struct process *process);
 /* Makes it be found by its pid, until table_unset_pid. */
-void table_set_pid(struct child *child, pid_t pid);
-void table_unset_pid(struct child *child);
+void table_set_pid(struct process *process, pid_t pid);
+void table_unset_pid(struct process *process);
 
 /* NULL when there is none. At most one child of a name is in the table. */
-struct child *table_find_name(const char *name);
-struct child *table_find(const struct warden_identity *identity);
-struct child *table_find_pid(pid_t pid);
-struct child *table_find_slot(uint32_t slot);
+struct process *table_find_name(const char *name);
+struct process *table_find(const struct warden_identity *identity);
+struct process *table_find_pid(pid_t pid);
+struct process *table_find_slot(uint32_t slot);
 
 /* Every child, in the order of slots: `for (c = table_next(NULL); c; c = table_next(c))`. The one
  * at hand may be removed. */
-struct child *table_next(const struct child *child);
+struct process *table_next(const struct process *process);
 unsigned table_count(void);
 
 #endif

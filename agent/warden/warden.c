@@ -77,7 +77,7 @@ static void leave(const char *why)
     log_line("leaving: %s", why);
     brood_notify("STOPPING=1");
     warden.leaving = true;
-    warden.childless = child_live_count() == 0;
+    warden.childless = process_live_count() == 0;
     warden.leave_ms = loop_now_ms() + LEAVE_AGENT_MS;
     loop_wake_at(warden.leave_ms);
     worker_retire();
@@ -87,17 +87,17 @@ static void leave(const char *why)
 
 static bool has_left(void)
 {
-    return warden.leaving && !worker_is_alive() && child_live_count() == 0;
+    return warden.leaving && !worker_is_alive() && process_live_count() == 0;
 }
 
-static void heed_leave_limit(uint64_t now_ms)
+static void on_leave_limit(uint64_t now_ms)
 {
     if (warden.leave_ms == NEVER_MS) return;
     if (now_ms < warden.leave_ms) {
         loop_wake_at(warden.leave_ms);
         return;
     }
-    bool childless = child_live_count() == 0;
+    bool childless = process_live_count() == 0;
     if (childless && warden.childless) {
         log_line("the agent does not end: it is killed");
         warden.leave_ms = NEVER_MS;
@@ -121,7 +121,7 @@ static void receive(unsigned limit)
         switch (link_receive(&message, &size)) {
         case LINK_NOTHING: return;
         case LINK_MESSAGE:
-            if (obey(message, size)) {
+            if (dispatch(message, size)) {
                 warden.agent_agreed = true;
                 leave("the agent says so");
             }
@@ -135,7 +135,7 @@ static void receive(unsigned limit)
     }
 }
 
-static void heed_agent(uint32_t events)
+static void on_agent(uint32_t events)
 {
     if (!link_is_open()) return;
     /* Once the other end is closed everything counts as sent, so what it said last is heard. */
@@ -145,16 +145,16 @@ static void heed_agent(uint32_t events)
 
 /* ---- signals ---- */
 
-static void heed_end(const siginfo_t *ended)
+static void on_end(const siginfo_t *ended)
 {
     int code = ended->si_code == CLD_EXITED ? ended->si_status : -1;
     int signal = ended->si_code == CLD_EXITED ? 0 : ended->si_status;
-    if (child_heed_end(ended->si_pid, code, signal)) return;
-    if (guardian_heed_end(ended->si_pid) || output_heed_end(ended->si_pid)) return;
+    if (process_on_end(ended->si_pid, code, signal)) return;
+    if (guardian_on_end(ended->si_pid) || output_on_end(ended->si_pid)) return;
     if (!worker_is(ended->si_pid)) return; /* an orphan of a child */
     if (link_is_open()) link_flush();
     receive(UINT32_MAX); /* its last words: WARDEN_SHUTDOWN may be among them */
-    worker_heed_end(code, signal);
+    worker_on_end(code, signal);
     if (warden.leaving && !warden.agent_agreed) stop_all();
 }
 
@@ -163,11 +163,11 @@ static void reap(void)
     for (;;) {
         siginfo_t ended = {.si_pid = 0};
         if (waitid(P_ALL, 0, &ended, WEXITED | WNOHANG) != 0 || ended.si_pid == 0) return;
-        heed_end(&ended);
+        on_end(&ended);
     }
 }
 
-static void heed_signals(void)
+static void on_signals(void)
 {
     struct signalfd_siginfo signals[4];
     ssize_t size = read(warden.signals, signals, sizeof signals);
@@ -228,30 +228,30 @@ static bool open_signals(void)
 
 static void heed(const struct epoll_event *event)
 {
-    struct child *child = table_find_slot(loop_slot_of(event));
+    struct process *process = table_find_slot(loop_slot_of(event));
     switch (loop_source_of(event)) {
-    case SOURCE_SIGNALS: heed_signals(); break;
+    case SOURCE_SIGNALS: on_signals(); break;
     case SOURCE_TIMER: {
         uint64_t now_ms = loop_now_ms();
         loop_timer_fired();
         reap(); /* what has ended by now is not to be complained about */
-        stop_heed_tick(now_ms);
+        stop_on_tick(now_ms);
         output_look(now_ms);
-        child_heed_tick(now_ms);
-        worker_heed_tick(now_ms);
-        guardian_heed_tick(now_ms);
-        heed_leave_limit(now_ms);
-        watchdog_heed_tick(now_ms, stop_has_unkillable());
+        process_on_tick(now_ms);
+        worker_on_tick(now_ms);
+        guardian_on_tick(now_ms);
+        on_leave_limit(now_ms);
+        watchdog_on_tick(now_ms, stop_has_unkillable());
         if (link_is_open() && link_is_blocked()) link_flush();
         break;
     }
-    case SOURCE_AGENT: heed_agent(event->events); break;
+    case SOURCE_AGENT: on_agent(event->events); break;
     case SOURCE_LEASE: lease_link_receive(); break;
     case SOURCE_OUTCOME:
-        if (child != NULL) start_heed_outcome(child, false);
+        if (process != NULL) start_on_outcome(process, false);
         break;
     case SOURCE_EVENTS:
-        if (child != NULL) child_heed_events(child);
+        if (process != NULL) process_on_events(process);
         break;
     }
 }
@@ -293,7 +293,7 @@ static bool read_options(struct options *options, char **argv)
             char *end;
             options->lease_ms = strtoull(value, &end, 10);
             if (*value == '\0' || *end != '\0' || options->lease_ms == 0 ||
-                options->lease_ms > FENCE_LEASE_MAX_MS) {
+                options->lease_ms > LEASE_CLOCK_MAX_MS) {
                 return false;
             }
         } else if (strcmp(argv[i], "--name") != 0) { /* a name is only for those who read ps */

@@ -27,7 +27,7 @@ static void feed(void)
     if (write(watchdog.device, "", 1) != 1) log_line("feed the watchdog: %s", log_why(errno));
 }
 
-void watchdog_heed_tick(uint64_t now_ms, bool unkillable)
+void watchdog_on_tick(uint64_t now_ms, bool unkillable)
 {
     if (watchdog.device < 0) return;
     if (unkillable != watchdog.starved) {

@@ -11,7 +11,7 @@
 bool watchdog_open(const char *device);
 /* Feeds it when it is time, unless there is something `unkillable`. Does nothing without a device.
  */
-void watchdog_heed_tick(uint64_t now_ms, bool unkillable);
+void watchdog_on_tick(uint64_t now_ms, bool unkillable);
 /* A clean leave: the device is told not to count any more. */
 void watchdog_close(void);
 

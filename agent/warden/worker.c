@@ -104,7 +104,7 @@ bool worker_is(pid_t pid)
     return pid == worker.pid;
 }
 
-void worker_heed_end(int code, int signal)
+void worker_on_end(int code, int signal)
 {
     worker.pid = 0;
     lease_link_receive(); /* what it was granted last counts */
@@ -116,7 +116,7 @@ void worker_heed_end(int code, int signal)
     start_later();
 }
 
-void worker_heed_tick(uint64_t now_ms)
+void worker_on_tick(uint64_t now_ms)
 {
     if (worker.restart_ms == NEVER_MS) return;
     if (now_ms >= worker.restart_ms) worker_start();

@@ -13,8 +13,8 @@ void worker_open(char *const *arguments);
 void worker_start(void);
 bool worker_is(pid_t pid);
 /* It was reaped: its next start is set for a little later. */
-void worker_heed_end(int code, int signal);
-void worker_heed_tick(uint64_t now_ms);
+void worker_on_end(int code, int signal);
+void worker_on_tick(uint64_t now_ms);
 bool worker_is_alive(void);
 /* Does nothing when it is not alive. */
 void worker_signal(int number);

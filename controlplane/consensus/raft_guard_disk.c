@@ -58,7 +58,7 @@ static void guard_append_cancel(struct guarded_append *append)
 /* H10: libraft takes a configuration that it found in its log at the start for committed, and does
  * not go back from it when the entry is deleted. A new process reads what is left. What comes
  * instead of the deleted is written first: closing waits for that (H21). */
-static void guard_heed_taken_back(struct raft_guard *guard)
+static void guard_on_taken_back(struct raft_guard *guard)
 {
     if (!guard->members_taken_back) return;
     raft_guard_count(guard, RAFT_GUARD_H10);
@@ -68,7 +68,7 @@ static void guard_heed_taken_back(struct raft_guard *guard)
 
 /* H19: libraft takes new members over when a follower's write of them ends, and never later. One
  * that campaigns by then would count the votes of those before. */
-static void guard_heed_members(struct raft_guard *guard, const struct guarded_append *append)
+static void guard_on_members(struct raft_guard *guard, const struct guarded_append *append)
 {
     if (!append->changes_members || guard->raft->state == RAFT_FOLLOWER) return;
     if (!raft_guard_stands(RAFT_GUARD_H19)) return;
@@ -90,7 +90,7 @@ static void guard_append_done(struct raft_io_append *request, int status)
         return;
     }
     if (status != 0) guard_freeze_disk(guard, "writing the log failed", status);
-    guard_heed_members(guard, append);
+    guard_on_members(guard, append);
     if (guard->frozen) {
         guard_withhold(append);
         return;
@@ -132,7 +132,7 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
     }
     guard->writing++;
     int status = guard->original.append(io, &append->request, entries, count, guard_append_done);
-    guard_heed_taken_back(guard);
+    guard_on_taken_back(guard);
     if (status == 0) return 0;
     guard->writing--;
     guard_freeze_disk(guard, "a write to the log was refused", status);

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define RAFT_CHECK_ERROR (g_quark_from_static_string("brood-raft-check"))
+#define RAFT_INSPECT_ERROR (g_quark_from_static_string("brood-raft-check"))
 #define COPY_BYTES (1024 * 1024)
 
 /* ---- the copy */
@@ -112,7 +112,7 @@ static void loaded_clear(struct loaded *loaded)
 
 static bool fail_raft(GError **error, int status, const char *path, const char *detail)
 {
-    g_set_error(error, RAFT_CHECK_ERROR, status, "load the log in '%s': %s%s%s", path,
+    g_set_error(error, RAFT_INSPECT_ERROR, status, "load the log in '%s': %s%s%s", path,
                 raft_strerror(status), detail[0] != '\0' ? ": " : "", detail);
     return false;
 }
@@ -156,7 +156,7 @@ static bool load_copy(const char *path, const struct raft_directory_mark *mark,
     uv_loop_t loop;
     int status = uv_loop_init(&loop);
     if (status != 0) {
-        g_set_error(error, RAFT_CHECK_ERROR, status, "open a loop: %s", uv_strerror(status));
+        g_set_error(error, RAFT_INSPECT_ERROR, status, "open a loop: %s", uv_strerror(status));
         return false;
     }
     bool done = load_through(&loop, path, mark, loaded, error);
@@ -179,7 +179,7 @@ static bool load(const char *data_dir, const struct raft_directory_mark *mark,
 /* ---- the state that it makes */
 
 static bool apply_entries(struct state *state, const struct loaded *loaded,
-                          const struct raft_check *check, GError **error)
+                          const struct raft_inspect *check, GError **error)
 {
     for (size_t i = 0; i < loaded->count; i++) {
         const struct raft_entry *entry = &loaded->entries[i];
@@ -188,7 +188,7 @@ static bool apply_entries(struct state *state, const struct loaded *loaded,
         if (index <= check->snapshot_index || index > check->applied_index) continue;
         if (entry->type != RAFT_COMMAND) continue; /* barriers and members are libraft's matter */
         if (!state_apply_entry(state, entry->buf.base, entry->buf.len, &result)) {
-            g_set_error(error, RAFT_CHECK_ERROR, RAFT_MALFORMED,
+            g_set_error(error, RAFT_INSPECT_ERROR, RAFT_MALFORMED,
                         "entry %" G_GUINT64_FORMAT " of the log is damaged", (uint64_t)index);
             return false;
         }
@@ -197,11 +197,11 @@ static bool apply_entries(struct state *state, const struct loaded *loaded,
     return true;
 }
 
-static bool digest(const struct state *state, struct raft_check *check, GError **error)
+static bool digest(const struct state *state, struct raft_inspect *check, GError **error)
 {
-    const char *broken = state_check(state);
+    const char *broken = state_check_invariants(state);
     if (broken != NULL) {
-        g_set_error(error, RAFT_CHECK_ERROR, RAFT_CORRUPT,
+        g_set_error(error, RAFT_INSPECT_ERROR, RAFT_CORRUPT,
                     "at index %" G_GUINT64_FORMAT " the state breaks its rules: %s",
                     check->applied_index, broken);
         return false;
@@ -215,7 +215,7 @@ static bool digest(const struct state *state, struct raft_check *check, GError *
     return true;
 }
 
-static bool make_state(const struct loaded *loaded, struct raft_check *check, GError **error)
+static bool make_state(const struct loaded *loaded, struct raft_inspect *check, GError **error)
 {
     struct state *state = NULL;
     if (loaded->snapshot != NULL) {
@@ -230,7 +230,7 @@ static bool make_state(const struct loaded *loaded, struct raft_check *check, GE
     return done;
 }
 
-static bool measure(const struct loaded *loaded, uint64_t index, struct raft_check *check,
+static bool measure(const struct loaded *loaded, uint64_t index, struct raft_inspect *check,
                     GError **error)
 {
     check->term = loaded->term;
@@ -246,7 +246,7 @@ static bool measure(const struct loaded *loaded, uint64_t index, struct raft_che
     uint64_t last = MAX(check->last_index, check->snapshot_index);
     check->applied_index = index > 0 ? index : last;
     if (check->applied_index >= check->snapshot_index && check->applied_index <= last) return true;
-    g_set_error(error, RAFT_CHECK_ERROR, RAFT_NOTFOUND,
+    g_set_error(error, RAFT_INSPECT_ERROR, RAFT_NOTFOUND,
                 "index %" G_GUINT64_FORMAT
                 " cannot be told: there is a snapshot of %" G_GUINT64_FORMAT
                 ", and the log ends with %" G_GUINT64_FORMAT,
@@ -254,15 +254,15 @@ static bool measure(const struct loaded *loaded, uint64_t index, struct raft_che
     return false;
 }
 
-static bool check_locked(const char *data_dir, uint64_t index, struct raft_check *check,
+static bool check_locked(const char *data_dir, uint64_t index, struct raft_inspect *check,
                          GError **error)
 {
     struct raft_directory_mark mark;
     struct loaded loaded = {0};
-    struct raft_check found = {0};
+    struct raft_inspect found = {0};
     if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
     if (mark.phase != RAFT_DIRECTORY_INITIALISED) {
-        g_set_error(error, RAFT_CHECK_ERROR, RAFT_NOTFOUND, "no server has ever run there");
+        g_set_error(error, RAFT_INSPECT_ERROR, RAFT_NOTFOUND, "no server has ever run there");
         return false;
     }
     found.id = mark.id;
@@ -274,8 +274,8 @@ static bool check_locked(const char *data_dir, uint64_t index, struct raft_check
     return done;
 }
 
-bool raft_check_directory(const char *data_dir, uint64_t index, struct raft_check *check,
-                          GError **error)
+bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_inspect *check,
+                            GError **error)
 {
     bool done = false;
     int lock = -1;

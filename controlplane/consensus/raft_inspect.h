@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct raft_check {
+struct raft_inspect {
     uint64_t id;
     char address[256];                      /* where the other servers reach it */
     uint64_t term, voted_for;               /* 0: for nobody */
@@ -28,7 +28,7 @@ struct raft_check {
  * committed). Needs room for a copy of DIR/raft in the directory for temporary files. Blocks; runs
  * a loop of its own. False: another server uses the directory, it has never been initialised, it
  * does not load, it does not reach `index`, or the state breaks its own rules. */
-bool raft_check_directory(const char *data_dir, uint64_t index, struct raft_check *check,
-                          GError **error);
+bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_inspect *check,
+                            GError **error);
 
 #endif

@@ -13,7 +13,7 @@ char **agent_answers_servers(const struct state *state)
     return addresses;
 }
 
-static bool take_child(const struct child *child, void *data)
+static bool take_child(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, child_ref(child));
     return true;
@@ -22,7 +22,7 @@ static bool take_child(const struct child *child, void *data)
 void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
                             const char *name, uint64_t index)
 {
-    const struct node *node = state_node(state, name);
+    const struct node_record *node = state_node(state, name);
     taken->known = node != NULL;
     taken->session = node != NULL ? node->session : 0;
     taken->revision = state_revision(state);
@@ -36,7 +36,7 @@ void agent_assignments_clear(struct agent_assignments *taken)
     g_clear_pointer(&taken->children, g_ptr_array_unref);
 }
 
-static Brood__Assignment *assignment_of(const struct child *child)
+static Brood__Assignment *assignment_of(const struct child_record *child)
 {
     Brood__Assignment *assignment = g_new(Brood__Assignment, 1);
     brood__assignment__init(assignment);

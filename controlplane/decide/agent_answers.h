@@ -12,7 +12,7 @@ char **agent_answers_servers(const struct state *state);
 struct agent_assignments {
     bool known; /* there is such a node */
     uint64_t session, revision, after;
-    GPtrArray *children; /* struct child * */
+    GPtrArray *children; /* struct child_record * */
 };
 void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
                             const char *node, uint64_t index);

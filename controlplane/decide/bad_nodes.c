@@ -34,7 +34,7 @@ static void count_failure(const char *name, uint32_t points, uint64_t since_ms, 
 static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *data)
 {
     struct evidence *evidence = data;
-    const struct child *child = state_child(evidence->judgement->state, name);
+    const struct child_record *child = state_child(evidence->judgement->state, name);
     bool runs_elsewhere = child != NULL && child->node != NULL &&
                           strcmp(child->node, evidence->node) != 0 &&
                           child->state == BROOD__CHILD_STATE__RUNNING && child->incarnation == 1;
@@ -47,7 +47,7 @@ static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *da
     evidence->children += 1;
 }
 
-static void add_command(const struct judgement *judgement, const struct node *node,
+static void add_command(const struct judgement *judgement, const struct node_record *node,
                         Brood__NodeChange__Kind kind, char *reason)
 {
     Brood__Command *command = g_new(Brood__Command, 1);
@@ -63,7 +63,7 @@ static void add_command(const struct judgement *judgement, const struct node *no
     g_ptr_array_add(judgement->commands, command);
 }
 
-static unsigned count_evidence(const struct judgement *judgement, const struct node *node,
+static unsigned count_evidence(const struct judgement *judgement, const struct node_record *node,
                                GString *names)
 {
     struct evidence evidence = {.judgement = judgement, .node = node->name, .names = names};
@@ -71,14 +71,14 @@ static unsigned count_evidence(const struct judgement *judgement, const struct n
     return evidence.children;
 }
 
-static bool count_failures(const struct node *node, void *data)
+static bool count_failures(const struct node_record *node, void *data)
 {
     const struct judgement *judgement = data;
     state_each_penalty(judgement->state, node->name, judgement->at_ms, count_failure, data);
     return true;
 }
 
-static bool count_node(const struct node *node, void *data)
+static bool count_node(const struct node_record *node, void *data)
 {
     struct judgement *judgement = data;
     if (node->state != BROOD__NODE_STATE__NODE_READY) return true;
@@ -90,7 +90,7 @@ static bool count_node(const struct node *node, void *data)
 
 /* It carries out nothing new until it comes round again. */
 static const struct agent_trouble *find_hanging(const struct judgement *judgement,
-                                                const struct node *node)
+                                                const struct node_record *node)
 {
     const struct agent_trouble *trouble =
         judgement->leases != NULL ? leases_trouble(judgement->leases, node->name, node->session)
@@ -99,13 +99,13 @@ static const struct agent_trouble *find_hanging(const struct judgement *judgemen
 }
 
 /* After an election its agent may hang still, and has not said so again. */
-static bool may_hang(const struct judgement *judgement, const struct node *node)
+static bool may_hang(const struct judgement *judgement, const struct node_record *node)
 {
     return judgement->leases != NULL &&
            !leases_has_heard(judgement->leases, node->name, node->session);
 }
 
-static bool judge(const struct node *node, void *data)
+static bool judge(const struct node_record *node, void *data)
 {
     struct judgement *judgement = data;
     if (node->state != BROOD__NODE_STATE__NODE_READY) return true;

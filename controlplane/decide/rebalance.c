@@ -71,7 +71,7 @@ void rebalance_free(struct rebalance *rebalance)
 /* Has the move ended, one way or another? */
 static bool is_over(const struct state *state, const struct moving *moving, uint64_t now_ms)
 {
-    const struct child *child = state_child(state, moving->name);
+    const struct child_record *child = state_child(state, moving->name);
     uint64_t took_ms = now_ms - moving->since_ms;
     if (child == NULL || child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
         child->ended_at_ms != 0 || took_ms > MOVE_MAX_MS) {
@@ -110,8 +110,8 @@ static Brood__Command *command_new(Brood__Command__KindCase kind)
 }
 
 /* The request carries what it was decided on: it is refused when the child has changed since. */
-static void begin(struct rebalance *rebalance, const struct child *child, const Brood__Move *move,
-                  uint64_t now_ms, GPtrArray *commands)
+static void begin(struct rebalance *rebalance, const struct child_record *child,
+                  const Brood__Move *move, uint64_t now_ms, GPtrArray *commands)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_CHILD_REQUEST);
     Brood__ChildRequest *request = command->child_request = g_new(Brood__ChildRequest, 1);
@@ -140,7 +140,7 @@ static void begin_what_may(struct rebalance *rebalance, const struct state *stat
         Brood__Move *move = at->data;
         next = at->next;
         if (is_busy(rebalance, move->from)) continue;
-        const struct child *child = state_child(state, move->name);
+        const struct child_record *child = state_child(state, move->name);
         if (child != NULL && rebalance_may_move(child) && strcmp(child->node, move->from) == 0)
             begin(rebalance, child, move, now_ms, commands);
         move_free(move);
@@ -151,8 +151,8 @@ static void begin_what_may(struct rebalance *rebalance, const struct state *stat
 /* False: there is nothing more to move. */
 static bool plan_anew(struct rebalance *rebalance, const struct state *state)
 {
-    struct rebalance_plan *plan =
-        rebalance_plan_new(state, rebalance->after, rebalance->tried, PLAN_MAX);
+    struct rebalance_moves *plan =
+        rebalance_moves_new(state, rebalance->after, rebalance->tried, PLAN_MAX);
     bool pass_over = plan->after == NULL;
     bool any = plan->moves->len > 0 || rebalance->any;
     while (plan->moves->len > 0) {
@@ -163,7 +163,7 @@ static bool plan_anew(struct rebalance *rebalance, const struct state *state)
     g_free(rebalance->after);
     rebalance->after = g_steal_pointer(&plan->after);
     rebalance->any = any && !pass_over;
-    rebalance_plan_free(plan);
+    rebalance_moves_free(plan);
     return any || !pass_over;
 }
 

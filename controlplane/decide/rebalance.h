@@ -15,19 +15,19 @@
  * without holding up who waits; once all of them have been, the nodes are evened out by the others.
  * `but` has the names that are left alone (NULL: none). Cost: O(children) at most, with a bound on
  * how often a child is held against a node. */
-struct rebalance_plan {
+struct rebalance_moves {
     GPtrArray *moves; /* Brood__Move * */
     char *after;      /* where to go on; NULL: all was looked at */
     bool cut_short;   /* there may be more than these, for another reason */
 };
-struct rebalance_plan *rebalance_plan_new(const struct state *state, const char *after,
-                                          GHashTable *but, size_t limit);
-void rebalance_plan_free(struct rebalance_plan *plan);
+struct rebalance_moves *rebalance_moves_new(const struct state *state, const char *after,
+                                            GHashTable *but, size_t limit);
+void rebalance_moves_free(struct rebalance_moves *plan);
 
 /* Is it one that a rebalance may move at all? */
-bool rebalance_may_move(const struct child *child);
+bool rebalance_may_move(const struct child_record *child);
 /* Does it leave its node: is it asked for its state before it goes, or does it stop? */
-bool rebalance_is_leaving(const struct child *child);
+bool rebalance_is_leaving(const struct child_record *child);
 
 /* The leader's part in what was asked for (state_rebalance_index): a few moves at a time, no two
  * off one node. */

@@ -10,9 +10,9 @@
 #define LOOKS_MAX 50000
 
 struct place {
-    const struct node *node;
+    const struct node_record *node;
     size_t children;    /* with those that are on their way to it, and as the plan has it so far */
-    GPtrArray *movable; /* const struct child *; NULL: not asked for yet */
+    GPtrArray *movable; /* const struct child_record *; NULL: not asked for yet */
     guint next;         /* of these: the first that has not been looked at */
     bool done;          /* it has none to give */
 };
@@ -22,7 +22,7 @@ struct plan {
     GPtrArray *places;   /* struct place *, in the order of names */
     GHashTable *by_name; /* the same */
     GHashTable *moved;   /* names in the plan */
-    struct rebalance_plan *result;
+    struct rebalance_moves *result;
     GHashTable *but; /* names that are left alone; NULL: none */
     size_t limit, looks;
 };
@@ -39,7 +39,7 @@ static void place_free(void *data)
     g_free(place);
 }
 
-static bool add_place(const struct node *node, void *data)
+static bool add_place(const struct node_record *node, void *data)
 {
     struct plan *plan = data;
     struct place *place = g_new0(struct place, 1);
@@ -50,13 +50,13 @@ static bool add_place(const struct node *node, void *data)
     return true;
 }
 
-bool rebalance_is_leaving(const struct child *child)
+bool rebalance_is_leaving(const struct child_record *child)
 {
     return child->want_down || child->handoff_index != 0;
 }
 
 /* One that is being moved counts where it goes. */
-static bool count_moving(const struct child *child, void *data)
+static bool count_moving(const struct child_record *child, void *data)
 {
     struct plan *plan = data;
     struct place *goal = rebalance_is_leaving(child) && child->move_to != NULL
@@ -69,7 +69,7 @@ static bool count_moving(const struct child *child, void *data)
     return true;
 }
 
-bool rebalance_may_move(const struct child *child)
+bool rebalance_may_move(const struct child_record *child)
 {
     return child->node != NULL && !rebalance_is_leaving(child) &&
            child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
@@ -78,7 +78,7 @@ bool rebalance_may_move(const struct child *child)
            child->spec->partition != BROOD__PARTITION_POLICY__HOLD;
 }
 
-static bool is_movable(const struct plan *plan, const struct child *child)
+static bool is_movable(const struct plan *plan, const struct child_record *child)
 {
     return rebalance_may_move(child) &&
            (plan->but == NULL || !g_hash_table_contains(plan->but, child->name));
@@ -89,7 +89,7 @@ struct movable {
     GPtrArray *children;
 };
 
-static bool add_movable(const struct child *child, void *data)
+static bool add_movable(const struct child_record *child, void *data)
 {
     const struct movable *movable = data;
     if (is_movable(movable->plan, child)) g_ptr_array_add(movable->children, (void *)child);
@@ -100,7 +100,7 @@ static bool add_movable(const struct child *child, void *data)
 
 /* A child that is looked at, with what its spec says. */
 struct look {
-    const struct child *child;
+    const struct child_record *child;
     const Brood__ChildSpec *spec; /* NULL: nothing about its placement */
     Brood__Placement__Strategy strategy;
     GHashTable *apart;
@@ -128,7 +128,7 @@ static bool is_open(const struct plan *plan, const struct look *look, const stru
     if (g_hash_table_contains(look->apart, node)) return false;
     for (guint i = 0; i < plan->result->moves->len; i++) { /* who is to come there */
         const Brood__Move *move = g_ptr_array_index(plan->result->moves, i);
-        const struct child *other = state_child(plan->state, move->name);
+        const struct child_record *other = state_child(plan->state, move->name);
         if (strcmp(move->to, node) != 0) continue;
         for (size_t j = 0; j < look->spec->placement->n_apart_from; j++)
             if (apart_names(look->spec->placement->apart_from[j], other)) return false;
@@ -184,7 +184,7 @@ static struct place *find_target(const struct plan *plan, const struct look *loo
     return best;
 }
 
-static void add_move(struct plan *plan, const struct child *child, struct place *from,
+static void add_move(struct plan *plan, const struct child_record *child, struct place *from,
                      struct place *to)
 {
     Brood__Move *move = g_new(Brood__Move, 1);
@@ -199,7 +199,7 @@ static void add_move(struct plan *plan, const struct child *child, struct place 
 }
 
 /* True when a move was found for it. */
-static bool try_child(struct plan *plan, const struct child *child, struct place *from,
+static bool try_child(struct plan *plan, const struct child_record *child, struct place *from,
                       bool only_fit)
 {
     struct arena arena;
@@ -226,7 +226,7 @@ static bool is_full(const struct plan *plan)
 }
 
 /* Those that ask for something go where that is. */
-static bool visit_choosy(const struct child *child, void *data)
+static bool visit_choosy(const struct child_record *child, void *data)
 {
     struct plan *plan = data;
     if (!child->spec->constrained || !is_movable(plan, child)) return true;
@@ -248,7 +248,7 @@ static struct place *find_fullest(const struct plan *plan)
     return fullest;
 }
 
-static bool has_failed(const struct plan *plan, const struct child *child)
+static bool has_failed(const struct plan *plan, const struct child_record *child)
 {
     for (guint i = 0; i < plan->places->len; i++) {
         const struct place *place = g_ptr_array_index(plan->places, i);
@@ -269,7 +269,7 @@ static bool give_one(struct plan *plan, struct place *place)
         state_each_assigned(plan->state, place->node->name, 0, add_movable, &movable);
     }
     while (place->next < place->movable->len) {
-        const struct child *child = g_ptr_array_index(place->movable, place->next++);
+        const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
         bool choosy = child->spec->constrained;
         if (g_hash_table_contains(plan->moved, child->name)) continue;
         if (choosy && plan->looks >= LOOKS_MAX) {
@@ -297,11 +297,11 @@ static void even_out(struct plan *plan)
     }
 }
 
-struct rebalance_plan *rebalance_plan_new(const struct state *state, const char *after,
-                                          GHashTable *but, size_t limit)
+struct rebalance_moves *rebalance_moves_new(const struct state *state, const char *after,
+                                            GHashTable *but, size_t limit)
 {
     struct plan plan = {.state = state, .but = but, .limit = MIN(limit, LIMIT_REBALANCE_MOVES)};
-    plan.result = g_new0(struct rebalance_plan, 1);
+    plan.result = g_new0(struct rebalance_moves, 1);
     plan.result->moves = g_ptr_array_new_with_free_func(move_free);
     plan.places = g_ptr_array_new_with_free_func(place_free);
     plan.by_name = g_hash_table_new(g_str_hash, g_str_equal);
@@ -320,7 +320,7 @@ struct rebalance_plan *rebalance_plan_new(const struct state *state, const char 
     return plan.result;
 }
 
-void rebalance_plan_free(struct rebalance_plan *plan)
+void rebalance_moves_free(struct rebalance_moves *plan)
 {
     if (plan == NULL) return;
     g_ptr_array_unref(plan->moves);

@@ -103,14 +103,14 @@ static void set_due(struct reconciler *reconciler, const char *name, uint64_t at
     g_hash_table_insert(reconciler->due_of, due->name, due);
 }
 
-static bool wants_placement(const struct child *child)
+static bool wants_placement(const struct child_record *child)
 {
     return child->node == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->ended_at_ms == 0 && child->turn != TURN_WAITS;
 }
 
 /* When the record of an ended child goes; 0: it stays. */
-static uint64_t forget_at_ms(const struct child *child)
+static uint64_t forget_at_ms(const struct child_record *child)
 {
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
                     (child->state == BROOD__CHILD_STATE__FAILED &&
@@ -119,7 +119,7 @@ static uint64_t forget_at_ms(const struct child *child)
     return child->ended_at_ms + (uint64_t)child->spec->retain_ms;
 }
 
-static bool rebuild_child(const struct child *child, void *data)
+static bool rebuild_child(const struct child_record *child, void *data)
 {
     if (wants_placement(child) || forget_at_ms(child) != 0) list_child(data, child->name);
     return true;
@@ -191,15 +191,15 @@ struct round {
 };
 
 /* It ran on a node that was lost: to place it is to move it. */
-static bool is_held_back(const struct reconciler *reconciler, const struct child *child)
+static bool is_held_back(const struct reconciler *reconciler, const struct child_record *child)
 {
     return reconciler->brake.until_ms != 0 &&
            (child->failure == BROOD__CHILD_STATUS__FAILURE__FENCED ||
             child->failure == BROOD__CHILD_STATUS__FAILURE__LOST);
 }
 
-static const struct node *choose(struct round *round, const struct child *child, char *reason,
-                                 size_t reason_size)
+static const struct node_record *choose(struct round *round, const struct child_record *child,
+                                        char *reason, size_t reason_size)
 {
     if (is_held_back(round->reconciler, child)) {
         g_strlcpy(reason,
@@ -213,7 +213,7 @@ static const struct node *choose(struct round *round, const struct child *child,
     return scheduler_choose(round->scheduler, child, reason, reason_size);
 }
 
-static void decide_placement(struct round *round, const struct child *child)
+static void decide_placement(struct round *round, const struct child_record *child)
 {
     char reason[256];
     /* No wait is longer than this: a later time is of a clock that was set back, or ran ahead on
@@ -225,7 +225,7 @@ static void decide_placement(struct round *round, const struct child *child)
         set_due(round->reconciler, child->name, child->not_before_ms);
         return;
     }
-    const struct node *node = choose(round, child, reason, sizeof reason);
+    const struct node_record *node = choose(round, child, reason, sizeof reason);
     if (node == NULL) {
         g_hash_table_add(round->reconciler->unplaced, g_strdup(child->name));
         if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
@@ -246,7 +246,7 @@ static void decide_placement(struct round *round, const struct child *child)
     g_ptr_array_add(node != NULL ? round->assign : round->reconciler->reasons, item);
 }
 
-static void decide_forget(struct round *round, const struct child *child, uint64_t at_ms)
+static void decide_forget(struct round *round, const struct child_record *child, uint64_t at_ms)
 {
     if (at_ms > round->at_ms) {
         set_due(round->reconciler, child->name, at_ms);
@@ -261,7 +261,7 @@ static void decide_forget(struct round *round, const struct child *child, uint64
 
 static void decide(struct round *round, const char *name)
 {
-    const struct child *child = state_child(round->state, name);
+    const struct child_record *child = state_child(round->state, name);
     g_hash_table_remove(round->reconciler->unplaced, name);
     forget_due(round->reconciler, name);
     if (child == NULL) return;
@@ -358,9 +358,10 @@ struct watch {
 };
 
 /* The node, when it counts as alive and this is its session's lease. */
-static const struct node *find_alive(const struct watch *watch, const char *name, uint64_t session)
+static const struct node_record *find_alive(const struct watch *watch, const char *name,
+                                            uint64_t session)
 {
-    const struct node *node = state_node(watch->state, name);
+    const struct node_record *node = state_node(watch->state, name);
     bool alive = node != NULL && node->session == session &&
                  node->state != BROOD__NODE_STATE__NODE_LOST &&
                  node->state != BROOD__NODE_STATE__NODE_LEFT;
@@ -383,7 +384,7 @@ static void count_lost(struct watch *watch, uint64_t lease_ms)
     void *name, *at_ms;
     g_hash_table_iter_init(&iterator, watch->reconciler->lost);
     while (g_hash_table_iter_next(&iterator, &name, &at_ms)) {
-        const struct node *node = state_node(watch->state, name);
+        const struct node_record *node = state_node(watch->state, name);
         bool is_recent = *(uint64_t *)at_ms + lease_ms > watch->now_ms;
         if (!is_recent || node == NULL || node->state == BROOD__NODE_STATE__NODE_LEFT) {
             g_hash_table_iter_remove(&iterator);
@@ -397,7 +398,7 @@ static void count_lost(struct watch *watch, uint64_t lease_ms)
 static void watch_lease(const char *name, uint64_t session, enum lease_state lease, void *data)
 {
     const struct watch *watch = data;
-    const struct node *node = find_alive(watch, name, session);
+    const struct node_record *node = find_alive(watch, name, session);
     Brood__NodeChange__Kind kind;
     if (node == NULL) return;
     if (lease == LEASE_OVER && !watch->held) {

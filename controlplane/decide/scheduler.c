@@ -6,7 +6,7 @@
 #include <string.h>
 
 struct candidate {
-    const struct node *node;
+    const struct node_record *node;
     size_t children;        /* with those chosen in this round */
     const char *refusal;    /* of the present choice; NULL: fits */
     const char *constraint; /* that it does not meet; NULL: it is refused for something else */
@@ -16,7 +16,7 @@ struct candidate {
 
 /* A choice of this round, which the state does not know yet. */
 struct chosen {
-    const struct child *child;
+    const struct child_record *child;
     const char *node;
 };
 
@@ -26,7 +26,7 @@ struct scheduler {
     GArray *chosen;     /* struct chosen */
 };
 
-static bool add_candidate(const struct node *node, void *data)
+static bool add_candidate(const struct node_record *node, void *data)
 {
     struct scheduler *scheduler = data;
     struct candidate candidate = {.node = node,
@@ -53,7 +53,7 @@ void scheduler_free(struct scheduler *scheduler)
     g_free(scheduler);
 }
 
-unsigned scheduler_preferred(const struct node *node, const Brood__ChildSpec *spec)
+unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildSpec *spec)
 {
     struct constraint constraint;
     unsigned count = 0;
@@ -135,7 +135,7 @@ static uint64_t hash_pair(const char *name, const char *node)
  * Schomaker 2005): the node with the highest -weight / ln(u), u uniform in (0, 1), is chosen with a
  * chance that is proportional to its weight, and a node that comes or goes changes the choice of no
  * more names than it has to. */
-double scheduler_ring_score(const char *name, const struct node *node)
+double scheduler_ring_score(const char *name, const struct node_record *node)
 {
     double uniform = ((double)(hash_pair(name, node->name) >> 11) + 0.5) / 9007199254740992.0;
     return -(double)node->weight / log(uniform);
@@ -143,7 +143,7 @@ double scheduler_ring_score(const char *name, const struct node *node)
 
 /* -1: `a` scores better, 1: `b`, 0: neither. */
 static int compare_scores(const struct candidate *a, const struct candidate *b,
-                          const struct child *child, Brood__Placement__Strategy strategy)
+                          const struct child_record *child, Brood__Placement__Strategy strategy)
 {
     /* children ÷ weight, without a division. */
     uint64_t left = (uint64_t)a->children * b->node->weight;
@@ -159,7 +159,7 @@ static int compare_scores(const struct candidate *a, const struct candidate *b,
 
 /* Is `a` a better place than `b` for this child? Both fit. */
 static bool is_better(const struct candidate *a, const struct candidate *b,
-                      const struct child *child, Brood__Placement__Strategy strategy)
+                      const struct child_record *child, Brood__Placement__Strategy strategy)
 {
     bool a_asked = g_strcmp0(child->move_to, a->node->name) == 0;
     bool b_asked = g_strcmp0(child->move_to, b->node->name) == 0;
@@ -180,7 +180,8 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
 /* ------------------------------------------------------------------- choices */
 
 /* What the round itself has put on the node; NULL, or the entry that names it. */
-static const char *apart_from_chosen(const struct scheduler *scheduler, const struct child *child,
+static const char *apart_from_chosen(const struct scheduler *scheduler,
+                                     const struct child_record *child,
                                      const Brood__Placement *placement, const char *node)
 {
     for (guint i = 0; i < scheduler->chosen->len; i++) {
@@ -194,7 +195,7 @@ static const char *apart_from_chosen(const struct scheduler *scheduler, const st
 }
 
 static void look(const struct scheduler *scheduler, struct candidate *candidate,
-                 const struct child *child, const Brood__ChildSpec *spec, GHashTable *apart)
+                 const struct child_record *child, const Brood__ChildSpec *spec, GHashTable *apart)
 {
     candidate->refusal = state_node_refuses(candidate->node, spec, &candidate->constraint);
     if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
@@ -217,7 +218,7 @@ static void look(const struct scheduler *scheduler, struct candidate *candidate,
 }
 
 /* Looks at every candidate; the best one, or NULL. Refusals borrow from `spec`. */
-static struct candidate *find_best(struct scheduler *scheduler, const struct child *child,
+static struct candidate *find_best(struct scheduler *scheduler, const struct child_record *child,
                                    const Brood__ChildSpec *spec)
 {
     Brood__Placement__Strategy strategy = spec != NULL && spec->placement != NULL
@@ -235,8 +236,9 @@ static struct candidate *find_best(struct scheduler *scheduler, const struct chi
     return best;
 }
 
-const struct node *scheduler_choose(struct scheduler *scheduler, const struct child *child,
-                                    char *reason, size_t reason_size)
+const struct node_record *scheduler_choose(struct scheduler *scheduler,
+                                           const struct child_record *child, char *reason,
+                                           size_t reason_size)
 {
     struct arena arena;
     arena_begin(&arena);
@@ -260,7 +262,7 @@ static char *refusal_text(const struct candidate *candidate)
                : g_strdup_printf("%s '%s'", candidate->refusal, candidate->constraint);
 }
 
-Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child *child)
+Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child)
 {
     Brood__ChildSpec *spec = child->spec->constrained ? spec_unpack(child->spec) : NULL;
     const struct candidate *best = find_best(scheduler, child, spec);

@@ -16,16 +16,17 @@ void scheduler_free(struct scheduler *scheduler);
  * most of placement.prefer; what the strategy says (see brood.proto; counts are divided by the
  * nodes' weights); first by name. NULL when no node fits; `reason` (size at least 256) then counts
  * the nodes refused per reason. The child must live as long as the scheduler. */
-const struct node *scheduler_choose(struct scheduler *scheduler, const struct child *child,
-                                    char *reason, size_t reason_size);
+const struct node_record *scheduler_choose(struct scheduler *scheduler,
+                                           const struct child_record *child, char *reason,
+                                           size_t reason_size);
 
 /* What scheduler_choose would do now, and why not each other node; nothing is chosen. The caller
  * frees it with brood__placing__free_unpacked. */
-Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child *child);
+Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child);
 
 /* How well a node suits a name on a ring; the highest has it. */
-double scheduler_ring_score(const char *name, const struct node *node);
+double scheduler_ring_score(const char *name, const struct node_record *node);
 /* How many of placement.prefer hold on the node; `spec` NULL: 0. */
-unsigned scheduler_preferred(const struct node *node, const Brood__ChildSpec *spec);
+unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildSpec *spec);
 
 #endif

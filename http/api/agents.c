@@ -48,7 +48,7 @@ static void register_done(struct request *request, struct apply_result *result)
 /* Was the agent that holds the name heard after the machine of this one was started? */
 static bool heard_since_boot(struct request *request, int64_t uptime_ms)
 {
-    const struct node *node =
+    const struct node_record *node =
         state_node(operations_read_lock(request->thread->operations), request->arguments[0]);
     bool heard =
         node != NULL && operations_may_have_heard(request->thread->operations, node, uptime_ms);

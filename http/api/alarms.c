@@ -71,10 +71,10 @@ static void of_other_servers(const struct alarms *alarms)
 
 struct bad_nodes {
     unsigned lost, aside;
-    const struct node *first_aside;
+    const struct node_record *first_aside;
 };
 
-static bool count_bad_node(const struct node *node, void *data)
+static bool count_bad_node(const struct node_record *node, void *data)
 {
     struct bad_nodes *bad = data;
     if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
@@ -87,7 +87,7 @@ static bool count_bad_node(const struct node *node, void *data)
 }
 
 /* Its agent gets on, but a part of it waits: a start, or what is to be written. */
-static bool of_waiting_agent(const struct node *node, void *data)
+static bool of_waiting_agent(const struct node_record *node, void *data)
 {
     const struct alarms *alarms = data;
     const struct agent_trouble *trouble =

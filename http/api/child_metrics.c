@@ -12,13 +12,13 @@ struct child_metrics {
 };
 
 /* One that was stopped, or has done its work, is neither up nor down. */
-static bool is_wanted(const struct child *child)
+static bool is_wanted(const struct child_record *child)
 {
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->removing &&
            child->state != BROOD__CHILD_STATE__COMPLETED;
 }
 
-static bool write_child(const struct child *child, void *data)
+static bool write_child(const struct child_record *child, void *data)
 {
     struct child_metrics *metrics = data;
     const char *supervisor = child->spec->supervisor;

@@ -65,7 +65,7 @@ bool child_wait_parse(struct request *request, struct child_wait *wait)
 
 enum verdict { VERDICT_NOT_YET, VERDICT_UNPLACED, VERDICT_REACHED, VERDICT_NEVER };
 
-static enum verdict judge(const struct waiting *waiting, const struct child *child)
+static enum verdict judge(const struct waiting *waiting, const struct child_record *child)
 {
     enum child_wait_until until = waiting->wait.until;
     bool over = child->state == BROOD__CHILD_STATE__STOPPED ||
@@ -107,7 +107,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child *chi
 }
 
 static void answer_not_reached(struct request *request, const struct waiting *waiting,
-                               struct child *child, struct node *node, bool never)
+                               struct child_record *child, struct node_record *node, bool never)
 {
     struct fault fault = {.code = never ? FAULT_CONFLICT : FAULT_TIMEOUT};
     size_t size = 0;
@@ -154,9 +154,9 @@ static enum verdict weigh(struct request *request, struct waiting *waiting, enum
 /* How long a stop takes is for the child's shutdown_ms to say, how long a start for its readiness.
  * One that was not ready in time is tried again on the time of who waits. */
 static void be_patient(const struct request *request, struct waiting *waiting,
-                       const struct child *child)
+                       const struct child_record *child)
 {
-    uint64_t fence = child_fence(child), last_ms = waiting->began_ms + LIMIT_WAIT_MS;
+    uint64_t fence = child_fencing_token(child), last_ms = waiting->began_ms + LIMIT_WAIT_MS;
     uint64_t until_ms = http_thread_now_ms(request->thread) + waiting->wait.timeout_ms;
     bool starts = child->state == BROOD__CHILD_STATE__STARTING && child->pid > 0;
     bool stops = child->state == BROOD__CHILD_STATE__STOPPING && !child->unkillable;
@@ -170,19 +170,19 @@ static void be_patient(const struct request *request, struct waiting *waiting,
 
 /* One that runs may still be one that ends at once. A readiness of its spec's own says more. */
 static enum verdict settle(struct request *request, struct waiting *waiting,
-                           const struct child *child)
+                           const struct child_record *child)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread), stable_ms = waiting->wait.stable_ms;
     if (waiting->wait.until != CHILD_WAIT_RUNNING || child->spec->has_readiness ||
         child->state != BROOD__CHILD_STATE__RUNNING) {
         return VERDICT_REACHED;
     }
-    if (waiting->fence != child_fence(child)) {
+    if (waiting->fence != child_fencing_token(child)) {
         uint64_t wall_ms = (uint64_t)g_get_real_time() / 1000;
         uint64_t before_ms = waiting->looked || wall_ms < child->started_at_ms
                                  ? 0
                                  : MIN(wall_ms - child->started_at_ms, stable_ms);
-        waiting->fence = child_fence(child);
+        waiting->fence = child_fencing_token(child);
         waiting->running_ms = now_ms - MIN(before_ms, now_ms);
     }
     if (now_ms >= waiting->running_ms + stable_ms) return VERDICT_REACHED;
@@ -203,10 +203,10 @@ static void look(struct request *request, enum wake_reason reason)
     struct waiting *waiting = request->data;
     (void)reason;
     const struct state *state = request_read_lock(request);
-    const struct child *found = state_child(state, waiting->name);
-    const struct node *place = NULL;
-    struct child *child = NULL;
-    struct node *node = NULL;
+    const struct child_record *found = state_child(state, waiting->name);
+    const struct node_record *place = NULL;
+    struct child_record *child = NULL;
+    struct node_record *node = NULL;
     enum verdict verdict = VERDICT_NOT_YET;
     bool held = false;
 
@@ -252,7 +252,7 @@ static void free_waiting(struct request *request)
 }
 
 void child_wait_start(struct request *request, const struct child_wait *wait, const char *name,
-                      const struct child *written, unsigned status,
+                      const struct child_record *written, unsigned status,
                       void (*reached)(struct request *request, unsigned status))
 {
     struct waiting *waiting = g_new0(struct waiting, 1);

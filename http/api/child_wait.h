@@ -24,7 +24,7 @@ bool child_wait_parse(struct request *request, struct child_wait *wait);
  * it cannot be, or somebody else has changed it, 504 when the time has passed, 404 when the child
  * is gone. */
 void child_wait_start(struct request *request, const struct child_wait *wait, const char *name,
-                      const struct child *written, unsigned status,
+                      const struct child_record *written, unsigned status,
                       void (*reached)(struct request *request, unsigned status));
 
 #endif

@@ -22,12 +22,13 @@ bool child_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
-struct child *children_take(struct request *request, const char *name, struct node **node)
+struct child_record *children_take(struct request *request, const char *name,
+                                   struct node_record **node)
 {
     const struct state *state = request_read_lock(request);
-    const struct child *found = state_child(state, name);
-    struct child *child = found == NULL ? NULL : child_ref(found);
-    const struct node *place =
+    const struct child_record *found = state_child(state, name);
+    struct child_record *child = found == NULL ? NULL : child_ref(found);
+    const struct node_record *place =
         found == NULL || found->node == NULL ? NULL : state_node(state, found->node);
 
     *node = place == NULL ? NULL : node_ref(place);
@@ -36,8 +37,8 @@ struct child *children_take(struct request *request, const char *name, struct no
 }
 
 /* Takes over the references. */
-static void answer_with(struct request *request, unsigned status, struct child *child,
-                        struct node *node)
+static void answer_with(struct request *request, unsigned status, struct child_record *child,
+                        struct node_record *node)
 {
     const char *text = NULL;
     size_t size = 0;
@@ -65,8 +66,8 @@ void children_answer_none(struct request *request, const char *name)
 
 void children_answer(struct request *request, unsigned status, const char *name)
 {
-    struct node *node = NULL;
-    struct child *child = children_take(request, name, &node);
+    struct node_record *node = NULL;
+    struct child_record *child = children_take(request, name, &node);
 
     if (child == NULL) {
         children_answer_none(request, name);
@@ -75,11 +76,11 @@ void children_answer(struct request *request, unsigned status, const char *name)
     answer_with(request, status, child, node);
 }
 
-struct node *children_node(struct request *request, const struct child *child)
+struct node_record *children_node(struct request *request, const struct child_record *child)
 {
     const struct state *state = request_read_lock(request);
-    const struct node *place = child->node == NULL ? NULL : state_node(state, child->node);
-    struct node *node = place == NULL ? NULL : node_ref(place);
+    const struct node_record *place = child->node == NULL ? NULL : state_node(state, child->node);
+    struct node_record *node = place == NULL ? NULL : node_ref(place);
 
     request_read_unlock(request);
     return node;
@@ -88,7 +89,7 @@ struct node *children_node(struct request *request, const struct child *child)
 void children_answer_result(struct request *request, unsigned status,
                             const struct apply_result *result)
 {
-    struct node *node = NULL;
+    struct node_record *node = NULL;
 
     if (result->child == NULL) { /* a repeated request, whose child has gone since */
         request->shown_index = result->revision;
@@ -105,7 +106,7 @@ void children_answer_result(struct request *request, unsigned status,
 static void explain(struct request *request)
 {
     const struct state *state = request_read_lock(request);
-    const struct child *child = state_child(state, request->arguments[0]);
+    const struct child_record *child = state_child(state, request->arguments[0]);
     Brood__Placing *placing = NULL;
 
     if (child != NULL) {
@@ -144,8 +145,8 @@ void children_get(struct request *request)
 #define LOOK_AT_ONCE 1000
 
 struct place {
-    struct child *child;
-    struct node *node;
+    struct child_record *child;
+    struct node_record *node;
 };
 
 struct scan {
@@ -157,7 +158,7 @@ struct scan {
     bool end;
 };
 
-static bool scan_child(const struct child *child, void *data)
+static bool scan_child(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
     const struct waiter_interest *filter = scan->filter;
@@ -180,7 +181,7 @@ static bool scan_child(const struct child *child, void *data)
     }
     place.child = child_ref(child);
     if (child->node != NULL) {
-        const struct node *node = state_node(scan->state, child->node);
+        const struct node_record *node = state_node(scan->state, child->node);
         place.node = node == NULL ? NULL : node_ref(node);
     }
     g_array_append_val(scan->found, place);

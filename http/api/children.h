@@ -7,7 +7,8 @@
 #include "raft_fsm/state.h"
 
 /* References to a child and its node (NULL: it has none); NULL when there is no such child. */
-struct child *children_take(struct request *request, const char *name, struct node **node);
+struct child_record *children_take(struct request *request, const char *name,
+                                   struct node_record **node);
 /* Answers that there is no such child, and what may have been meant. */
 void children_answer_none(struct request *request, const char *name);
 /* Answers with a child as it is now. */
@@ -17,7 +18,7 @@ void children_answer(struct request *request, unsigned status, const char *name)
 void children_answer_result(struct request *request, unsigned status,
                             const struct apply_result *result);
 /* A reference to the node that a record names; NULL: none, or it has gone. */
-struct node *children_node(struct request *request, const struct child *child);
+struct node_record *children_node(struct request *request, const struct child_record *child);
 /* The body as a checked, canonical spec; its name may be left to the path's `name` (NULL: it must
  * be there), and so may its supervisor (NULL: the path names none). NULL after the problem has been
  * answered. */

@@ -10,26 +10,26 @@
 #include <string.h>
 
 #define CONNECT_MS 2000
-#define GRACE_MS 250      /* for an agent to tell of its children's time limits */
-#define ENVELOPE_DEPTH 4  /* what stands around a body in an agent's answer */
-#define SENDINGS_MAX 1024 /* under way in one thread; each holds a message and its replies */
+#define GRACE_MS 250        /* for an agent to tell of its children's time limits */
+#define ENVELOPE_DEPTH 4    /* what stands around a body in an agent's answer */
+#define DELIVERIES_MAX 1024 /* under way in one thread; each holds a message and its replies */
 #define ANSWER_BYTES ((size_t)LIMIT_REPLIES_BYTES + LIMIT_CALL_MEMBERS * (size_t)1024)
 
 struct recipient {
-    struct child *child;
+    struct child_record *child;
     char *agent;            /* its HTTP address; NULL: the reply is known already */
     struct json_text reply; /* owned; text NULL: none yet */
 };
 
 /* What one agent is asked. */
 struct batch {
-    struct sending *sending;
+    struct delivery *delivery;
     const char *agent;
     GArray *members; /* guint: numbers of recipients */
     struct client_call *call;
 };
 
-struct sending {
+struct delivery {
     struct request *request;
     bool call;
     uint64_t timeout_ms, started_ms;
@@ -40,12 +40,12 @@ struct sending {
     size_t awaited; /* batches */
     size_t reply_bytes;
     bool counted; /* among the thread's */
-    void (*finished)(struct sending *sending);
+    void (*finished)(struct delivery *delivery);
 };
 
 /* ------------------------------------------------------------------ opening and closing */
 
-void sending_begin(struct request *request)
+void delivery_begin(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
 
@@ -79,41 +79,41 @@ static void free_batch(void *data)
     g_free(batch);
 }
 
-static void free_sending(struct request *request)
+static void free_delivery(struct request *request)
 {
-    struct sending *sending = request->data;
+    struct delivery *delivery = request->data;
 
-    if (sending->counted) request->thread->sendings--;
-    g_ptr_array_unref(sending->batches);
-    g_array_unref(sending->recipients);
-    g_free(sending->body);
-    g_free(sending);
+    if (delivery->counted) request->thread->deliveries--;
+    g_ptr_array_unref(delivery->batches);
+    g_array_unref(delivery->recipients);
+    g_free(delivery->body);
+    g_free(delivery);
     request->data = NULL;
 }
 
 /* Nobody waits for it any more. */
 static void cancel(struct request *request)
 {
-    struct sending *sending = request->data;
+    struct delivery *delivery = request->data;
 
-    for (guint i = 0; i < sending->batches->len; i++) {
-        struct batch *batch = g_ptr_array_index(sending->batches, i);
+    for (guint i = 0; i < delivery->batches->len; i++) {
+        struct batch *batch = g_ptr_array_index(delivery->batches, i);
         struct client_call *call = batch->call;
         batch->call = NULL; /* so that its end means nothing */
         if (call != NULL) client_cancel(call);
     }
 }
 
-struct sending *sending_open(struct request *request, bool call)
+struct delivery *delivery_open(struct request *request, bool call)
 {
     struct fault fault = {.code = FAULT_NONE};
     const char *text = request->body == NULL ? "" : request->body->str;
     size_t size = request->body == NULL ? 0 : request->body->len;
     uint64_t timeout_ms = LIMIT_CALL_DEFAULT_MS;
-    struct sending *sending = NULL;
+    struct delivery *delivery = NULL;
     cJSON *tree = NULL;
 
-    if (request->thread->sendings >= SENDINGS_MAX)
+    if (request->thread->deliveries >= DELIVERIES_MAX)
         fault_set(&fault, FAULT_THROTTLED, "", "too many messages are under way");
     else if (target_number(&request->target, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms, &fault))
         tree = json_parse(text, size, &fault);
@@ -123,31 +123,31 @@ struct sending *sending_open(struct request *request, bool call)
     }
     cJSON_Delete(tree);
     g_assert(request->data == NULL);
-    sending = g_new0(struct sending, 1);
-    sending->request = request;
-    sending->call = call;
-    sending->timeout_ms = timeout_ms;
-    sending->started_ms = http_thread_now_ms(request->thread);
-    sending->body = json_text_compact(text, size, &sending->body_size);
-    sending->recipients = g_array_new(FALSE, TRUE, sizeof(struct recipient));
-    g_array_set_clear_func(sending->recipients, clear_recipient);
-    sending->batches = g_ptr_array_new_with_free_func(free_batch);
-    sending->counted = true;
-    request->thread->sendings++;
-    request->data = sending;
-    request->data_free = free_sending;
-    return sending;
+    delivery = g_new0(struct delivery, 1);
+    delivery->request = request;
+    delivery->call = call;
+    delivery->timeout_ms = timeout_ms;
+    delivery->started_ms = http_thread_now_ms(request->thread);
+    delivery->body = json_text_compact(text, size, &delivery->body_size);
+    delivery->recipients = g_array_new(FALSE, TRUE, sizeof(struct recipient));
+    g_array_set_clear_func(delivery->recipients, clear_recipient);
+    delivery->batches = g_ptr_array_new_with_free_func(free_batch);
+    delivery->counted = true;
+    request->thread->deliveries++;
+    request->data = delivery;
+    request->data_free = free_delivery;
+    return delivery;
 }
 
 /* ------------------------------------------------------------------ replies */
 
-static void fail(struct sending *sending, struct recipient *recipient, const char *status,
+static void fail(struct delivery *delivery, struct recipient *recipient, const char *status,
                  enum fault_code code, const char *format, ...)
     __attribute__((format(printf, 5, 6)));
-static void fail(struct sending *sending, struct recipient *recipient, const char *status,
+static void fail(struct delivery *delivery, struct recipient *recipient, const char *status,
                  enum fault_code code, const char *format, ...)
 {
-    uint64_t now_ms = http_thread_now_ms(sending->request->thread);
+    uint64_t now_ms = http_thread_now_ms(delivery->request->thread);
     cJSON *reply = cJSON_CreateObject();
     va_list arguments;
     char *detail = NULL, *text = NULL;
@@ -159,7 +159,7 @@ static void fail(struct sending *sending, struct recipient *recipient, const cha
     cJSON_AddStringToObject(reply, "status", status);
     cJSON_AddStringToObject(reply, "code", fault_code_name(code));
     cJSON_AddStringToObject(reply, "detail", detail);
-    cJSON_AddNumberToObject(reply, "ms", (double)(now_ms - sending->started_ms));
+    cJSON_AddNumberToObject(reply, "ms", (double)(now_ms - delivery->started_ms));
     text = cJSON_PrintUnformatted(reply);
     g_free((char *)recipient->reply.text);
     recipient->reply.text = g_strdup(text);
@@ -169,40 +169,42 @@ static void fail(struct sending *sending, struct recipient *recipient, const cha
     g_free(detail);
 }
 
-void sending_add(struct sending *sending, const struct child *child, const struct node *node)
+void delivery_add(struct delivery *delivery, const struct child_record *child,
+                  const struct node_record *node)
 {
     struct recipient recipient = {.child = child_ref(child)};
     const char *state = render_child_state(child->state);
 
     if (!child->spec->channel) {
-        fail(sending, &recipient, "error", FAULT_CONFLICT,
+        fail(delivery, &recipient, "error", FAULT_CONFLICT,
              "it has no channel: its spec does not say \"channel\": true");
     } else if (child->state != BROOD__CHILD_STATE__RUNNING || node == NULL) {
-        fail(sending, &recipient, "not_running", FAULT_UNAVAILABLE, "it is not running but %s%s%s",
+        fail(delivery, &recipient, "not_running", FAULT_UNAVAILABLE, "it is not running but %s%s%s",
              state, child->reason[0] == '\0' ? "" : ": ", child->reason);
     } else if (node->http == NULL || node->http[0] == '\0') {
-        fail(sending, &recipient, "error", FAULT_UNAVAILABLE,
+        fail(delivery, &recipient, "error", FAULT_UNAVAILABLE,
              "the agent of node '%s' has no HTTP address", node->name);
     } else {
         recipient.agent = g_strdup(node->http);
     }
-    g_array_append_val(sending->recipients, recipient);
+    g_array_append_val(delivery->recipients, recipient);
 }
 
 /* Takes the reply that stands in an agent's answer. */
-static void take_reply(struct sending *sending, struct recipient *recipient, struct json_text reply)
+static void take_reply(struct delivery *delivery, struct recipient *recipient,
+                       struct json_text reply)
 {
     struct json_text name = {NULL, 0}, plain = {NULL, 0};
     const char *wanted = recipient->child->name;
 
     if (!json_text_member(reply, "name", &name) || !json_text_plain_string(name, &plain) ||
         plain.size != strlen(wanted) || memcmp(plain.text, wanted, plain.size) != 0) {
-        fail(sending, recipient, "error", FAULT_INTERNAL, "the agent answered for another child");
+        fail(delivery, recipient, "error", FAULT_INTERNAL, "the agent answered for another child");
         return;
     }
-    sending->reply_bytes += reply.size;
-    if (sending->reply_bytes > ANSWER_BYTES) {
-        fail(sending, recipient, "error", FAULT_TOO_LARGE, "all replies together are too large");
+    delivery->reply_bytes += reply.size;
+    if (delivery->reply_bytes > ANSWER_BYTES) {
+        fail(delivery, recipient, "error", FAULT_TOO_LARGE, "all replies together are too large");
         return;
     }
     recipient->reply = (struct json_text){g_strndup(reply.text, reply.size), reply.size};
@@ -210,16 +212,17 @@ static void take_reply(struct sending *sending, struct recipient *recipient, str
 
 static void take_replies(struct batch *batch, struct json_text replies)
 {
-    struct sending *sending = batch->sending;
+    struct delivery *delivery = batch->delivery;
     size_t position = 0;
 
     for (guint i = 0; i < batch->members->len; i++) {
         guint number = g_array_index(batch->members, guint, i);
-        struct recipient *recipient = &g_array_index(sending->recipients, struct recipient, number);
+        struct recipient *recipient =
+            &g_array_index(delivery->recipients, struct recipient, number);
         struct json_text reply;
 
-        if (json_text_element(replies, &position, &reply)) take_reply(sending, recipient, reply);
-        else fail(sending, recipient, "error", FAULT_INTERNAL, "the agent left it out");
+        if (json_text_element(replies, &position, &reply)) take_reply(delivery, recipient, reply);
+        else fail(delivery, recipient, "error", FAULT_INTERNAL, "the agent left it out");
     }
 }
 
@@ -228,7 +231,7 @@ static void fail_all(struct batch *batch, const char *status, enum fault_code co
 {
     for (guint i = 0; i < batch->members->len; i++) {
         guint number = g_array_index(batch->members, guint, i);
-        fail(batch->sending, &g_array_index(batch->sending->recipients, struct recipient, number),
+        fail(batch->delivery, &g_array_index(batch->delivery->recipients, struct recipient, number),
              status, code, "%s", detail);
     }
 }
@@ -255,15 +258,15 @@ static void take_answer(struct batch *batch, const struct client_answer *answer)
 
 static void fail_broken(struct batch *batch, const struct client_answer *answer)
 {
-    const struct sending *sending = batch->sending;
-    uint64_t passed_ms = http_thread_now_ms(sending->request->thread) - sending->started_ms;
+    const struct delivery *delivery = batch->delivery;
+    uint64_t passed_ms = http_thread_now_ms(delivery->request->thread) - delivery->started_ms;
     char detail[300];
 
     if (answer->outcome == CLIENT_UNREACHABLE) {
         g_snprintf(detail, sizeof detail, "the agent of its node cannot be reached: %.200s",
                    answer->error);
         fail_all(batch, "error", FAULT_UNAVAILABLE, detail);
-    } else if (passed_ms >= sending->timeout_ms) {
+    } else if (passed_ms >= delivery->timeout_ms) {
         fail_all(batch, "timeout", FAULT_TIMEOUT, "the agent of its node has not answered in time");
     } else {
         g_snprintf(detail, sizeof detail,
@@ -277,7 +280,7 @@ static void fail_broken(struct batch *batch, const struct client_answer *answer)
 static void batch_done(const struct client_answer *answer, void *data)
 {
     struct batch *batch = data;
-    struct sending *sending = batch->sending;
+    struct delivery *delivery = batch->delivery;
 
     if (batch->call == NULL) {
         return;
@@ -285,31 +288,31 @@ static void batch_done(const struct client_answer *answer, void *data)
     batch->call = NULL;
     if (answer->outcome == CLIENT_ANSWERED) take_answer(batch, answer);
     else fail_broken(batch, answer);
-    sending->awaited--;
-    if (sending->awaited > 0) return;
-    sending->request->cancel = NULL;
-    sending->finished(sending);
+    delivery->awaited--;
+    if (delivery->awaited > 0) return;
+    delivery->request->cancel = NULL;
+    delivery->finished(delivery);
 }
 
 /* ------------------------------------------------------------------ asking the agents */
 
-static void make_batches(struct sending *sending)
+static void make_batches(struct delivery *delivery)
 {
     g_autoptr(GHashTable) by_agent = g_hash_table_new(g_str_hash, g_str_equal);
 
-    for (guint i = 0; i < sending->recipients->len; i++) {
-        struct recipient *recipient = &g_array_index(sending->recipients, struct recipient, i);
+    for (guint i = 0; i < delivery->recipients->len; i++) {
+        struct recipient *recipient = &g_array_index(delivery->recipients, struct recipient, i);
         struct batch *batch = NULL;
 
         if (recipient->agent == NULL) continue;
         batch = g_hash_table_lookup(by_agent, recipient->agent);
         if (batch == NULL) {
             batch = g_new0(struct batch, 1);
-            batch->sending = sending;
+            batch->delivery = delivery;
             batch->agent = recipient->agent;
             batch->members = g_array_new(FALSE, FALSE, sizeof(guint));
             g_hash_table_insert(by_agent, recipient->agent, batch);
-            g_ptr_array_add(sending->batches, batch);
+            g_ptr_array_add(delivery->batches, batch);
         }
         g_array_append_val(batch->members, i);
     }
@@ -318,31 +321,31 @@ static void make_batches(struct sending *sending)
 static void start_batch(struct batch *batch)
 {
     static const char *const headers[] = {"Content-Type: application/json", "Expect:", NULL};
-    struct sending *sending = batch->sending;
+    struct delivery *delivery = batch->delivery;
     g_autofree char *url = g_strdup_printf("http://%s/v1/messages", batch->agent);
-    GString *text = g_string_sized_new(sending->body_size + 256);
+    GString *text = g_string_sized_new(delivery->body_size + 256);
 
     g_string_append_printf(text, "{\"call\":%s,\"timeout_ms\":%" G_GUINT64_FORMAT ",\"to\":[",
-                           sending->call ? "true" : "false", sending->timeout_ms);
+                           delivery->call ? "true" : "false", delivery->timeout_ms);
     for (guint i = 0; i < batch->members->len; i++) {
         guint number = g_array_index(batch->members, guint, i);
-        const struct child *child = sending_child(sending, number);
+        const struct child_record *child = delivery_child(delivery, number);
         g_string_append_printf(text, "%s{\"name\":\"%s\",\"epoch\":%" G_GUINT64_FORMAT "}",
                                i == 0 ? "" : ",", child->name, child->epoch);
     }
     g_string_append(text, "],\"body\":");
-    g_string_append_len(text, sending->body, (gssize)sending->body_size);
+    g_string_append_len(text, delivery->body, (gssize)delivery->body_size);
     g_string_append_c(text, '}');
     batch->call =
-        client_send(sending->request->thread->client,
+        client_send(delivery->request->thread->client,
                     &(struct client_request){
                         .method = "POST",
                         .url = url,
                         .headers = headers,
                         .body = text->str,
                         .body_size = text->len,
-                        .connect_timeout_ms = MIN((uint64_t)CONNECT_MS, sending->timeout_ms),
-                        .timeout_ms = sending->timeout_ms + GRACE_MS,
+                        .connect_timeout_ms = MIN((uint64_t)CONNECT_MS, delivery->timeout_ms),
+                        .timeout_ms = delivery->timeout_ms + GRACE_MS,
                         .body_size_max = ANSWER_BYTES,
                         .data = batch,
                         .done = batch_done,
@@ -350,58 +353,58 @@ static void start_batch(struct batch *batch)
     g_string_free(text, TRUE);
 }
 
-void sending_start(struct sending *sending, void (*finished)(struct sending *sending))
+void delivery_start(struct delivery *delivery, void (*finished)(struct delivery *delivery))
 {
-    struct request *request = sending->request;
+    struct request *request = delivery->request;
 
-    sending->finished = finished;
-    make_batches(sending);
-    sending->awaited = sending->batches->len;
-    if (sending->awaited == 0) {
-        finished(sending);
+    delivery->finished = finished;
+    make_batches(delivery);
+    delivery->awaited = delivery->batches->len;
+    if (delivery->awaited == 0) {
+        finished(delivery);
         return;
     }
     request->waited = true;
     request->cancel = cancel;
-    for (guint i = 0; i < sending->batches->len; i++)
-        start_batch(g_ptr_array_index(sending->batches, i));
+    for (guint i = 0; i < delivery->batches->len; i++)
+        start_batch(g_ptr_array_index(delivery->batches, i));
 }
 
 /* ------------------------------------------------------------------ what came of it */
 
-struct request *sending_request(const struct sending *sending)
+struct request *delivery_request(const struct delivery *delivery)
 {
-    return sending->request;
+    return delivery->request;
 }
 
-bool sending_is_call(const struct sending *sending)
+bool delivery_is_call(const struct delivery *delivery)
 {
-    return sending->call;
+    return delivery->call;
 }
 
-uint64_t sending_timeout_ms(const struct sending *sending)
+uint64_t delivery_timeout_ms(const struct delivery *delivery)
 {
-    return sending->timeout_ms;
+    return delivery->timeout_ms;
 }
 
-size_t sending_count(const struct sending *sending)
+size_t delivery_count(const struct delivery *delivery)
 {
-    return sending->recipients->len;
+    return delivery->recipients->len;
 }
 
-const struct child *sending_child(const struct sending *sending, size_t i)
+const struct child_record *delivery_child(const struct delivery *delivery, size_t i)
 {
-    return g_array_index(sending->recipients, struct recipient, i).child;
+    return g_array_index(delivery->recipients, struct recipient, i).child;
 }
 
-struct json_text sending_reply(const struct sending *sending, size_t i)
+struct json_text delivery_reply(const struct delivery *delivery, size_t i)
 {
-    return g_array_index(sending->recipients, struct recipient, i).reply;
+    return g_array_index(delivery->recipients, struct recipient, i).reply;
 }
 
-bool sending_succeeded(const struct sending *sending, size_t i)
+bool delivery_succeeded(const struct delivery *delivery, size_t i)
 {
     struct json_text status;
-    return json_text_member(sending_reply(sending, i), "status", &status) && status.size == 4 &&
+    return json_text_member(delivery_reply(delivery, i), "status", &status) && status.size == 4 &&
            memcmp(status.text, "\"ok\"", 4) == 0;
 }

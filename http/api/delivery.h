@@ -11,26 +11,27 @@
 #include "raft_fsm/state.h"
 
 /* Through the leader, whose state is the newest, unless ?stale; then calls the route's handler. */
-void sending_begin(struct request *request);
+void delivery_begin(struct request *request);
 
-struct sending; /* becomes request->data */
+struct delivery; /* becomes request->data */
 /* Reads ?timeout_ms and the body. NULL after the problem has been answered. `call`: a reply is
  * awaited. */
-struct sending *sending_open(struct request *request, bool call);
+struct delivery *delivery_open(struct request *request, bool call);
 /* One more recipient; `node` is its node, or NULL. May be called under the state's lock. One that
  * cannot be reached is not an error: its reply says so. */
-void sending_add(struct sending *sending, const struct child *child, const struct node *node);
+void delivery_add(struct delivery *delivery, const struct child_record *child,
+                  const struct node_record *node);
 /* `finished` is called once each recipient has its reply, which may be at once. */
-void sending_start(struct sending *sending, void (*finished)(struct sending *sending));
+void delivery_start(struct delivery *delivery, void (*finished)(struct delivery *delivery));
 
-struct request *sending_request(const struct sending *sending);
-bool sending_is_call(const struct sending *sending);
-uint64_t sending_timeout_ms(const struct sending *sending);
-size_t sending_count(const struct sending *sending);
-const struct child *sending_child(const struct sending *sending, size_t i);
+struct request *delivery_request(const struct delivery *delivery);
+bool delivery_is_call(const struct delivery *delivery);
+uint64_t delivery_timeout_ms(const struct delivery *delivery);
+size_t delivery_count(const struct delivery *delivery);
+const struct child_record *delivery_child(const struct delivery *delivery, size_t i);
 /* {"name","status":"ok","body","ms"} or {"name","status","code","detail","ms"}, as
  * agent/message_request.h has it. */
-struct json_text sending_reply(const struct sending *sending, size_t i);
-bool sending_succeeded(const struct sending *sending, size_t i);
+struct json_text delivery_reply(const struct delivery *delivery, size_t i);
+bool delivery_succeeded(const struct delivery *delivery, size_t i);
 
 #endif

@@ -19,7 +19,7 @@ bool groups_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
-static bool count_running(const struct child *child, void *data)
+static bool count_running(const struct child_record *child, void *data)
 {
     *(size_t *)data += child->state == BROOD__CHILD_STATE__RUNNING;
     return true;
@@ -74,8 +74,8 @@ bool group_interest(struct request *request, struct waiter_interest *interest)
 }
 
 struct member {
-    struct child *child;
-    struct node *node; /* NULL: it has none */
+    struct child_record *child;
+    struct node_record *node; /* NULL: it has none */
 };
 
 static void clear_member(void *data)
@@ -92,7 +92,7 @@ struct scan {
     size_t room;   /* with one more, which tells that there are more */
 };
 
-static bool scan_member(const struct child *child, void *data)
+static bool scan_member(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
     struct member member = {.node = NULL};
@@ -100,7 +100,7 @@ static bool scan_member(const struct child *child, void *data)
     if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
     member.child = child_ref(child);
     if (child->node != NULL) {
-        const struct node *node = state_node(scan->state, child->node);
+        const struct node_record *node = state_node(scan->state, child->node);
         member.node = node == NULL ? NULL : node_ref(node);
     }
     g_array_append_val(scan->found, member);

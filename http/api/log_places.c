@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-static const char *node_of_child(const struct child *child)
+static const char *node_of_child(const struct child_record *child)
 {
     return child->node != NULL ? child->node : child->previous_node;
 }
@@ -17,7 +17,8 @@ static bool is_about(const struct event *event, const char *name)
     return event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0;
 }
 
-const char *log_place_of(const struct state *state, const struct child *child, uint64_t epoch)
+const char *log_place_of(const struct state *state, const struct child_record *child,
+                         uint64_t epoch)
 {
     const struct events *ring = state_events(state);
     uint64_t position = events_end_position(ring);
@@ -34,7 +35,7 @@ const char *log_place_of(const struct state *state, const struct child *child, u
 enum log_turn log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next)
 {
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     const struct events *ring = state_events(state);
     bool same = child != NULL && child->create_index == created;
 

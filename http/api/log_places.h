@@ -9,7 +9,8 @@
 
 /* The node that ran an epoch of the child (0: its newest), as far as the child's record and the
  * events tell; else the one where it ran last. NULL: it has run nowhere. */
-const char *log_place_of(const struct state *state, const struct child *child, uint64_t epoch);
+const char *log_place_of(const struct state *state, const struct child_record *child,
+                         uint64_t epoch);
 
 enum log_turn {
     LOG_TURN_NONE,    /* there is no later epoch yet */

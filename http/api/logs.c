@@ -173,7 +173,7 @@ static void answer_without_output(struct request *request, struct log_stream *lo
     }
 }
 
-static bool has_agent(const struct node *node)
+static bool has_agent(const struct node_record *node)
 {
     return node != NULL && node->http != NULL && *node->http != '\0';
 }
@@ -206,7 +206,7 @@ static void log_done(const struct client_answer *answer, void *data)
 static bool ask_agent(struct request *request, const struct log_stream *log)
 {
     static const char *const headers[] = {"Accept: text/plain", NULL};
-    const struct node *node =
+    const struct node_record *node =
         state_node(operations_read_lock(request->thread->operations), log->node);
     g_autofree char *url =
         has_agent(node) ? g_strdup_printf("http://%s%s", node->http, log->path) : NULL;
@@ -399,7 +399,7 @@ static void ask_first(struct request *request, const struct log_question *questi
 {
     const char *name = request->arguments[0];
     const struct state *state = request_read_lock(request);
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     /* What is gone on with may be of another child, which had the name before. */
     bool known =
         child != NULL && (question->from_epoch == 0 || question->from_epoch > child->create_index);

@@ -17,30 +17,30 @@ static enum fault_code code_from_name(const char *name)
     return FAULT_INTERNAL;
 }
 
-static void answer_failure(struct sending *sending)
+static void answer_failure(struct delivery *delivery)
 {
-    struct json_text reply = sending_reply(sending, 0);
+    struct json_text reply = delivery_reply(delivery, 0);
     cJSON *tree = cJSON_ParseWithLength(reply.text, reply.size);
     const char *code = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "code"));
     const char *detail = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "detail"));
 
-    response_problem(sending_request(sending), code_from_name(code), "", "'%s': %s",
-                     sending_child(sending, 0)->name, detail == NULL ? "it failed" : detail);
+    response_problem(delivery_request(delivery), code_from_name(code), "", "'%s': %s",
+                     delivery_child(delivery, 0)->name, detail == NULL ? "it failed" : detail);
     cJSON_Delete(tree);
 }
 
-static void one_finished(struct sending *sending)
+static void one_finished(struct delivery *delivery)
 {
-    struct request *request = sending_request(sending);
+    struct request *request = delivery_request(delivery);
     struct json_text body;
     char *text = NULL;
 
-    if (!sending_succeeded(sending, 0)) {
-        answer_failure(sending);
-    } else if (!sending_is_call(sending)) {
-        text = g_strdup_printf("{\"name\":\"%s\"}", sending_child(sending, 0)->name);
+    if (!delivery_succeeded(delivery, 0)) {
+        answer_failure(delivery);
+    } else if (!delivery_is_call(delivery)) {
+        text = g_strdup_printf("{\"name\":\"%s\"}", delivery_child(delivery, 0)->name);
         response_json(request, MHD_HTTP_ACCEPTED, text, strlen(text));
-    } else if (json_text_member(sending_reply(sending, 0), "body", &body)) {
+    } else if (json_text_member(delivery_reply(delivery, 0), "body", &body)) {
         response_json(request, MHD_HTTP_OK, g_strndup(body.text, body.size), body.size);
     } else {
         response_json(request, MHD_HTTP_OK, g_strdup("null"), 4);
@@ -50,17 +50,17 @@ static void one_finished(struct sending *sending)
 static void to_one(struct request *request, bool call)
 {
     const char *name = request->arguments[0];
-    struct sending *sending = sending_open(request, call);
+    struct delivery *delivery = delivery_open(request, call);
     const struct state *state = NULL;
-    const struct child *child = NULL;
+    const struct child_record *child = NULL;
     bool registered = false;
 
-    if (sending == NULL) return;
+    if (delivery == NULL) return;
     state = request_read_lock(request);
     child = state_child(state, name);
     registered = state_name(state, name) != NULL;
     if (child != NULL)
-        sending_add(sending, child, child->node == NULL ? NULL : state_node(state, child->node));
+        delivery_add(delivery, child, child->node == NULL ? NULL : state_node(state, child->node));
     request_read_unlock(request);
     if (registered) {
         response_problem(request, FAULT_CONFLICT, "",
@@ -69,7 +69,7 @@ static void to_one(struct request *request, bool call)
     } else if (child == NULL) {
         response_problem(request, FAULT_NOT_FOUND, "", "nothing has the name '%s'", name);
     } else {
-        sending_start(sending, one_finished);
+        delivery_start(delivery, one_finished);
     }
 }
 
@@ -85,69 +85,69 @@ void names_call(struct request *request)
 
 /* ------------------------------------------------------------------ to a group */
 
-static void append_replies(const struct sending *sending, bool failed_only, GString *text)
+static void append_replies(const struct delivery *delivery, bool failed_only, GString *text)
 {
     bool first = true;
 
-    for (size_t i = 0; i < sending_count(sending); i++) {
-        struct json_text reply = sending_reply(sending, i);
+    for (size_t i = 0; i < delivery_count(delivery); i++) {
+        struct json_text reply = delivery_reply(delivery, i);
 
-        if (failed_only && sending_succeeded(sending, i)) continue;
+        if (failed_only && delivery_succeeded(delivery, i)) continue;
         if (!first) g_string_append_c(text, ',');
         g_string_append_len(text, reply.text, (gssize)reply.size);
         first = false;
     }
 }
 
-static void group_finished(struct sending *sending)
+static void group_finished(struct delivery *delivery)
 {
     GString *text = g_string_new(NULL);
     size_t count = 0, size = 0;
 
-    if (sending_is_call(sending)) {
+    if (delivery_is_call(delivery)) {
         g_string_append(text, "{\"replies\":[");
-        append_replies(sending, false, text);
+        append_replies(delivery, false, text);
     } else {
-        for (size_t i = 0; i < sending_count(sending); i++)
-            count += sending_succeeded(sending, i);
+        for (size_t i = 0; i < delivery_count(delivery); i++)
+            count += delivery_succeeded(delivery, i);
         g_string_append_printf(text, "{\"count\":%zu,\"failed\":[", count);
-        append_replies(sending, true, text);
+        append_replies(delivery, true, text);
     }
     g_string_append(text, "]}");
     size = text->len;
-    response_json(sending_request(sending),
-                  sending_is_call(sending) ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
+    response_json(delivery_request(delivery),
+                  delivery_is_call(delivery) ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
                   g_string_free(text, FALSE), size);
 }
 
 struct scan {
-    struct sending *sending;
+    struct delivery *delivery;
     const struct state *state;
 };
 
-static bool add_member(const struct child *child, void *data)
+static bool add_member(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
 
-    sending_add(scan->sending, child,
-                child->node == NULL ? NULL : state_node(scan->state, child->node));
+    delivery_add(scan->delivery, child,
+                 child->node == NULL ? NULL : state_node(scan->state, child->node));
     return true;
 }
 
 static void to_group(struct request *request, bool call)
 {
     const char *group = request->arguments[0];
-    struct scan scan = {.sending = sending_open(request, call)};
+    struct scan scan = {.delivery = delivery_open(request, call)};
     size_t members = 0;
 
-    if (scan.sending == NULL) return;
+    if (scan.delivery == NULL) return;
     scan.state = request_read_lock(request);
     members = state_member_count(scan.state, group);
     if (members <= LIMIT_CALL_MEMBERS)
         state_each_member(scan.state, group, NULL, add_member, &scan);
     request_read_unlock(request);
     if (members <= LIMIT_CALL_MEMBERS) {
-        sending_start(scan.sending, group_finished);
+        delivery_start(scan.delivery, group_finished);
     } else {
         response_problem(request, FAULT_LIMIT, "",
                          "the group '%s' has %zu members; a message goes to at most %d at once",

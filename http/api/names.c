@@ -24,11 +24,11 @@ static void names_show(struct request *request)
     size_t size = 0;
     bool kept = false;
     const struct state *state = request_read_lock(request);
-    const struct child *found = state_child(state, name);
-    struct child *child = found == NULL ? NULL : child_ref(found);
-    const struct node *place =
+    const struct child_record *found = state_child(state, name);
+    struct child_record *child = found == NULL ? NULL : child_ref(found);
+    const struct node_record *place =
         found == NULL || found->node == NULL ? NULL : state_node(state, found->node);
-    struct node *node = place == NULL ? NULL : node_ref(place);
+    struct node_record *node = place == NULL ? NULL : node_ref(place);
     const struct name_record *external = found == NULL ? state_name(state, name) : NULL;
     struct name_record *record = external == NULL ? NULL : name_ref(external);
 
@@ -91,7 +91,7 @@ void names_get(struct request *request)
 static void names_checked(struct request *request, struct operation *operation)
 {
     uint64_t asked = *(uint64_t *)request->data, fence = 0;
-    const struct child *child = NULL;
+    const struct child_record *child = NULL;
     bool alive = false;
     char *text = NULL;
 
@@ -101,7 +101,7 @@ static void names_checked(struct request *request, struct operation *operation)
     }
     child = state_child(request_read_lock(request), request->arguments[0]);
     if (child != NULL) {
-        fence = child_fence(child);
+        fence = child_fencing_token(child);
         alive = child->node != NULL;
     }
     request_read_unlock(request);

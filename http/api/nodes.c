@@ -32,7 +32,7 @@ struct listing {
 
 /* With the read lock held. */
 static char *render(struct operations *operations, const struct state *state,
-                    const struct node *node, size_t *size)
+                    const struct node_record *node, size_t *size)
 {
     const struct agent_trouble *trouble = operations_agent_trouble(operations, node);
     g_autofree char *why = trouble != NULL ? agent_trouble_describe(trouble) : NULL;
@@ -43,7 +43,7 @@ static char *render(struct operations *operations, const struct state *state,
 }
 
 /* There are few nodes, so they are rendered under the lock. */
-static bool list_one(const struct node *node, void *data)
+static bool list_one(const struct node_record *node, void *data)
 {
     struct listing *listing = data;
     g_autofree char *text = NULL;
@@ -71,7 +71,7 @@ void nodes_get(struct request *request)
 {
     const char *name = request->arguments[0];
     const struct state *state = request_read_lock(request);
-    const struct node *node = state_node(state, name);
+    const struct node_record *node = state_node(state, name);
     char *text = NULL;
     size_t size = 0;
 

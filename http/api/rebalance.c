@@ -12,7 +12,7 @@ static void answer_moves(struct request *request, struct apply_result *result)
     (void)result;
     Brood__RebalancePlan message = BROOD__REBALANCE_PLAN__INIT;
     const struct state *state = request_read_lock(request);
-    struct rebalance_plan *plan = rebalance_plan_new(state, NULL, NULL, LIMIT_REBALANCE_MOVES);
+    struct rebalance_moves *plan = rebalance_moves_new(state, NULL, NULL, LIMIT_REBALANCE_MOVES);
 
     request_read_unlock(request);
     message.n_moves = plan->moves->len;
@@ -20,7 +20,7 @@ static void answer_moves(struct request *request, struct apply_result *result)
     message.has_complete = true;
     message.complete = plan->after == NULL && !plan->cut_short;
     response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, &message.base);
-    rebalance_plan_free(plan);
+    rebalance_moves_free(plan);
 }
 
 void rebalance_post(struct request *request)

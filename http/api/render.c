@@ -14,16 +14,18 @@ struct kept {
     char text[];
 };
 
-static uint64_t place_of(const struct node *node)
+static uint64_t place_of(const struct node_record *node)
 {
     if (node == NULL) return 0;
     return ((uint64_t)g_str_hash(node->address) << 2 | (uint64_t)node->containment << 1) | 1;
 }
 
-typedef char *(*renderer)(const struct child *child, const struct node *node, size_t *size);
+typedef char *(*renderer)(const struct child_record *child, const struct node_record *node,
+                          size_t *size);
 
-static const char *render_kept(char *const *slot, const struct child *child,
-                               const struct node *node, renderer render, size_t *size, bool *kept)
+static const char *render_kept(char *const *slot, const struct child_record *child,
+                               const struct node_record *node, renderer render, size_t *size,
+                               bool *kept)
 {
     char **place = (char **)slot; /* the record is constant but for what it keeps */
     const struct kept *known = (const void *)g_atomic_pointer_get(place);
@@ -56,7 +58,7 @@ static const char *render_kept(char *const *slot, const struct child *child,
 /* ------------------------------------------------------------------ children */
 
 /* The ports as messages, in `entries` (of child->port_count) and `pointers` to them. */
-static void fill_ports(const struct child *child, Brood__PortEntry *entries,
+static void fill_ports(const struct child_record *child, Brood__PortEntry *entries,
                        Brood__PortEntry **pointers)
 {
     for (size_t i = 0; i < child->port_count; i++) {
@@ -67,7 +69,7 @@ static void fill_ports(const struct child *child, Brood__PortEntry *entries,
     }
 }
 
-static void fill_exit(const struct child *child, Brood__LastExit *message)
+static void fill_exit(const struct child_record *child, Brood__LastExit *message)
 {
     brood__last_exit__init(message);
     message->has_code = child->exit_code >= 0;
@@ -79,15 +81,16 @@ static void fill_exit(const struct child *child, Brood__LastExit *message)
     message->at = child->exit_at_ms;
 }
 
-static void fill_place(const struct child *child, const struct node *node, Brood__Child *message)
+static void fill_place(const struct child_record *child, const struct node_record *node,
+                       Brood__Child *message)
 {
     message->node = child->node;
     message->has_epoch = child->epoch != 0;
     message->epoch = child->epoch;
     message->has_incarnation = child->incarnation != 0;
     message->incarnation = child->incarnation;
-    message->has_fence = child_fence(child) != 0;
-    message->fence = child_fence(child);
+    message->has_fence = child_fencing_token(child) != 0;
+    message->fence = child_fencing_token(child);
     message->has_pid = child->pid != 0;
     message->pid = child->pid;
     message->has_started_at = child->started_at_ms != 0;
@@ -101,7 +104,8 @@ static void fill_place(const struct child *child, const struct node *node, Brood
     }
 }
 
-char *render_child_text(const struct child *child, const struct node *node, size_t *size)
+char *render_child_text(const struct child_record *child, const struct node_record *node,
+                        size_t *size)
 {
     Brood__Child message = BROOD__CHILD__INIT;
     Brood__LastExit last_exit;
@@ -156,7 +160,8 @@ char *render_child_text(const struct child *child, const struct node *node, size
     return text;
 }
 
-char *render_name_text(const struct child *child, const struct node *node, size_t *size)
+char *render_name_text(const struct child_record *child, const struct node_record *node,
+                       size_t *size)
 {
     Brood__Name message = BROOD__NAME__INIT;
     g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
@@ -170,8 +175,8 @@ char *render_name_text(const struct child *child, const struct node *node, size_
     message.ports = pointers;
     message.has_epoch = child->epoch != 0;
     message.epoch = child->epoch;
-    message.has_fence = child_fence(child) != 0;
-    message.fence = child_fence(child);
+    message.has_fence = child_fencing_token(child) != 0;
+    message.fence = child_fencing_token(child);
     message.has_pid = child->pid != 0;
     message.pid = child->pid;
     message.has_state = true;
@@ -206,21 +211,21 @@ char *render_external_name(const struct name_record *record, size_t *size)
     return json_encode_text(&message.base, size);
 }
 
-const char *render_child(const struct child *child, const struct node *node, size_t *size,
-                         bool *kept)
+const char *render_child(const struct child_record *child, const struct node_record *node,
+                         size_t *size, bool *kept)
 {
     return render_kept(&child->rendered_child, child, node, render_child_text, size, kept);
 }
 
-const char *render_name(const struct child *child, const struct node *node, size_t *size,
-                        bool *kept)
+const char *render_name(const struct child_record *child, const struct node_record *node,
+                        size_t *size, bool *kept)
 {
     return render_kept(&child->rendered_name, child, node, render_name_text, size, kept);
 }
 
 /* ------------------------------------------------------------------ the others */
 
-char *render_node(const struct node *node, const char *state_name, const char *trouble,
+char *render_node(const struct node_record *node, const char *state_name, const char *trouble,
                   size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size)
 {
     Brood__Node message = BROOD__NODE__INIT;

@@ -7,19 +7,21 @@
 
 /* The text is kept in the record where it can be: `*kept` says so, and then it lives as long as the
  * child; otherwise the caller frees it with g_free. `node` is the child's, NULL: it has none. */
-const char *render_child(const struct child *child, const struct node *node, size_t *size,
-                         bool *kept);
-const char *render_name(const struct child *child, const struct node *node, size_t *size,
-                        bool *kept);
+const char *render_child(const struct child_record *child, const struct node_record *node,
+                         size_t *size, bool *kept);
+const char *render_name(const struct child_record *child, const struct node_record *node,
+                        size_t *size, bool *kept);
 /* New text, for g_free. For lists, which would make every record keep a kilobyte that nobody asks
  * for again. */
-char *render_child_text(const struct child *child, const struct node *node, size_t *size);
-char *render_name_text(const struct child *child, const struct node *node, size_t *size);
+char *render_child_text(const struct child_record *child, const struct node_record *node,
+                        size_t *size);
+char *render_name_text(const struct child_record *child, const struct node_record *node,
+                       size_t *size);
 char *render_external_name(const struct name_record *record, size_t *size);
 
 /* `state_name` as of state_node_state_name; `trouble` is the reason where the state has none, or
  * NULL; `lease_remaining_ms` -1: not known; `penalty` of all its children together. */
-char *render_node(const struct node *node, const char *state_name, const char *trouble,
+char *render_node(const struct node_record *node, const char *state_name, const char *trouble,
                   size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size);
 char *render_supervisor(const struct supervisor_record *supervisor,
                         const struct supervisor_counts *counts, size_t *size);

@@ -151,7 +151,8 @@ static bool answer_again(struct state *state, const Brood__Command *command, uin
                   command->idempotency_key);
         return true;
     }
-    const struct child *child = record->name != NULL ? state_child(state, record->name) : NULL;
+    const struct child_record *child =
+        record->name != NULL ? state_child(state, record->name) : NULL;
     result->child = child != NULL ? child_ref(child) : NULL;
     result->created = record->created;
     result->changed = true;
@@ -200,13 +201,13 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     state->made = 0;
     pass_time(state, command->at_ms);
     result->revision = state->revision;
-    if (!message_is_whole(&command->base, &result->fault)) return;
+    if (!message_check(&command->base, &result->fault)) return;
     if (command->idempotency_key != NULL) {
         digest = command_digest(command);
         if (answer_again(state, command, digest, result)) return;
     }
     apply_kind(state, command, result);
-    plans_go_on(state);
+    sibling_restarts_go_on(state);
     places_review(state);
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);

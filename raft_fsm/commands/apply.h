@@ -8,12 +8,12 @@
 #include "raft_fsm/state.h"
 
 struct apply_result {
-    struct fault fault;    /* code FAULT_NONE: done */
-    uint64_t revision;     /* of the state after the command */
-    bool created, changed; /* changed false: nothing had to be done */
-    struct child *child;   /* the child concerned, as it is now (also with FAULT_EXISTS and
-                              FAULT_PRECONDITION); a reference, or NULL */
-    struct node *node;
+    struct fault fault;         /* code FAULT_NONE: done */
+    uint64_t revision;          /* of the state after the command */
+    bool created, changed;      /* changed false: nothing had to be done */
+    struct child_record *child; /* the child concerned, as it is now (also with FAULT_EXISTS and
+                            FAULT_PRECONDITION); a reference, or NULL */
+    struct node_record *node;
     struct supervisor_record *supervisor;
     struct name_record *name; /* of something that brood does not run */
     /* Register node: which of its live (name, epoch) go on, and which die. */
@@ -62,6 +62,6 @@ bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
 
 /* The invariants of the state; NULL, or the first one that does not hold. Cost: O(state); used by
  * tests and after a restore. */
-const char *state_check(const struct state *state);
+const char *state_check_invariants(const struct state *state);
 
 #endif

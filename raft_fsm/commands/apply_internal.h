@@ -30,20 +30,20 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
 void child_put_spec(struct state *state, const Brood__ChildSpec *spec, const Brood__PlanStep *step,
                     struct apply_result *result);
 /* False, with a fault that passes by itself, while the child is being removed. */
-bool check_not_removing(const struct child *child, const char *field, struct fault *fault);
+bool check_not_removing(const struct child_record *child, const char *field, struct fault *fault);
 /* Stops a child if it runs anywhere, and removes its record as soon as nothing of it lives. */
-void child_remove(struct state *state, const struct child *child);
+void child_remove(struct state *state, const struct child_record *child);
 /* Asks the agent to stop the assignment; `next` is not stored yet. */
-void child_want_down(struct state *state, struct child *next, int64_t stop_within_ms);
+void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
 /* Sets the shown state of an assigned child from its node, its assignment and what the agent said.
  */
-void child_settle(const struct state *state, struct child *next);
+void child_settle(const struct state *state, struct child_record *next);
 
 /* Is it where it is, or was last, because it has spent its local budget of restarts elsewhere? Then
  * another program has no reason to stay there. */
-bool child_was_displaced(const struct state *state, const struct child *child);
+bool child_was_displaced(const struct state *state, const struct child_record *child);
 /* Not tried again until somebody asks for it; `next` has no node and is not stored yet. */
-void child_give_up(const struct state *state, struct child *next, const char *reason);
+void child_give_up(const struct state *state, struct child_record *next, const char *reason);
 
 /* ---- spec_change.c: what specs that are put do to their children */
 /* Appends a step for each, in their order. What they keep apart from is looked at as it will be
@@ -64,14 +64,14 @@ void places_review(struct state *state);
 /* ---- restarts.c: how often children are started again */
 /* An operator asks for a start, or gives another spec: what was before does not count any more.
  * `next` is not stored yet. */
-void child_forgive(struct state *state, struct child *next);
+void child_forgive(struct state *state, struct child_record *next);
 /* Takes from a status what it says of ends since the one before. Returns how many new ones ask for
  * another start. `next` is the copy of `old` that is to be stored. */
-uint32_t child_note_ends(struct child *next, const struct child *old,
+uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
                          const Brood__ChildStatus *status);
 /* How long the back-off of its spec has it wait after its last end; `often`: it has ended more
  * often in a row than its restart_limit allows on one node. */
-uint64_t child_wait_ms(const struct child *child, bool *often);
+uint64_t child_wait_ms(const struct child_record *child, bool *often);
 enum restart_limit {
     RESTARTS_KEPT,
     RESTARTS_STOP_CHILD, /* `given_up` is set: it is not to run any more */
@@ -79,24 +79,26 @@ enum restart_limit {
                         */
 };
 /* Counts restarts for the supervisor's max_restarts, at the time of the command under way. */
-enum restart_limit child_count_restarts(struct state *state, struct child *next, uint32_t added);
+enum restart_limit child_count_restarts(struct state *state, struct child_record *next,
+                                        uint32_t added);
 void supervisor_stop_all(struct state *state, const char *name, const char *reason);
 
 /* ---- sibling_restart.c: one_for_all and rest_for_one */
 /* The order of siblings: that of their creation, but for those that a manifest has ordered. Below
  * 0: `a` comes first. */
-int child_compare_order(const struct child *a, const struct child *b);
-uint64_t child_order_index(const struct child *child);
+int child_compare_order(const struct child_record *a, const struct child_record *b);
+uint64_t child_order_index(const struct child_record *child);
 /* `cause`, as it is stored, has ended so that its supervisor starts it again: with all, or with
  * those after it. During such a restart it begins anew. None of them starts before `not_before_ms`.
  */
-void plan_restart(struct state *state, const struct child *cause, uint64_t not_before_ms);
+void sibling_restart_begin(struct state *state, const struct child_record *cause,
+                           uint64_t not_before_ms);
 /* A child of an ordered supervisor was just created: its turn comes when those before it run. */
-void plan_admit(struct state *state, const struct child *child);
+void sibling_restart_admit(struct state *state, const struct child_record *child);
 /* There is none any more; the turns of the children are the caller's. */
 void plan_drop(struct state *state, const char *supervisor);
 /* After each command: every plan of which a child has changed goes as far as it can. */
-void plans_go_on(struct state *state);
+void sibling_restarts_go_on(struct state *state);
 
 /* ---- commands/handoff.c */
 #define REASON_STOPPED "it was asked to stop"
@@ -105,21 +107,23 @@ void plans_go_on(struct state *state);
 /* Begins to take the child away from its node: asks its process for its state, where that can be
  * asked, else asks the agent to stop it; `next` is not stored yet. `deadline_ms` is for all of it;
  * -1: as the spec says. It `leaves` even if it would rather stay. */
-void child_move_away(struct state *state, struct child *next, const char *reason,
+void child_move_away(struct state *state, struct child_record *next, const char *reason,
                      int64_t deadline_ms, bool leaves);
 /* Does the status say anything new of the hand-off? */
-bool handoff_is_news(const struct child *child, const Brood__ChildStatus *status);
+bool handoff_is_news(const struct child_record *child, const Brood__ChildStatus *status);
 /* Takes that over, of a child whose assignment goes on, or ends. */
-void handoff_take_status(struct state *state, struct child *next, const Brood__ChildStatus *status);
-void handoff_take_end(struct state *state, struct child *next, const Brood__ChildStatus *status);
+void handoff_take_status(struct state *state, struct child_record *next,
+                         const Brood__ChildStatus *status);
+void handoff_take_end(struct state *state, struct child_record *next,
+                      const Brood__ChildStatus *status);
 /* It is asked no more; the state that is to come, if any, is not had. */
-void handoff_give_up(struct state *state, struct child *next, const char *why);
+void handoff_give_up(struct state *state, struct child_record *next, const char *why);
 /* Nobody will be given the state that waits. */
-void handoff_drop_state(struct state *state, struct child *next, const char *why);
+void handoff_drop_state(struct state *state, struct child_record *next, const char *why);
 
 /* ---- commands/overlap.c: children that may live twice */
 /* The node was lost with what runs there; `next` is not stored yet. */
-void overlap_begin(struct state *state, struct child *next, const char *node);
+void overlap_begin(struct state *state, struct child_record *next, const char *node);
 /* Nothing of an older epoch lives on that node but what is in `live` (of `count`). */
 void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const *live,
                   size_t count);
@@ -129,7 +133,7 @@ bool overlap_conflicts(const struct state *state, const char *node, const Brood_
 bool overlap_take_answer(struct state *state, const char *node, const Brood__ChildStatus *status);
 /* A sentence for the reason of one that runs; NULL: its policy promises that it runs once. For
  * g_free. */
-char *overlap_reason(const struct child *child);
+char *overlap_reason(const struct child_record *child);
 
 /* ---- commands/manifest.c */
 bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
@@ -179,7 +183,7 @@ enum release_reason {
     RELEASE_NOT_FOUND, /* the state was recovered from an older copy, and it is not there any more
                         */
 };
-void child_release(struct state *state, const struct child *child, enum release_reason why,
+void child_release(struct state *state, const struct child_record *child, enum release_reason why,
                    const Brood__ChildStatus *status);
 /* The same for all of a node's children; those that are held there only with `held_too`. */
 void node_release_children(struct state *state, const char *node, enum release_reason why,
@@ -188,12 +192,12 @@ void node_release_children(struct state *state, const char *node, enum release_r
 /* ---- start_elsewhere.c: `next` has just been released by a node that could not start it, and is
  * not stored yet */
 /* Whether another node is to try; notes that its previous one has. */
-bool child_tries_elsewhere(const struct state *state, struct child *next);
+bool child_tries_elsewhere(const struct state *state, struct child_record *next);
 /* Nothing on any node can start it now; whether that may pass, because it has run by this spec. */
-bool child_may_start_later(const struct child *next);
+bool child_may_start_later(const struct child_record *next);
 /* The reason why it is given up, with the nodes that have tried where they are several. For g_free.
  */
-char *child_tried_reason(const struct child *child, const char *reason);
+char *child_tried_reason(const struct child_record *child, const char *reason);
 
 /* ---- commands/servers.c */
 bool check_add_server(const struct state *state, const Brood__AddServer *command,

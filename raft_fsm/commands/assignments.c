@@ -19,12 +19,12 @@ static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
     return MIN(wait_ms, max_ms);
 }
 
-bool child_was_displaced(const struct state *state, const struct child *child)
+bool child_was_displaced(const struct state *state, const struct child_record *child)
 {
     return child->exhausted > 0 && child->not_before_ms + EXHAUSTED_FORGET_MS >= state->stamp_ms;
 }
 
-void child_give_up(const struct state *state, struct child *next, const char *reason)
+void child_give_up(const struct state *state, struct child_record *next, const char *reason)
 {
     next->state = BROOD__CHILD_STATE__FAILED;
     next->ended_at_ms = state->at_ms;
@@ -46,7 +46,7 @@ struct consequence {
 };
 
 /* Its local budget is spent; or it has none, because its supervisor answers each of its ends. */
-static void release_to_restart(struct state *state, struct child *next, uint32_t ends,
+static void release_to_restart(struct state *state, struct child_record *next, uint32_t ends,
                                struct consequence *consequence)
 {
     bool often = false;
@@ -76,7 +76,7 @@ static void release_to_restart(struct state *state, struct child *next, uint32_t
 }
 
 /* The agent's own end of an assignment: it completed, failed, spent its budget or was fenced. */
-static void release_by_status(struct state *state, struct child *next,
+static void release_by_status(struct state *state, struct child_record *next,
                               const Brood__ChildStatus *status, uint32_t ends,
                               struct consequence *consequence)
 {
@@ -130,8 +130,9 @@ static void release_by_status(struct state *state, struct child *next,
     string_set(&next->reason, "");
 }
 
-static void release_with_node(struct state *state, struct child *next, enum release_reason why,
-                              const char *node, struct consequence *consequence)
+static void release_with_node(struct state *state, struct child_record *next,
+                              enum release_reason why, const char *node,
+                              struct consequence *consequence)
 {
     g_autofree char *reason = g_strdup_printf(
         why == RELEASE_NODE_LOST ? "its node '%s' was lost" : "its node '%s' has restarted or gone",
@@ -149,7 +150,8 @@ static void release_with_node(struct state *state, struct child *next, enum rele
 
 /* Restart, move, update or drain: it is placed anew, at once, or when its back-off is over that a
  * move or a drain has taken it out of. */
-static void release_to_place(const struct state *state, const struct child *old, struct child *next)
+static void release_to_place(const struct state *state, const struct child_record *old,
+                             struct child_record *next)
 {
     bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->streak > 0 &&
                  old->restart_at_ms > state->stamp_ms;
@@ -170,7 +172,7 @@ static void release_to_place(const struct state *state, const struct child *old,
 }
 
 /* It was to stop with its siblings, to be started with them. */
-static void release_in_plan(struct state *state, struct child *next,
+static void release_in_plan(struct state *state, struct child_record *next,
                             const Brood__ChildStatus *status, bool was_wanted)
 {
     bool by_itself = was_wanted && status != NULL && !status->limit_reached &&
@@ -195,7 +197,7 @@ static void release_in_plan(struct state *state, struct child *next,
 
 /* A stop that had to kill is told by itself, whatever follows: the child's own reason may be about
  * its next process by then, or be gone with the child. */
-static void note_kill(struct state *state, const struct child *child,
+static void note_kill(struct state *state, const struct child_record *child,
                       const Brood__ChildStatus *status)
 {
     bool is_news = status != NULL && status->stop_trouble != NULL && status->last_exit != NULL &&
@@ -205,7 +207,7 @@ static void note_kill(struct state *state, const struct child *child,
     state_note_child(state, child, "killed", status->stop_trouble);
 }
 
-static void release_stopped(struct child *next, const Brood__ChildStatus *status)
+static void release_stopped(struct child_record *next, const Brood__ChildStatus *status)
 {
     const char *trouble = status != NULL ? status->stop_trouble : NULL;
     g_autofree char *reason =
@@ -218,11 +220,11 @@ static void release_stopped(struct child *next, const Brood__ChildStatus *status
 }
 
 /* The record as it is without its assignment, but for its state. */
-static struct child *without_node(struct state *state, const struct child *child,
-                                  enum release_reason why, const Brood__ChildStatus *status,
-                                  uint32_t *ends, bool *was_wanted)
+static struct child_record *without_node(struct state *state, const struct child_record *child,
+                                         enum release_reason why, const Brood__ChildStatus *status,
+                                         uint32_t *ends, bool *was_wanted)
 {
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     *ends = 0;
     if (status != NULL) {
         *ends = child_note_ends(next, child, status);
@@ -247,10 +249,10 @@ static struct child *without_node(struct state *state, const struct child *child
     return next;
 }
 
-void child_release(struct state *state, const struct child *child, enum release_reason why,
+void child_release(struct state *state, const struct child_record *child, enum release_reason why,
                    const Brood__ChildStatus *status)
 {
-    const struct node *node = state_node(state, child->node);
+    const struct node_record *node = state_node(state, child->node);
     struct consequence consequence = {.limit = RESTARTS_KEPT};
     uint32_t ends;
     note_kill(state, child, status);
@@ -259,7 +261,7 @@ void child_release(struct state *state, const struct child *child, enum release_
         return;
     }
     bool was_wanted;
-    struct child *next = without_node(state, child, why, status, &ends, &was_wanted);
+    struct child_record *next = without_node(state, child, why, status, &ends, &was_wanted);
     bool leaves_temporary = node->draining && next->move_to == NULL &&
                             next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
@@ -283,13 +285,13 @@ void child_release(struct state *state, const struct child *child, enum release_
     if (consequence.limit == RESTARTS_STOP_ALL) {
         supervisor_stop_all(state, next->spec->supervisor, consequence.reason);
     } else if (consequence.restart) {
-        plan_restart(state, next,
-                     consequence.wait_ms > 0 ? state->stamp_ms + consequence.wait_ms : 0);
+        sibling_restart_begin(state, next,
+                              consequence.wait_ms > 0 ? state->stamp_ms + consequence.wait_ms : 0);
     }
     g_free(consequence.reason);
 }
 
-static bool collect_name(const struct child *child, void *data)
+static bool collect_name(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, g_strdup(child->name));
     return true;
@@ -302,7 +304,7 @@ void node_release_children(struct state *state, const char *node, enum release_r
     state_each_assigned(state, node, 0, collect_name, names);
     for (guint i = 0; i < names->len; i++) {
         /* As it is by now: the end of one may begin a plan, in which the others have a part. */
-        const struct child *child = state_child(state, g_ptr_array_index(names, i));
+        const struct child_record *child = state_child(state, g_ptr_array_index(names, i));
         bool still = child != NULL && g_strcmp0(child->node, node) == 0;
         if (still && (held_too || !child->held)) child_release(state, child, why, NULL);
     }
@@ -321,7 +323,7 @@ static bool is_state_of_live(Brood__ChildState state)
 bool check_report(const struct state *state, const Brood__Report *command,
                   struct apply_result *result)
 {
-    const struct node *node = state_node(state, command->node);
+    const struct node_record *node = state_node(state, command->node);
     if (node == NULL || node->session != command->report->session) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/session",
                          "this session of node '%s' is over: register again", command->node);
@@ -342,7 +344,7 @@ bool check_report(const struct state *state, const Brood__Report *command,
     return true;
 }
 
-static bool same_ports(const struct child *child, const Brood__ChildStatus *status)
+static bool same_ports(const struct child_record *child, const Brood__ChildStatus *status)
 {
     if (child->port_count != status->n_ports) return false;
     for (size_t i = 0; i < status->n_ports; i++) {
@@ -354,7 +356,7 @@ static bool same_ports(const struct child *child, const Brood__ChildStatus *stat
     return true;
 }
 
-static bool says_nothing_new(const struct child *child, const Brood__ChildStatus *status)
+static bool says_nothing_new(const struct child_record *child, const Brood__ChildStatus *status)
 {
     return child->reported_state == status->state && child->incarnation == status->incarnation &&
            child->pid == status->pid && child->ready == status->ready &&
@@ -367,7 +369,8 @@ static bool says_nothing_new(const struct child *child, const Brood__ChildStatus
 
 static bool apply_status(struct state *state, const char *node, const Brood__ChildStatus *status)
 {
-    const struct child *child = status->name != NULL ? state_child(state, status->name) : NULL;
+    const struct child_record *child =
+        status->name != NULL ? state_child(state, status->name) : NULL;
     if (child == NULL || child->node == NULL || strcmp(child->node, node) != 0 ||
         child->epoch != status->epoch) {
         bool over = status->ended && state_end_stray(state, node, status->name, status->epoch);
@@ -384,7 +387,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     bool says_nothing = says_nothing_new(child, status);
     if (says_nothing && !hands_over) return false;
     note_kill(state, child, status);
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
     child_take_status(next, status);
@@ -406,7 +409,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
 
 static void node_leaves(struct state *state, const char *name)
 {
-    struct node *next = node_copy(state_node(state, name));
+    struct node_record *next = node_copy(state_node(state, name));
     next->state = BROOD__NODE_STATE__NODE_LEFT; /* a drain is the operator's: it stays */
     string_set(&next->reason, "its agent was stopped");
     state_store_node(state, next, "state");
@@ -436,9 +439,10 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
 
 /* --------------------------------------------------------------- placements */
 
-static void assign(struct state *state, const struct child *child, const Brood__Assign__Item *item)
+static void assign(struct state *state, const struct child_record *child,
+                   const Brood__Assign__Item *item)
 {
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     next->restarts = child_restarts(child);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
     string_set(&next->node, item->node);
@@ -462,7 +466,7 @@ static void assign(struct state *state, const struct child *child, const Brood__
 
 static bool may_assign(const struct state *state, const Brood__Assign__Item *item)
 {
-    const struct node *node = state_node(state, item->node);
+    const struct node_record *node = state_node(state, item->node);
     if (node == NULL || node->session != item->session) return false;
     if (state_node_child_count(state, item->node) >= LIMIT_NODE_CHILDREN) return false;
     return state_node_refuses(node, NULL, NULL) == NULL;
@@ -472,7 +476,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
 {
     for (size_t i = 0; i < command->n_items; i++) {
         const Brood__Assign__Item *item = command->items[i];
-        const struct child *child = state_child(state, item->name);
+        const struct child_record *child = state_child(state, item->name);
         if (child == NULL || child->node != NULL || child->removing ||
             child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             child->generation != item->generation || child->modify_index != item->decided_at ||
@@ -485,7 +489,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             result->changed = true;
         } else if (g_strcmp0(child->reason, item->reason) != 0 ||
                    child->state != BROOD__CHILD_STATE__PENDING) {
-            struct child *next = child_copy(child);
+            struct child_record *next = child_copy(child);
             next->state = BROOD__CHILD_STATE__PENDING;
             string_set(&next->reason, item->reason != NULL ? item->reason : "");
             state_store_child(state, next, "state");

@@ -7,9 +7,9 @@
 
 /* ------------------------------------------------------------ shared steps */
 
-void child_settle(const struct state *state, struct child *next)
+void child_settle(const struct state *state, struct child_record *next)
 {
-    const struct node *node = state_node(state, next->node);
+    const struct node_record *node = state_node(state, next->node);
     if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
         node->state == BROOD__NODE_STATE__NODE_LOST) {
         g_autofree char *reason =
@@ -40,7 +40,7 @@ void child_settle(const struct state *state, struct child *next)
     }
 }
 
-void child_want_down(struct state *state, struct child *next, int64_t stop_within_ms)
+void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
 {
     handoff_give_up(state, next, "it is stopped before it has answered");
     next->want_down = true;
@@ -53,7 +53,7 @@ void child_want_down(struct state *state, struct child *next, int64_t stop_withi
 }
 
 /* Without an assignment, and with nothing that it waits for. */
-static void child_set_idle(struct child *next, Brood__ChildState idle)
+static void child_set_idle(struct child_record *next, Brood__ChildState idle)
 {
     next->state = idle;
     string_set(&next->reason, "");
@@ -67,20 +67,20 @@ static void child_set_idle(struct child *next, Brood__ChildState idle)
 }
 
 /* Ready to be placed. */
-static void child_make_pending(struct state *state, struct child *next)
+static void child_make_pending(struct state *state, struct child_record *next)
 {
     child_set_idle(next, BROOD__CHILD_STATE__PENDING);
     child_forgive(state, next);
 }
 
-void child_remove(struct state *state, const struct child *child)
+void child_remove(struct state *state, const struct child_record *child)
 {
     if (child->node == NULL) {
         state_remove_child(state, child->name);
         return;
     }
     if (child->removing) return;
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     next->removing = true;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     string_set(&next->reason, "it is being removed");
@@ -118,7 +118,7 @@ static bool check_room(const struct state *state, const char *supervisor,
     return true;
 }
 
-bool check_not_removing(const struct child *child, const char *field, struct fault *fault)
+bool check_not_removing(const struct child_record *child, const char *field, struct fault *fault)
 {
     if (!child->removing) return true;
     fault_set(fault, FAULT_CONFLICT, field,
@@ -132,7 +132,7 @@ bool check_not_removing(const struct child *child, const char *field, struct fau
 bool check_put_child(const struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
-    const struct child *old = state_child(state, command->spec->name);
+    const struct child_record *old = state_child(state, command->spec->name);
     if (old != NULL) result->child = child_ref(old);
     if (old != NULL && command->create_only && !old->removing) {
         return fault_set(&result->fault, FAULT_EXISTS, "/name", "the name '%s' is taken",
@@ -157,18 +157,18 @@ static bool supervisor_is_ordered(const struct state *state, const char *name)
 
 static void child_create(struct state *state, const Brood__ChildSpec *message, struct spec *spec)
 {
-    struct child *next = child_record_new(message->name, spec);
+    struct child_record *next = child_record_new(message->name, spec);
     next->generation = 1;
     next->create_index = state->revision;
     next->state = BROOD__CHILD_STATE__PENDING;
     next->place = state->made++;
     next->ordered = supervisor_is_ordered(state, spec->supervisor);
     state_store_child(state, next, "created");
-    if (next->ordered) plan_admit(state, next);
+    if (next->ordered) sibling_restart_admit(state, next);
 }
 
 /* What was said, done or remembered of it as it lived before is over. */
-static void begin_another_life(struct state *state, struct child *next, bool restarts)
+static void begin_another_life(struct state *state, struct child_record *next, bool restarts)
 {
     uint32_t exhausted = next->exhausted;
     bool displaced = restarts && child_was_displaced(state, next);
@@ -182,15 +182,15 @@ static void begin_another_life(struct state *state, struct child *next, bool res
 }
 
 /* What has no process does not wait any longer for what was to be waited for before. */
-static void update_idle(struct state *state, struct child *next, const Brood__PlanStep *step,
+static void update_idle(struct state *state, struct child_record *next, const Brood__PlanStep *step,
                         bool lives_otherwise)
 {
     bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->ended_at_ms == 0;
     if (step->restarts || (waits && lives_otherwise)) child_make_pending(state, next);
 }
 
-static void update_assigned(struct state *state, struct child *next, const Brood__PlanStep *step,
-                            bool restarts)
+static void update_assigned(struct state *state, struct child_record *next,
+                            const Brood__PlanStep *step, bool restarts)
 {
     next->wanted_index =
         state->revision; /* also one that stops: another shutdown_ms holds at once */
@@ -204,11 +204,11 @@ static void update_assigned(struct state *state, struct child *next, const Brood
     if (step->moves) child_move_away(state, next, step->reason, -1, true);
 }
 
-static void child_update(struct state *state, const struct child *old,
+static void child_update(struct state *state, const struct child_record *old,
                          const Brood__ChildSpec *message, struct spec *spec,
                          const Brood__PlanStep *step)
 {
-    struct child *next = child_copy(old);
+    struct child_record *next = child_copy(old);
     Brood__ChildSpec *before = spec_unpack(old->spec);
     bool restarts = spec_needs_restart(before, message);
     bool lives_otherwise = spec_changes_life(before, message);
@@ -234,7 +234,7 @@ static void child_update(struct state *state, const struct child *old,
 void child_put_spec(struct state *state, const Brood__ChildSpec *message,
                     const Brood__PlanStep *step, struct apply_result *result)
 {
-    const struct child *old = state_child(state, message->name);
+    const struct child_record *old = state_child(state, message->name);
     struct spec *spec = spec_new(message);
     result->created = old == NULL;
     result->changed = old == NULL || !spec_equal(old->spec, spec);
@@ -261,7 +261,7 @@ struct fits {
     bool any;
 };
 
-static bool visit_fits(const struct node *node, void *data)
+static bool visit_fits(const struct node_record *node, void *data)
 {
     struct fits *fits = data;
     if (strcmp(node->name, fits->but) != 0 && !g_hash_table_contains(fits->apart, node->name) &&
@@ -271,11 +271,11 @@ static bool visit_fits(const struct node *node, void *data)
     return !fits->any;
 }
 
-static bool check_move_to(const struct state *state, const struct child *child,
+static bool check_move_to(const struct state *state, const struct child_record *child,
                           const Brood__ChildSpec *spec, GHashTable *apart, const char *to,
                           struct fault *fault)
 {
-    const struct node *node = state_node(state, to);
+    const struct node_record *node = state_node(state, to);
     const char *constraint;
     if (node == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "/node", "there is no node '%s'", to);
@@ -290,7 +290,7 @@ static bool check_move_to(const struct state *state, const struct child *child,
                      constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
 }
 
-static bool check_move(const struct state *state, const struct child *child, const char *to,
+static bool check_move(const struct state *state, const struct child_record *child, const char *to,
                        struct fault *fault)
 {
     bool possible = true;
@@ -317,7 +317,7 @@ static bool check_move(const struct state *state, const struct child *child, con
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
-    const struct child *child = state_child(state, command->name);
+    const struct child_record *child = state_child(state, command->name);
     if (child == NULL) return state_no_child(state, command->name, "", &result->fault);
     result->child = child_ref(child);
     if (!check_condition(command->condition, child->modify_index, &result->fault)) return false;
@@ -340,12 +340,13 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     }
 }
 
-static bool is_waiting_locally(const struct child *child)
+static bool is_waiting_locally(const struct child_record *child)
 {
     return child->node != NULL && !child->want_down && child->state == BROOD__CHILD_STATE__BACKOFF;
 }
 
-static const char *apply_start(struct state *state, const struct child *old, struct child *next)
+static const char *apply_start(struct state *state, const struct child_record *old,
+                               struct child_record *next)
 {
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     if (old->node == NULL) {
@@ -368,7 +369,8 @@ static const char *apply_start(struct state *state, const struct child *old, str
     return old->desired == BROOD__DESIRED__DESIRED_RUNNING ? NULL : "start";
 }
 
-static const char *apply_stop(struct state *state, const struct child *old, struct child *next)
+static const char *apply_stop(struct state *state, const struct child_record *old,
+                              struct child_record *next)
 {
     if (old->desired == BROOD__DESIRED__DESIRED_STOPPED) return NULL;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
@@ -383,7 +385,8 @@ static const char *apply_stop(struct state *state, const struct child *old, stru
     return "stop";
 }
 
-static const char *apply_restart(struct state *state, const struct child *old, struct child *next)
+static const char *apply_restart(struct state *state, const struct child_record *old,
+                                 struct child_record *next)
 {
     if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
@@ -393,8 +396,8 @@ static const char *apply_restart(struct state *state, const struct child *old, s
     return "restart";
 }
 
-static const char *apply_move(struct state *state, const struct child *old, struct child *next,
-                              const char *node)
+static const char *apply_move(struct state *state, const struct child_record *old,
+                              struct child_record *next, const char *node)
 {
     if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down)
         return NULL;
@@ -411,16 +414,16 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
 {
     const char *event = NULL;
     if (!check_child_request(state, command, result)) return;
-    const struct child *old = result->child;
+    const struct child_record *old = result->child;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) {
         child_remove(state, old);
-        const struct child *left = state_child(state, command->name);
+        const struct child_record *left = state_child(state, command->name);
         result->changed = true;
         child_unref(result->child);
         result->child = left != NULL ? child_ref(left) : NULL;
         return;
     }
-    struct child *next = child_copy(old);
+    struct child_record *next = child_copy(old);
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__START: event = apply_start(state, old, next); break;
     case BROOD__CHILD_REQUEST__KIND__STOP: event = apply_stop(state, old, next); break;
@@ -449,7 +452,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
 void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result)
 {
     for (size_t i = 0; i < command->n_items; i++) {
-        const struct child *child = state_child(state, command->items[i]->name);
+        const struct child_record *child = state_child(state, command->items[i]->name);
         if (child == NULL || child->ended_at_ms == 0 || child->node != NULL ||
             child->modify_index != command->items[i]->modify_index) {
             continue; /* decided on old news */

@@ -10,7 +10,7 @@ static void note_era(struct state *state, const char *type, const char *reason)
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, reason);
 }
 
-static bool collect_node(const struct node *node, void *data)
+static bool collect_node(const struct node_record *node, void *data)
 {
     g_ptr_array_add(data, node_ref(node));
     return true;
@@ -18,11 +18,11 @@ static bool collect_node(const struct node *node, void *data)
 
 /* Its agent registers as soon as it is heard, whatever it was to the state: that may be long ago.
  */
-static void await_node(struct state *state, const struct node *node)
+static void await_node(struct state *state, const struct node_record *node)
 {
     bool was_alive = node->state == BROOD__NODE_STATE__NODE_READY ||
                      node->state == BROOD__NODE_STATE__NODE_SILENT;
-    struct node *next = node_copy(node);
+    struct node_record *next = node_copy(node);
     next->session = state->revision;
     string_set(&next->instance, NULL); /* since then it may have been started any number of times */
     if (was_alive) {
@@ -93,7 +93,7 @@ static bool has(GHashTable *table, const char *name, uint64_t epoch)
     return found != NULL && found->epoch == epoch;
 }
 
-static bool collect_child(const struct child *child, void *data)
+static bool collect_child(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, child_ref(child));
     return true;
@@ -101,18 +101,18 @@ static bool collect_child(const struct child *child, void *data)
 
 /* The agent may know the assignment as it was changed after the copy: told with a new index, it
  * takes what the state says. */
-static void say_again(struct state *state, const struct child *child)
+static void say_again(struct state *state, const struct child_record *child)
 {
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     next->wanted_index = state->revision;
     state_store_child(state, next, NULL);
 }
 
 /* Placed again, unless it is one that is never started again. */
-static void release_missing(struct state *state, const struct child *child)
+static void release_missing(struct state *state, const struct child_record *child)
 {
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-        struct child *next = child_copy(child);
+        struct child_record *next = child_copy(child);
         string_set(&next->given_up,
                    "it runs no more where the recovered state has it, and it is temporary");
         state_store_child(state, next, NULL);
@@ -130,7 +130,7 @@ void era_take_children(struct state *state, const char *node,
     g_autoptr(GPtrArray) assigned = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     state_each_assigned(state, node, 0, collect_child, assigned);
     for (guint i = 0; i < assigned->len; i++) {
-        const struct child *child = g_ptr_array_index(assigned, i);
+        const struct child_record *child = g_ptr_array_index(assigned, i);
         /* Either it lives, or its end is still to be told: one that waits to be started again may
          * have been started elsewhere since. */
         if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch))

@@ -7,7 +7,7 @@
 bool check_put_member(const struct state *state, const Brood__PutMember *command,
                       struct apply_result *result)
 {
-    const struct child *child = state_child(state, command->name);
+    const struct child_record *child = state_child(state, command->name);
     if (!name_is_valid(command->group)) {
         return fault_set(&result->fault, FAULT_INVALID, "/group",
                          "'%.64s' cannot be a group's name", command->group);
@@ -45,7 +45,7 @@ void apply_put_member(struct state *state, const Brood__PutMember *command,
     if (!check_put_member(state, command, result)) return;
     result->changed = command->leave || result->created;
     if (!result->changed) return;
-    struct child *next = child_copy(result->child);
+    struct child_record *next = child_copy(result->child);
     if (command->leave) child_leave(next, command->group);
     else child_join(next, command->group);
     state_store_child(state, next, command->leave ? "group_left" : "group_joined");

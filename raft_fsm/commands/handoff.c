@@ -8,7 +8,7 @@
 /* A drain's deadline is for both: half of it, at most, to answer, and what is left to stop. */
 #define SHARE_OF_DEADLINE 2
 
-static bool may_be_asked(const struct child *child, int64_t deadline_ms)
+static bool may_be_asked(const struct child_record *child, int64_t deadline_ms)
 {
     return child->spec->channel && child->spec->handoff_timeout_ms > 0 && deadline_ms != 0 &&
            child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
@@ -16,7 +16,7 @@ static bool may_be_asked(const struct child *child, int64_t deadline_ms)
            child->reported_state == BROOD__CHILD_STATE__RUNNING;
 }
 
-static void end_question(struct child *next)
+static void end_question(struct child_record *next)
 {
     next->handoff_index = 0;
     next->handoff_leaves = false;
@@ -24,14 +24,14 @@ static void end_question(struct child *next)
     next->handoff_stop_ms = -1;
 }
 
-void handoff_give_up(struct state *state, struct child *next, const char *why)
+void handoff_give_up(struct state *state, struct child_record *next, const char *why)
 {
     if (next->handoff_index == 0) return;
     end_question(next);
     state_note_child(state, next, "handoff_failed", why);
 }
 
-void handoff_drop_state(struct state *state, struct child *next, const char *why)
+void handoff_drop_state(struct state *state, struct child_record *next, const char *why)
 {
     if (next->handoff_state == NULL) return;
     child_set_handoff_state(next, NULL, 0);
@@ -39,7 +39,7 @@ void handoff_drop_state(struct state *state, struct child *next, const char *why
     state_note_child(state, next, "handoff_failed", why);
 }
 
-void child_move_away(struct state *state, struct child *next, const char *reason,
+void child_move_away(struct state *state, struct child_record *next, const char *reason,
                      int64_t deadline_ms, bool leaves)
 {
     if (next->handoff_index != 0 && deadline_ms < 0) {
@@ -62,7 +62,7 @@ void child_move_away(struct state *state, struct child *next, const char *reason
     state_note_child(state, next, "handoff_begun", reason);
 }
 
-static void stop_asked(struct state *state, struct child *next)
+static void stop_asked(struct state *state, struct child_record *next)
 {
     int64_t stop_ms = next->handoff_stop_ms;
     bool drains = next->handoff_leaves && state_node(state, next->node)->draining;
@@ -71,7 +71,7 @@ static void stop_asked(struct state *state, struct child *next)
     child_want_down(state, next, stop_ms);
 }
 
-static void stay(struct state *state, struct child *next)
+static void stay(struct state *state, struct child_record *next)
 {
     end_question(next);
     next->wanted_index = state->revision;
@@ -81,7 +81,8 @@ static void stay(struct state *state, struct child *next)
     state_note_child(state, next, "handoff_ignored", next->handoff_trouble);
 }
 
-static void take_answer(struct state *state, struct child *next, const Brood__HandoffAnswer *answer)
+static void take_answer(struct state *state, struct child_record *next,
+                        const Brood__HandoffAnswer *answer)
 {
     Brood__HandoffAnswer__Kind kind = answer->kind;
     const char *type = "handoff_failed", *reason = answer->reason;
@@ -117,7 +118,7 @@ static void take_answer(struct state *state, struct child *next, const Brood__Ha
 
 /* One that is being moved again has been given it too late to hand it over: the next is given it
  * as well. */
-static void take_delivery(struct state *state, struct child *next, uint64_t index)
+static void take_delivery(struct state *state, struct child_record *next, uint64_t index)
 {
     bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
     if (next->handoff_state == NULL || index != next->handoff_state_index || moves_on) return;
@@ -126,13 +127,13 @@ static void take_delivery(struct state *state, struct child *next, uint64_t inde
     state_note_child(state, next, "handoff_delivered", NULL);
 }
 
-static bool is_answer(const struct child *child, const Brood__ChildStatus *status)
+static bool is_answer(const struct child_record *child, const Brood__ChildStatus *status)
 {
     return child->handoff_index != 0 && status->handoff != NULL &&
            status->handoff->index == child->handoff_index;
 }
 
-bool handoff_is_news(const struct child *child, const Brood__ChildStatus *status)
+bool handoff_is_news(const struct child_record *child, const Brood__ChildStatus *status)
 {
     bool waits = child->handoff_state != NULL;
     return is_answer(child, status) ||
@@ -141,7 +142,8 @@ bool handoff_is_news(const struct child *child, const Brood__ChildStatus *status
             g_strcmp0(child->handoff_trouble, status->handoff_trouble) != 0);
 }
 
-void handoff_take_status(struct state *state, struct child *next, const Brood__ChildStatus *status)
+void handoff_take_status(struct state *state, struct child_record *next,
+                         const Brood__ChildStatus *status)
 {
     if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
     if (next->handoff_state != NULL && status->handoff_trouble != NULL &&
@@ -154,7 +156,8 @@ void handoff_take_status(struct state *state, struct child *next, const Brood__C
 
 /* It ended by itself while it was asked. Where it has answered, that is the stop that was wanted.
  */
-void handoff_take_end(struct state *state, struct child *next, const Brood__ChildStatus *status)
+void handoff_take_end(struct state *state, struct child_record *next,
+                      const Brood__ChildStatus *status)
 {
     if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
     if (is_answer(next, status) &&
@@ -188,7 +191,7 @@ const char *handoff_state_text(const struct handoff_state *handoff)
     return handoff->text;
 }
 
-void child_set_handoff_state(struct child *child, const char *text, uint64_t index)
+void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index)
 {
     struct handoff_state *next = NULL;
     if (text != NULL) {

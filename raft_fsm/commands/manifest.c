@@ -47,7 +47,7 @@ struct prune {
     size_t count;
 };
 
-static bool visit_prune(const struct child *child, void *data)
+static bool visit_prune(const struct child_record *child, void *data)
 {
     struct prune *prune = data;
     if (g_hash_table_contains(prune->wanted, child->name) || child->removing) return true;
@@ -79,7 +79,7 @@ static void find_higher_numbers(const struct state *state, const Brood__ApplyMan
         g_autofree char *stem = stem_of(command->children[i]->name, &number);
         while (stem != NULL && prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN) {
             g_autofree char *next = g_strdup_printf("%s%" G_GUINT64_FORMAT, stem, ++number);
-            const struct child *child = state_child(state, next);
+            const struct child_record *child = state_child(state, next);
             if (child == NULL || g_hash_table_contains(prune->wanted, next) ||
                 strcmp(child->spec->supervisor, command->children[i]->supervisor) != 0) {
                 break;
@@ -90,7 +90,7 @@ static void find_higher_numbers(const struct state *state, const Brood__ApplyMan
 }
 
 /* Two manifests that name the same child would take it from each other in turn, and prune it. */
-static bool check_owner(const struct child *old, const Brood__ChildSpec *spec, bool adopt,
+static bool check_owner(const struct child_record *old, const Brood__ChildSpec *spec, bool adopt,
                         struct apply_result *result)
 {
     const char *owner = old->spec->supervisor;
@@ -106,7 +106,7 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
 {
     for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
-        const struct child *old = state_child(state, spec->name);
+        const struct child_record *old = state_child(state, spec->name);
         if (old != NULL && !check_not_removing(old, "/children", &result->fault)) return false;
         if (old == NULL && !check_name_free(state, spec->name, "/children", result)) return false;
         if (old != NULL && !check_owner(old, spec, command->adopt, result)) return false;
@@ -159,7 +159,7 @@ static bool check_its_supervisor(const struct state *state, const Brood__ApplyMa
 
 /* Where a child stands among its siblings, and where the manifest has it. */
 struct rank {
-    const struct child *child; /* NULL: it is still to be made, after all that are there */
+    const struct child_record *child; /* NULL: it is still to be made, after all that are there */
     const char *supervisor;
     size_t position;
 };
@@ -224,7 +224,7 @@ static void set_order(struct state *state, const Brood__ApplyManifest *command)
     share_places(state, command, &had, &given);
     for (size_t i = 0; i < command->n_children; i++) {
         if (!is_out_of_order(state, &had[i], &given[i])) continue;
-        struct child *next = child_copy(given[i].child);
+        struct child_record *next = child_copy(given[i].child);
         next->order_index = child_order_index(had[i].child);
         next->place = had[i].child->place;
         g_ptr_array_add(changed, next);

@@ -25,12 +25,12 @@ void place_touch(struct state *state, const char *node, enum place_change change
 }
 
 struct neighbours {
-    const struct child *child;
+    const struct child_record *child;
     const char *entry;
     bool found;
 };
 
-static bool visit_neighbour(const struct child *other, void *data)
+static bool visit_neighbour(const struct child_record *other, void *data)
 {
     struct neighbours *look = data;
     look->found = other != look->child && g_strcmp0(other->node, look->child->node) == 0 &&
@@ -39,13 +39,13 @@ static bool visit_neighbour(const struct child *other, void *data)
 }
 
 /* Whoever is fewer is looked at: those of the group, or those on the node. */
-static const char *find_neighbour(const struct state *state, const struct child *child,
+static const char *find_neighbour(const struct state *state, const struct child_record *child,
                                   const Brood__Placement *placement)
 {
     for (size_t i = 0; i < placement->n_apart_from; i++) {
         struct neighbours look = {.child = child, .entry = placement->apart_from[i]};
         const char *group = g_str_has_prefix(look.entry, "group:") ? look.entry + 6 : NULL;
-        const struct child *other = group == NULL ? state_child(state, look.entry) : NULL;
+        const struct child_record *other = group == NULL ? state_child(state, look.entry) : NULL;
         if (group == NULL) {
             if (other != NULL) visit_neighbour(other, &look);
         } else if (state_member_count(state, group) < state_node_child_count(state, child->node)) {
@@ -59,7 +59,7 @@ static const char *find_neighbour(const struct state *state, const struct child 
 }
 
 /* For g_free; NULL: it may be there, or is on its way. */
-static char *misplaced_reason(const struct state *state, const struct child *child)
+static char *misplaced_reason(const struct state *state, const struct child_record *child)
 {
     struct arena arena;
     char *reason = NULL;
@@ -85,7 +85,7 @@ struct concerned {
 };
 
 /* Specs are unpacked to look at them, and neighbours come and go all the time. */
-static bool collect(const struct child *child, void *data)
+static bool collect(const struct child_record *child, void *data)
 {
     const struct concerned *concerned = data;
     bool asks =
@@ -102,10 +102,10 @@ static void review_node(struct state *state, const char *node, enum place_change
     struct concerned concerned = {change, children};
     state_each_assigned(state, node, 0, collect, &concerned);
     for (guint i = 0; i < children->len; i++) {
-        const struct child *child = g_ptr_array_index(children, i);
+        const struct child_record *child = g_ptr_array_index(children, i);
         g_autofree char *reason = misplaced_reason(state, child);
         if (g_strcmp0(reason, child->misplaced) == 0) continue;
-        struct child *next = child_copy(child);
+        struct child_record *next = child_copy(child);
         string_set(&next->misplaced, reason);
         child_settle(state, next);
         state_store_child(state, next, "state");

@@ -44,7 +44,7 @@ bool check_put_name(const struct state *state, const Brood__PutName *command,
                     struct apply_result *result)
 {
     const struct name_record *old = state_name(state, command->name);
-    const struct child *child = state_child(state, command->name);
+    const struct child_record *child = state_child(state, command->name);
     if (!name_check(command->name, "/name", &result->fault) ||
         !name_spec_check(command->spec, &result->fault)) {
         return false;
@@ -90,7 +90,7 @@ bool check_delete_name(const struct state *state, const Brood__DeleteName *comma
                        struct apply_result *result)
 {
     const struct name_record *old = state_name(state, command->name);
-    const struct child *child = state_child(state, command->name);
+    const struct child_record *child = state_child(state, command->name);
     if (child != NULL) {
         result->child = child_ref(child);
         return fault_set(&result->fault, FAULT_CONFLICT, "",

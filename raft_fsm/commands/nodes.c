@@ -2,7 +2,7 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-static bool collect(const struct child *child, void *data)
+static bool collect(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, child_ref(child));
     return true;
@@ -20,8 +20,8 @@ void node_settle_children(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) children = assigned_children(state, node);
     for (guint i = 0; i < children->len; i++) {
-        const struct child *child = g_ptr_array_index(children, i);
-        struct child *next = child_copy(child);
+        const struct child_record *child = g_ptr_array_index(children, i);
+        struct child_record *next = child_copy(child);
         child_settle(state, next);
         if (next->state == child->state && strcmp(next->reason, child->reason) == 0)
             child_unref(next);
@@ -40,7 +40,8 @@ enum kinship {
     KIN_CLONE, /* it does, but on another machine, or beside it */
 };
 
-static bool comes_after(const struct node *node, const Brood__AgentRegistration *registration)
+static bool comes_after(const struct node_record *node,
+                        const Brood__AgentRegistration *registration)
 {
     if (node->instance == NULL || g_strcmp0(node->instance, registration->instance) == 0)
         return true;
@@ -51,7 +52,7 @@ static bool comes_after(const struct node *node, const Brood__AgentRegistration 
 
 /* On one boot a data directory has one warden (its lock), which has emptied what the former one
  * left. On another boot nothing of before lives, provided that it is the same machine. */
-static enum kinship kinship_of(const struct state *state, const struct node *node,
+static enum kinship kinship_of(const struct state *state, const struct node_record *node,
                                const Brood__RegisterNode *command)
 {
     const Brood__AgentRegistration *registration = command->registration;
@@ -83,7 +84,7 @@ static const char *kinship_sentence(enum kinship kinship)
 bool check_register_node(const struct state *state, const Brood__RegisterNode *command,
                          struct apply_result *result)
 {
-    const struct node *node = state_node(state, command->name);
+    const struct node_record *node = state_node(state, command->name);
     if (node == NULL) {
         if (g_tree_nnodes(state->nodes) >= LIMIT_NODES) {
             return fault_set(&result->fault, FAULT_LIMIT, "",
@@ -109,7 +110,7 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
 
 static bool is_adopted(const struct state *state, const char *node, const Brood__LiveChild *live)
 {
-    const struct child *child = live->name != NULL ? state_child(state, live->name) : NULL;
+    const struct child_record *child = live->name != NULL ? state_child(state, live->name) : NULL;
     return child != NULL && child->node != NULL && strcmp(child->node, node) == 0 &&
            child->epoch == live->epoch;
 }
@@ -151,7 +152,7 @@ static Brood__AgentRegistered *registration_answer(const struct state *state,
 /* Processes that the end of the lease did not kill: promise 1 is broken for these, by the kernel.
  */
 static void note_unkillable(struct state *state, const Brood__RegisterNode *command,
-                            struct node *next)
+                            struct node_record *next)
 {
     for (size_t i = 0; i < command->registration->n_children; i++) {
         const Brood__LiveChild *live = command->registration->children[i];
@@ -169,12 +170,12 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
                          struct apply_result *result)
 {
     if (!check_register_node(state, command, result)) return;
-    const struct node *old = state_node(state, command->name);
+    const struct node_record *old = state_node(state, command->name);
     bool awaited = old != NULL && state_node_is_awaited(state, old);
     era_rise_above(state, command->registration);
     result->revision = state->revision;
     bool rebooted = old != NULL && g_strcmp0(old->boot_id, command->registration->boot_id) != 0;
-    struct node *next = old != NULL ? node_copy(old) : node_new(command->name);
+    struct node_record *next = old != NULL ? node_copy(old) : node_new(command->name);
     if (old == NULL) next->create_index = state->revision;
     bool joins = old == NULL || rebooted || old->state == BROOD__NODE_STATE__NODE_LOST ||
                  old->state == BROOD__NODE_STATE__NODE_LEFT;
@@ -207,7 +208,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
 bool check_node_change(const struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result)
 {
-    const struct node *node = state_node(state, command->name);
+    const struct node_record *node = state_node(state, command->name);
     if (node == NULL) {
         return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no node '%s'",
                          command->name);
@@ -239,15 +240,16 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     }
 }
 
-static void node_drain(struct state *state, const Brood__NodeChange *command, struct node *next)
+static void node_drain(struct state *state, const Brood__NodeChange *command,
+                       struct node_record *next)
 {
     next->draining = true;
     state_store_node(state, next, "state");
     g_autoptr(GPtrArray) children = assigned_children(state, command->name);
     for (guint i = 0; i < children->len; i++) {
-        const struct child *child = g_ptr_array_index(children, i);
+        const struct child_record *child = g_ptr_array_index(children, i);
         if (child->want_down && !command->has_deadline_ms) continue;
-        struct child *moved = child_copy(child);
+        struct child_record *moved = child_copy(child);
         int64_t deadline_ms = command->has_deadline_ms ? command->deadline_ms : -1;
         if (moved->want_down) child_want_down(state, moved, deadline_ms);
         else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
@@ -255,7 +257,7 @@ static void node_drain(struct state *state, const Brood__NodeChange *command, st
     }
 }
 
-static void node_set_state(struct state *state, struct node *next, Brood__NodeState to,
+static void node_set_state(struct state *state, struct node_record *next, Brood__NodeState to,
                            const char *reason)
 {
     next->state = to;
@@ -268,7 +270,7 @@ static void node_set_state(struct state *state, struct node *next, Brood__NodeSt
 /* It moves what the node's lease, or a policy, would hold; so it must be known whose word that was.
  */
 static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadRequest *confirmed,
-                              struct node *next)
+                              struct node_record *next)
 {
     const char *by = confirmed != NULL && confirmed->by != NULL ? confirmed->by : "an operator";
     const char *how = confirmed != NULL && confirmed->reason != NULL ? confirmed->reason : "";
@@ -284,7 +286,7 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
     state_end_strays(state, name, true);
 }
 
-static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node *next)
+static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node_record *next)
 {
     if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
     if (patch != NULL && patch->has_eligible) {
@@ -295,7 +297,7 @@ static void node_patch(struct state *state, const Brood__NodePatch *patch, struc
     state_store_node(state, next, "updated");
 }
 
-static void node_set_aside(struct state *state, const char *reason, struct node *next)
+static void node_set_aside(struct state *state, const char *reason, struct node_record *next)
 {
     string_set(&next->aside_reason, reason);
     state_store_node(state, next, NULL);
@@ -304,7 +306,7 @@ static void node_set_aside(struct state *state, const char *reason, struct node 
 }
 
 /* Nothing is to be done, because the node is already as the command wants it. */
-static bool is_node_so(const struct node *node, Brood__NodeChange__Kind kind)
+static bool is_node_so(const struct node_record *node, Brood__NodeChange__Kind kind)
 {
     switch (kind) {
     case BROOD__NODE_CHANGE__KIND__SILENT: return node->state != BROOD__NODE_STATE__NODE_READY;
@@ -332,7 +334,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         state_remove_node(state, command->name);
         return;
     }
-    struct node *next = node_copy(result->node);
+    struct node_record *next = node_copy(result->node);
     switch (command->kind) {
     case BROOD__NODE_CHANGE__KIND__SILENT:
         node_set_state(state, next, BROOD__NODE_STATE__NODE_SILENT,

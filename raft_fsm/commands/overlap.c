@@ -7,7 +7,7 @@
 
 #define OVERLAPS_MAX 16 /* of one child: more of its nodes were lost one after the other */
 
-static void remove_at(struct child *child, size_t at)
+static void remove_at(struct child_record *child, size_t at)
 {
     g_free(child->overlaps[at].node);
     child->overlap_count -= 1;
@@ -15,7 +15,7 @@ static void remove_at(struct child *child, size_t at)
             (child->overlap_count - at) * sizeof *child->overlaps);
 }
 
-void child_end_overlap(struct child *child, const char *node)
+void child_end_overlap(struct child_record *child, const char *node)
 {
     for (size_t i = 0; i < child->overlap_count; i++) {
         if (strcmp(child->overlaps[i].node, node) == 0) {
@@ -25,7 +25,7 @@ void child_end_overlap(struct child *child, const char *node)
     }
 }
 
-void child_add_overlap(struct child *child, const char *node, uint64_t epoch)
+void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch)
 {
     child_end_overlap(child, node);
     if (child->overlap_count == OVERLAPS_MAX) remove_at(child, 0);
@@ -34,14 +34,14 @@ void child_add_overlap(struct child *child, const char *node, uint64_t epoch)
     child->overlaps[child->overlap_count++].epoch = epoch;
 }
 
-uint64_t child_overlap_on(const struct child *child, const char *node)
+uint64_t child_overlap_on(const struct child_record *child, const char *node)
 {
     for (size_t i = 0; i < child->overlap_count; i++)
         if (strcmp(child->overlaps[i].node, node) == 0) return child->overlaps[i].epoch;
     return 0;
 }
 
-char *overlap_reason(const struct child *child)
+char *overlap_reason(const struct child_record *child)
 {
     if (child->overlap_count > 0) {
         return g_strdup_printf("it may live on '%s' as well, which was lost: its partition policy "
@@ -52,7 +52,7 @@ char *overlap_reason(const struct child *child)
     return g_strdup("its partition policy is overlap: it may live twice while a node is cut off");
 }
 
-void overlap_begin(struct state *state, struct child *next, const char *node)
+void overlap_begin(struct state *state, struct child_record *next, const char *node)
 {
     if (next->spec->partition != BROOD__PARTITION_POLICY__OVERLAP || next->incarnation == 0) return;
     child_add_overlap(next, node, next->epoch);
@@ -61,14 +61,14 @@ void overlap_begin(struct state *state, struct child *next, const char *node)
 
 bool overlap_conflicts(const struct state *state, const char *node, const Brood__LiveChild *live)
 {
-    const struct child *child = live->name != NULL ? state_child(state, live->name) : NULL;
+    const struct child_record *child = live->name != NULL ? state_child(state, live->name) : NULL;
     return child != NULL && live->epoch != 0 && child_overlap_on(child, node) == live->epoch &&
            child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->ended_at_ms == 0;
 }
 
-static void store_without(struct state *state, const struct child *child, const char *node)
+static void store_without(struct state *state, const struct child_record *child, const char *node)
 {
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     child_end_overlap(next, node);
     if (next->node != NULL) child_settle(state, next);
     state_store_child(state, next, "state");
@@ -79,7 +79,7 @@ struct ending {
     GPtrArray *children;
 };
 
-static bool collect(const struct child *child, void *data)
+static bool collect(const struct child_record *child, void *data)
 {
     const struct ending *ending = data;
     if (child_overlap_on(child, ending->node) != 0)
@@ -98,7 +98,7 @@ void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const
         if (overlap_conflicts(state, node, live[i])) g_hash_table_add(lives, live[i]->name);
     state_each_child(state, NULL, collect, &ending);
     for (guint i = 0; i < children->len; i++) {
-        const struct child *child = g_ptr_array_index(children, i);
+        const struct child_record *child = g_ptr_array_index(children, i);
         if (g_hash_table_contains(lives, child->name))
             state_note_child(state, child, "conflict", "the older one has been found alive");
         else store_without(state, child, node);
@@ -107,7 +107,8 @@ void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const
 
 bool overlap_take_answer(struct state *state, const char *node, const Brood__ChildStatus *status)
 {
-    const struct child *child = status->name != NULL ? state_child(state, status->name) : NULL;
+    const struct child_record *child =
+        status->name != NULL ? state_child(state, status->name) : NULL;
     bool has_answered = status->conflict != NULL && status->conflict->index != 0;
     if (child == NULL || status->epoch == 0 || child_overlap_on(child, node) != status->epoch ||
         (!has_answered && !status->ended)) {
@@ -122,7 +123,7 @@ bool overlap_take_answer(struct state *state, const char *node, const Brood__Chi
     bool has_state = answer->kind == BROOD__HANDOFF_ANSWER__KIND__RESUME && size > 0 &&
                      size <= LIMIT_HANDOFF_BYTES;
     const char *why = answer->reason != NULL ? answer->reason : "the older one had no state";
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     child_end_overlap(next, node);
     if (has_state && next->handoff_state == NULL) {
         child_set_handoff_state(next, answer->state, state->revision);

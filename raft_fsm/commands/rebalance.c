@@ -12,7 +12,7 @@ static void start(struct state *state, const char *why)
                     why);
 }
 
-static bool visit_taking(const struct node *node, void *data)
+static bool visit_taking(const struct node_record *node, void *data)
 {
     bool *any = data;
     *any = node->state == BROOD__NODE_STATE__NODE_READY ||

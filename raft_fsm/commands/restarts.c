@@ -7,7 +7,7 @@
 
 #define STREAK_MAX 1000u
 
-void child_forgive(struct state *state, struct child *next)
+void child_forgive(struct state *state, struct child_record *next)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
     restart_window_unref(next->window);
@@ -35,7 +35,7 @@ static uint32_t ends_said(const Brood__ChildStatus *status)
 }
 
 /* How long the process had run whose end the status tells as news; 0 when that is not known. */
-static uint64_t ran_ms(const struct child *old, const Brood__ChildStatus *status)
+static uint64_t ran_ms(const struct child_record *old, const Brood__ChildStatus *status)
 {
     if (status->last_exit == NULL || (old->has_exit && old->exit_at_ms == status->last_exit->at))
         return 0;
@@ -59,7 +59,7 @@ static uint64_t reset_after_ms(const struct spec *spec)
     return after_ms;
 }
 
-uint32_t child_note_ends(struct child *next, const struct child *old,
+uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
                          const Brood__ChildStatus *status)
 {
     /* The program that has ended was replaced: its ends say nothing of the next one. */
@@ -89,7 +89,7 @@ static uint64_t wait_of(const Brood__Backoff *backoff, uint32_t streak)
     return MIN(wait_ms, max_ms);
 }
 
-uint64_t child_wait_ms(const struct child *child, bool *often)
+uint64_t child_wait_ms(const struct child_record *child, bool *often)
 {
     static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
     static const Brood__RestartLimit usual_limit = BROOD__RESTART_LIMIT__INIT;
@@ -107,7 +107,7 @@ uint64_t child_wait_ms(const struct child *child, bool *often)
 /* ------------------------------------------------------------------ limits */
 
 /* How it ended last, as far as that is known. */
-static char *last_end(const struct child *child)
+static char *last_end(const struct child_record *child)
 {
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE &&
         child->failure != BROOD__CHILD_STATUS__FAILURE__CRASH) {
@@ -135,7 +135,8 @@ static void clear_window(struct restart_window **window)
     *window = NULL;
 }
 
-enum restart_limit child_count_restarts(struct state *state, struct child *next, uint32_t added)
+enum restart_limit child_count_restarts(struct state *state, struct child_record *next,
+                                        uint32_t added)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
     if (!supervisor->has_max_restarts || added == 0) return RESTARTS_KEPT;
@@ -161,16 +162,16 @@ enum restart_limit child_count_restarts(struct state *state, struct child *next,
     return all ? RESTARTS_STOP_ALL : RESTARTS_STOP_CHILD;
 }
 
-static bool collect(const struct child *child, void *data)
+static bool collect(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, child_ref(child));
     return true;
 }
 
-static void stop_one(struct state *state, const struct child *child, const char *reason)
+static void stop_one(struct state *state, const struct child_record *child, const char *reason)
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->ended_at_ms != 0) return;
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     if (child->node == NULL) {
         child_give_up(state, next, reason);
         next->turn = TURN_NONE;

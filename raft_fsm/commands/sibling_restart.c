@@ -10,7 +10,7 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-static bool collect(const struct child *child, void *data)
+static bool collect(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, child_ref(child));
     return true;
@@ -23,12 +23,12 @@ static GPtrArray *children_of(const struct state *state, const char *supervisor)
     return children;
 }
 
-uint64_t child_order_index(const struct child *child)
+uint64_t child_order_index(const struct child_record *child)
 {
     return child->order_index != 0 ? child->order_index : child->create_index;
 }
 
-int child_compare_order(const struct child *a, const struct child *b)
+int child_compare_order(const struct child_record *a, const struct child_record *b)
 {
     uint64_t left = child_order_index(a), right = child_order_index(b);
     if (left != right) return left < right ? -1 : 1;
@@ -36,14 +36,14 @@ int child_compare_order(const struct child *a, const struct child *b)
     return strcmp(a->name, b->name);
 }
 
-static bool wants_to_run(const struct child *child)
+static bool wants_to_run(const struct child_record *child)
 {
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->ended_at_ms == 0;
 }
 
-static void wait_for_turn(struct state *state, const struct child *child, const char *why)
+static void wait_for_turn(struct state *state, const struct child_record *child, const char *why)
 {
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     next->turn = TURN_WAITS;
     if (child->node != NULL) {
         state_store_child(state, next, NULL);
@@ -67,7 +67,8 @@ static void begin(struct state *state, const char *supervisor, enum plan_step st
     state_store_supervision(state, next, event, reason);
 }
 
-void plan_restart(struct state *state, const struct child *cause, uint64_t not_before_ms)
+void sibling_restart_begin(struct state *state, const struct child_record *cause,
+                           uint64_t not_before_ms)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->supervisor);
     if (supervisor->removing) return;
@@ -75,17 +76,17 @@ void plan_restart(struct state *state, const struct child *cause, uint64_t not_b
     g_autofree char *name = g_strdup(supervisor->name);
     g_autofree char *reason = g_strdup_printf("'%s' has ended: %s", cause->name, cause->reason);
     g_autoptr(GPtrArray) children = children_of(state, name);
-    struct child *first = child_ref(cause);
+    struct child_record *first = child_ref(cause);
     begin(state, name, PLAN_STOPPING, reason, not_before_ms, "restarting");
     for (guint i = 0; i < children->len; i++) {
-        const struct child *child = g_ptr_array_index(children, i);
+        const struct child_record *child = g_ptr_array_index(children, i);
         if (rest && child_compare_order(child, first) < 0) continue;
         if (child->node != NULL || wants_to_run(child)) wait_for_turn(state, child, reason);
     }
     child_unref(first);
 }
 
-void plan_admit(struct state *state, const struct child *child)
+void sibling_restart_admit(struct state *state, const struct child_record *child)
 {
     static const char reason[] = "children are started in the order of their creation";
     const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
@@ -94,9 +95,9 @@ void plan_admit(struct state *state, const struct child *child)
     wait_for_turn(state, child, reason);
 }
 
-static void leave_plan(struct state *state, const struct child *child, const char *event)
+static void leave_plan(struct state *state, const struct child_record *child, const char *event)
 {
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     next->turn = TURN_NONE;
     state_store_child(state, next, event);
 }
@@ -113,8 +114,8 @@ void plan_drop(struct state *state, const char *supervisor)
 /* ------------------------------------------------------------------- steps */
 
 struct scan {
-    const struct child *stop;  /* the last that waits and has a node */
-    const struct child *start; /* the first that has a turn */
+    const struct child_record *stop;  /* the last that waits and has a node */
+    const struct child_record *start; /* the first that has a turn */
 };
 
 /* Takes those out that have nothing to wait for, and in those that are to be placed meanwhile. */
@@ -123,7 +124,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
     g_autoptr(GPtrArray) children = children_of(state, supervisor->name);
     g_autofree char *reason = g_strdup(supervisor->plan_reason);
     for (guint i = 0; i < children->len; i++) {
-        const struct child *child = g_ptr_array_index(children, i);
+        const struct child_record *child = g_ptr_array_index(children, i);
         bool placeable = child->node == NULL && wants_to_run(child);
         /* A change of it, while it waits, has made it pending like any other. */
         bool says_nothing = child->turn == TURN_WAITS && child->reason[0] == '\0';
@@ -134,7 +135,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
     }
 }
 
-static bool scan_child(const struct child *child, void *data)
+static bool scan_child(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
     if (child->turn == TURN_NONE) return true;
@@ -146,10 +147,10 @@ static bool scan_child(const struct child *child, void *data)
 }
 
 /* Asks one to stop, unless that was done. */
-static void step_stop(struct state *state, const struct child *child, const char *why)
+static void step_stop(struct state *state, const struct child_record *child, const char *why)
 {
     if (child->want_down) return;
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     g_autofree char *reason =
         child->given_up != NULL ? g_strdup(child->given_up)
                                 : g_strdup_printf("its supervisor restarts its children: %s", why);
@@ -159,9 +160,9 @@ static void step_stop(struct state *state, const struct child *child, const char
 }
 
 static void step_start(struct state *state, const struct supervisor_record *supervisor,
-                       const struct child *child)
+                       const struct child_record *child)
 {
-    struct child *next = child_copy(child);
+    struct child_record *next = child_copy(child);
     struct supervisor_record *record = supervisor_copy(supervisor);
     next->turn = TURN_STARTS;
     next->not_before_ms = next->restart_at_ms = 0;
@@ -224,7 +225,7 @@ static gboolean take_name(gpointer key, gpointer value, gpointer data)
     return FALSE;
 }
 
-void plans_go_on(struct state *state)
+void sibling_restarts_go_on(struct state *state)
 {
     if (g_tree_nnodes(state->touched) == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);

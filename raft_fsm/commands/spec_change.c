@@ -11,7 +11,7 @@
 
 /* A child that is put, and where it is or will be. */
 struct put {
-    const struct child *old; /* NULL: it is made */
+    const struct child_record *old; /* NULL: it is made */
     const Brood__ChildSpec *spec;
     const char *node; /* NULL: on none yet */
 };
@@ -27,7 +27,7 @@ struct puts {
 /* ------------------------------------------------------------------ processes */
 
 /* Has it ended, and would a child with that policy stay so? */
-static bool has_done_its_work(const struct child *child, Brood__RestartPolicy restart)
+static bool has_done_its_work(const struct child_record *child, Brood__RestartPolicy restart)
 {
     return (child->state == BROOD__CHILD_STATE__COMPLETED &&
             restart != BROOD__RESTART_POLICY__PERMANENT) ||
@@ -37,7 +37,7 @@ static bool has_done_its_work(const struct child *child, Brood__RestartPolicy re
 
 /* A job that is done runs again only for what needs another process; what has failed is tried again
  * when anything has changed that its failure may have been about. */
-static bool runs_anew(const struct child *child, const Brood__ChildSpec *before,
+static bool runs_anew(const struct child_record *child, const Brood__ChildSpec *before,
                       const Brood__ChildSpec *after)
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
@@ -58,7 +58,7 @@ struct apart {
     const char *entry;
 };
 
-static bool visit_member(const struct child *child, void *data)
+static bool visit_member(const struct child_record *child, void *data)
 {
     const struct apart *apart = data;
     if (child->node != NULL && !g_hash_table_contains(apart->puts->names, child->name))
@@ -84,7 +84,7 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
     const Brood__Placement *placement = put->spec->placement;
     for (size_t i = 0; i < placement->n_apart_from; i++) {
         apart.entry = placement->apart_from[i];
-        const struct child *child = state_child(puts->state, apart.entry);
+        const struct child_record *child = state_child(puts->state, apart.entry);
         if (g_str_has_prefix(apart.entry, "group:")) {
             state_each_member(puts->state, apart.entry + strlen("group:"), NULL, visit_member,
                               &apart);
@@ -105,10 +105,10 @@ struct search {
     struct puts *puts;
     const struct put *put;
     GHashTable *apart;
-    const struct node *found;
+    const struct node_record *found;
 };
 
-static bool visit_node(const struct node *node, void *data)
+static bool visit_node(const struct node_record *node, void *data)
 {
     struct search *search = data;
     search->puts->looks += 1;
@@ -125,7 +125,7 @@ static bool visit_node(const struct node *node, void *data)
 static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
 {
     const Brood__Placement *placement = put->spec->placement;
-    const struct child *old = put->old;
+    const struct child_record *old = put->old;
     if (placement == NULL || old->node == NULL || old->want_down || puts->looks >= LOOKS_MAX)
         return;
     const char *unmet = node_unmet_constraint(state_node(puts->state, old->node), put->spec);
@@ -163,7 +163,7 @@ Brood__PlanStep *plan_step_new(const char *name, const char *action)
 
 static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
 {
-    const struct child *old = put->old;
+    const struct child_record *old = put->old;
     if (old == NULL) {
         Brood__PlanStep *step = plan_step_new(put->spec->name, "create");
         step->has_generation = true;
@@ -192,7 +192,7 @@ void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t
     struct puts puts = {.state = state, .count = count, .items = g_new0(struct put, count + 1)};
     puts.names = g_hash_table_new(g_str_hash, g_str_equal);
     for (size_t i = 0; i < count; i++) {
-        const struct child *old = state_child(state, specs[i]->name);
+        const struct child_record *old = state_child(state, specs[i]->name);
         puts.items[i] = (struct put){old, specs[i], old != NULL ? old->node : NULL};
         g_hash_table_add(puts.names, specs[i]->name);
     }

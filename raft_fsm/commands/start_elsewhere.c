@@ -3,7 +3,7 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-bool child_has_tried(const struct child *child, const char *node)
+bool child_has_tried(const struct child_record *child, const char *node)
 {
     return child->tried_nodes != NULL &&
            g_strv_contains((const char *const *)child->tried_nodes, node);
@@ -18,7 +18,7 @@ static bool is_of_its_node(Brood__ChildStatus__Failure failure)
            failure == BROOD__CHILD_STATUS__FAILURE__START_FAILED;
 }
 
-static void add_tried(struct child *next, const char *node)
+static void add_tried(struct child_record *next, const char *node)
 {
     guint count = next->tried_nodes != NULL ? g_strv_length(next->tried_nodes) : 0;
     if (child_has_tried(next, node)) return;
@@ -28,12 +28,12 @@ static void add_tried(struct child *next, const char *node)
 }
 
 struct search {
-    const struct child *child;
+    const struct child_record *child;
     const Brood__ChildSpec *spec;
     bool found;
 };
 
-static bool visit_node(const struct node *node, void *data)
+static bool visit_node(const struct node_record *node, void *data)
 {
     struct search *search = data;
     search->found = !child_has_tried(search->child, node->name) &&
@@ -41,7 +41,7 @@ static bool visit_node(const struct node *node, void *data)
     return !search->found;
 }
 
-bool child_tries_elsewhere(const struct state *state, struct child *next)
+bool child_tries_elsewhere(const struct state *state, struct child_record *next)
 {
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY || !is_of_its_node(next->failure))
         return false;
@@ -54,13 +54,13 @@ bool child_tries_elsewhere(const struct state *state, struct child *next)
     return search.found;
 }
 
-bool child_may_start_later(const struct child *next)
+bool child_may_start_later(const struct child_record *next)
 {
     return next->has_run && next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
            is_of_its_node(next->failure);
 }
 
-char *child_tried_reason(const struct child *child, const char *reason)
+char *child_tried_reason(const struct child_record *child, const char *reason)
 {
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
         return g_strconcat(reason, ", and it is temporary", NULL);

@@ -51,7 +51,7 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
     return true;
 }
 
-static bool collect(const struct child *child, void *data)
+static bool collect(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, child_ref(child));
     return true;
@@ -70,7 +70,7 @@ static void set_order(struct state *state, const char *supervisor, bool ordered)
     if (!ordered && state_supervisor(state, supervisor)->step != PLAN_NONE)
         plan_drop(state, supervisor);
     for (guint i = 0; i < children->len; i++) {
-        struct child *next = child_copy(g_ptr_array_index(children, i));
+        struct child_record *next = child_copy(g_ptr_array_index(children, i));
         next->ordered = ordered;
         bool waited = !ordered && next->turn != TURN_NONE && next->node == NULL;
         if (waited) string_set(&next->reason, "");

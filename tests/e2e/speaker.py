@@ -18,7 +18,7 @@ def reply(message, body):
     say(b'{"type":"reply","id":%d,"body":%s}' % (message["id"], body))
 
 
-def obey(message, body):
+def dispatch(message, body):
     word = body.get("do") if isinstance(body, dict) else None
     if word == "note":
         with open(body["file"], "a", encoding="ascii") as notes:  # a killed agent may take output with it that it had read
@@ -56,7 +56,7 @@ def main():
         except ValueError:
             continue
         if message.get("type") == "message":
-            obey(message, message.get("body"))
+            dispatch(message, message.get("body"))
 
 
 main()

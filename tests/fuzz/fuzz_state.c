@@ -20,7 +20,7 @@ void fuzz_run_child(struct state *state, const char *name, const char *node)
 
 void fuzz_check_state(const struct state *state)
 {
-    const char *fault = state_check(state);
+    const char *fault = state_check_invariants(state);
     if (fault != NULL) g_error("the state is broken: %s", fault);
     g_autoptr(GByteArray) bytes = bytes_of(state);
     g_autoptr(GError) error = NULL;

@@ -104,14 +104,14 @@ bool cgroup_remove_tree(const struct warden_identity *identity, bool fenced)
     return cgroup_remove(identity, fenced);
 }
 
-void members_signal(const struct child *child, int number, uint64_t before_ms)
+void members_signal(const struct process *child, int number, uint64_t before_ms)
 {
     g_assert(child->identity.slot != 0 && number > 0 && number <= 64 && before_ms != 0);
 }
 
-unsigned members_name(const struct child *child, char *text, size_t size)
+unsigned members_name(const struct process *child, char *text, size_t size)
 {
-    g_assert(child->state == CHILD_EXITED && size == WARDEN_LEFT_SIZE);
+    g_assert(child->state == PROCESS_EXITED && size == WARDEN_LEFT_SIZE);
     memset(text, 'x', size - 1);
     text[size - 1] = '\0';
     return populated;
@@ -122,7 +122,7 @@ bool cgroup_is_weak(void)
     return false;
 }
 
-bool limits_prepare(struct child *child, const struct warden_start *start, int cgroup)
+bool limits_prepare(struct process *child, const struct warden_start *start, int cgroup)
 {
     g_assert(cgroup >= 0);
     for (int i = 0; i < WARDEN_RESOURCES; i++)
@@ -131,22 +131,22 @@ bool limits_prepare(struct child *child, const struct warden_start *start, int c
     return start->limits[WARDEN_PIDS] != 13;
 }
 
-enum warden_oom limits_find_oom(const struct child *child)
+enum warden_oom limits_find_oom(const struct process *child)
 {
     return child->limits[WARDEN_MEMORY] != 0 ? WARDEN_OOM_LIMIT : WARDEN_OOM_NONE;
 }
 
-void limits_remove(struct child *child)
+void limits_remove(struct process *child)
 {
     g_assert(child->identity.slot != 0);
 }
 
-void output_count(struct child *child)
+void output_count(struct process *child)
 {
     (void)child;
 }
 
-bool output_waits(const struct child *child)
+bool output_waits(const struct process *child)
 {
     (void)child;
     return false;
@@ -194,11 +194,11 @@ static void hear_news(void)
 }
 
 /* The first child that has a process, counted from the `at`th on. */
-static struct child *find_process(unsigned at)
+static struct process *find_process(unsigned at)
 {
-    struct child *found = NULL;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        bool has_process = child->state == CHILD_STARTING || child->state == CHILD_RUNNING;
+    struct process *found = NULL;
+    for (struct process *child = table_next(NULL); child != NULL; child = table_next(child)) {
+        bool has_process = child->state == PROCESS_STARTING || child->state == PROCESS_RUNNING;
         if (has_process && (found == NULL || at > 0)) {
             found = child;
             at -= at > 0;
@@ -209,46 +209,46 @@ static struct child *find_process(unsigned at)
 
 static void end_one(unsigned at)
 {
-    const struct child *child = find_process(at);
-    if (child != NULL) g_assert(child_heed_end(child->pid, -1, SIGKILL));
+    const struct process *child = find_process(at);
+    if (child != NULL) g_assert(process_on_end(child->pid, -1, SIGKILL));
 }
 
 static void empty_all(void)
 {
     populated = false;
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child))
-        child_heed_events(child);
+    for (struct process *child = table_next(NULL); child != NULL; child = table_next(child))
+        process_on_events(child);
 }
 
 static void check(void)
 {
     unsigned live = 0;
-    for (const struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
-        live += child->state == CHILD_STARTING || child->state == CHILD_RUNNING ||
-                child->state == CHILD_EXITED;
+    for (const struct process *child = table_next(NULL); child != NULL; child = table_next(child)) {
+        live += child->state == PROCESS_STARTING || child->state == PROCESS_RUNNING ||
+                child->state == PROCESS_EXITED;
         g_assert(table_find(&child->identity) == child); /* one of a name */
-        g_assert(child->state < CHILD_EXITED || child->pidfd < 0);
+        g_assert(child->state < PROCESS_EXITED || child->pidfd < 0);
     }
-    g_assert(live == child_live_count());
+    g_assert(live == process_live_count());
 }
 
 static void happen(unsigned event, uint8_t *message, size_t size)
 {
     uint64_t now_ms = loop_now_ms();
     switch (event % EVENTS) {
-    case EVENT_MESSAGE: obey(message, size); break;
+    case EVENT_MESSAGE: dispatch(message, size); break;
     case EVENT_END:
         populated = size % 2 != 0;
         end_one((unsigned)size);
         break;
     case EVENT_EMPTY: empty_all(); break;
     case EVENT_TICK:
-        stop_heed_tick(now_ms);
-        child_heed_tick(now_ms);
+        stop_on_tick(now_ms);
+        process_on_tick(now_ms);
         break;
     case EVENT_LATE_TICK:
-        stop_heed_tick(now_ms + FENCE_LATE_MS);
-        child_heed_tick(now_ms + FENCE_LATE_MS);
+        stop_on_tick(now_ms + FENCE_LATE_MS);
+        process_on_tick(now_ms + FENCE_LATE_MS);
         break;
     default: open_agent(); break;
     }
@@ -261,11 +261,11 @@ static void clear(void)
     while (find_process(0) != NULL)
         end_one(0);
     empty_all();
-    for (struct child *child = table_next(NULL); child != NULL; child = table_next(child)) {
+    for (struct process *child = table_next(NULL); child != NULL; child = table_next(child)) {
         struct warden_identity identity = child->identity;
-        child_forget(&identity);
+        process_forget(&identity);
     }
-    g_assert(table_count() == 0 && child_live_count() == 0);
+    g_assert(table_count() == 0 && process_live_count() == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

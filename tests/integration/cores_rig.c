@@ -296,7 +296,7 @@ static void find(const struct supervisor_child_view *view, void *data)
 
 void rig_end(struct rig *rig, const char *name, int code, int signal)
 {
-    const struct child *child = rig_get(rig, name);
+    const struct child_record *child = rig_get(rig, name);
     struct search search = {.name = name};
     ck_assert_msg(child->node != NULL, "'%s' runs nowhere", name);
     struct rig_node *node = node_of(rig, child->node);
@@ -328,9 +328,9 @@ void rig_change_leader(struct rig *rig, bool restored)
     reconciler_rebuild(rig->reconciler, rig->state);
 }
 
-const struct child *rig_get(struct rig *rig, const char *name)
+const struct child_record *rig_get(struct rig *rig, const char *name)
 {
-    const struct child *child = state_child(rig->state, name);
+    const struct child_record *child = state_child(rig->state, name);
     ck_assert_msg(child != NULL, "there is no '%s'", name);
     return child;
 }

@@ -53,7 +53,7 @@ void rig_lose(struct rig *rig, const char *node);
  */
 void rig_change_leader(struct rig *rig, bool restored);
 
-const struct child *rig_get(struct rig *rig, const char *name);
+const struct child_record *rig_get(struct rig *rig, const char *name);
 /* What `log` says since the last time. */
 void rig_expect(struct rig *rig, const char *log);
 /* Its state by name, such as "running". */

@@ -31,14 +31,12 @@ RAFT_RIG = tests/integration/raft_rig.h tests/integration/raft_rig_member.c test
 check_PROGRAMS += tests/integration/test_raft_node_alone tests/integration/test_raft_node \
 	tests/integration/test_raft_node_strangers
 tests_integration_test_raft_node_alone_SOURCES = tests/integration/test_raft_node_alone.c $(RAFT_RIG)
-tests_integration_test_raft_node_alone_CPPFLAGS = $(RAFT_NODE_CPPFLAGS)
 tests_integration_test_raft_node_alone_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 tests_integration_test_raft_node_SOURCES = tests/integration/test_raft_node.c tests/integration/test_raft_node_damage.c $(RAFT_RIG)
-tests_integration_test_raft_node_CPPFLAGS = $(RAFT_NODE_CPPFLAGS)
 tests_integration_test_raft_node_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 tests_integration_test_raft_node_strangers_SOURCES = tests/integration/test_raft_node_strangers.c $(RAFT_RIG) \
 	$(GUARD_REMOVABLE) $(PEER_REMOVABLE)
-tests_integration_test_raft_node_strangers_CPPFLAGS = -DBROOD_GUARD_REMOVABLE $(RAFT_NODE_CPPFLAGS)
+tests_integration_test_raft_node_strangers_CPPFLAGS = -DBROOD_GUARD_REMOVABLE $(AM_CPPFLAGS)
 tests_integration_test_raft_node_strangers_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
 # libraft and the guard alone, with real files and a disk that fails.
@@ -46,7 +44,7 @@ check_PROGRAMS += tests/integration/test_raft_guard_files
 tests_integration_test_raft_guard_files_SOURCES = tests/integration/test_raft_guard_files.c \
 	tests/integration/files_rig.c tests/integration/files_rig.h tests/integration/files_rig_faults.c \
 	$(SCRATCH) $(GUARD_REMOVABLE)
-tests_integration_test_raft_guard_files_CPPFLAGS = -DBROOD_GUARD_REMOVABLE $(RAFT_NODE_CPPFLAGS)
+tests_integration_test_raft_guard_files_CPPFLAGS = -DBROOD_GUARD_REMOVABLE $(AM_CPPFLAGS)
 tests_integration_test_raft_guard_files_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
 # The servers' own connections, and strangers at them.

@@ -199,7 +199,7 @@ static void check_alike(void)
     for (unsigned i = 0; i < SERVERS; i++) {
         const struct state *state = fsm_state(servers[i].fsm);
         GByteArray *bytes = bytes_of(i);
-        const char *broken = state_check(state);
+        const char *broken = state_check_invariants(state);
         ck_assert_msg(broken == NULL, "server %u: %s", i + 1, broken);
         ck_assert_uint_eq(bytes->len, first->len);
         ck_assert_int_eq(memcmp(bytes->data, first->data, first->len), 0);

@@ -31,7 +31,7 @@ struct reader {
     atomic_bool *over;
 };
 
-static bool count_child(const struct child *child, void *data)
+static bool count_child(const struct child_record *child, void *data)
 {
     size_t *bytes = data;
     *bytes += strlen(child->name) + child->spec->size;
@@ -98,7 +98,7 @@ START_TEST(many_threads_write_and_read_at_once)
 }
 END_TEST
 
-static bool is_placed(const struct child *child, void *data)
+static bool is_placed(const struct child_record *child, void *data)
 {
     unsigned *placed = data;
     if (child->node != NULL) *placed += 1;

@@ -371,13 +371,13 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
 {
     uv_loop_t loop;
     uint64_t sequence = 0;
-    struct raft_check check, earlier;
+    struct raft_inspect check, earlier;
     struct alone alone = {.threshold = 400};
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
     g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
     g_autoptr(GError) error = NULL;
     uv_loop_init(&loop);
-    ck_assert(!raft_check_directory(directory, 0, &check, &error));
+    ck_assert(!raft_inspect_directory(directory, 0, &check, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "no server has ever run there"));
     g_clear_error(&error);
     struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
@@ -387,7 +387,7 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     propose_batch(node, &sequence);
     for (unsigned over = alone.over; alone.over == over;)
         uv_run(&loop, UV_RUN_ONCE);
-    ck_assert(!raft_check_directory(directory, 0, &check, &error));
+    ck_assert(!raft_inspect_directory(directory, 0, &check, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "another server uses"));
     g_clear_error(&error);
     g_autoptr(GByteArray) bytes = state_bytes(node);
@@ -396,7 +396,7 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     close_alone(&loop, node);
 
     g_autofree char *before = listing(directory);
-    ck_assert_msg(raft_check_directory(directory, 0, &check, &error), "%s",
+    ck_assert_msg(raft_inspect_directory(directory, 0, &check, &error), "%s",
                   error ? error->message : "");
     g_autofree char *digest =
         g_compute_checksum_for_data(G_CHECKSUM_SHA256, bytes->data, bytes->len);
@@ -404,10 +404,10 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     ck_assert_uint_eq(check.revision, revision);
     ck_assert_uint_eq(check.last_index, index);
     ck_assert_uint_gt(check.snapshot_index, 0);
-    ck_assert(raft_check_directory(directory, index - 1, &earlier, &error));
+    ck_assert(raft_inspect_directory(directory, index - 1, &earlier, &error));
     ck_assert_uint_eq(earlier.revision, revision - 1);
     ck_assert_str_ne(earlier.digest, digest);
-    ck_assert(!raft_check_directory(directory, index + 1, &check, &error));
+    ck_assert(!raft_inspect_directory(directory, index + 1, &check, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "the log ends with"));
     g_autofree char *after = listing(directory);
     ck_assert_str_eq(after, before);

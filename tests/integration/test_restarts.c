@@ -102,18 +102,19 @@ static void try_truth(size_t row, enum end end, bool ordered)
     put("sibling", "{'placement':{'apart_from':['x']}}");
     put("x", spec);
     ck_assert_str_eq(rig_state(rig, "x"), "running");
-    uint64_t fence = child_fence(rig_get(rig, "sibling")), own = child_fence(rig_get(rig, "x"));
+    uint64_t fence = child_fencing_token(rig_get(rig, "sibling")),
+             own = child_fencing_token(rig_get(rig, "x"));
     g_string_truncate(rig->log, 0);
     bring_about(end);
     rig_wait(rig, 5000);
-    const struct child *x = rig_get(rig, "x");
+    const struct child_record *x = rig_get(rig, "x");
     ck_assert_msg(strcmp(rig_state(rig, "x"), truths[row].becomes[end]) == 0,
                   "%s, end %d, %s: '%s' instead of '%s' (%s)", truths[row].policy, (int)end,
                   ordered ? "one_for_all" : "one_for_one", rig_state(rig, "x"),
                   truths[row].becomes[end], x->reason);
-    if (x->state == BROOD__CHILD_STATE__RUNNING) ck_assert_uint_gt(child_fence(x), own);
+    if (x->state == BROOD__CHILD_STATE__RUNNING) ck_assert_uint_gt(child_fencing_token(x), own);
     if (x->state == BROOD__CHILD_STATE__FAILED) ck_assert_str_ne(x->reason, "");
-    bool restarted = child_fence(rig_get(rig, "sibling")) != fence;
+    bool restarted = child_fencing_token(rig_get(rig, "sibling")) != fence;
     ck_assert_msg(restarted == (ordered && truths[row].triggers[end]),
                   "%s, end %d, %s: its sibling %s", truths[row].policy, (int)end,
                   ordered ? "one_for_all" : "one_for_one",
@@ -226,7 +227,7 @@ START_TEST(one_child_too_often_fails_and_its_siblings_go_on)
 {
     rig_supervisor(rig, "{'max_restarts':3,'max_seconds':10}");
     put("x", "{}"), put("y", "{}");
-    uint64_t fence = child_fence(rig_get(rig, "y"));
+    uint64_t fence = child_fencing_token(rig_get(rig, "y"));
     for (int i = 0; i < 3; i++) {
         rig_end(rig, "x", 2, 0);
         rig_end(rig, "y", 2, 0); /* counted for each by itself */
@@ -240,7 +241,7 @@ START_TEST(one_child_too_often_fails_and_its_siblings_go_on)
         "it ended more often than its supervisor's max_restarts allow (3 within 10 s); "
         "last: exit code 2; 'brood restart x' tries again");
     ck_assert_str_eq(rig_state(rig, "y"), "running");
-    ck_assert_uint_gt(child_fence(rig_get(rig, "y")), fence);
+    ck_assert_uint_gt(child_fencing_token(rig_get(rig, "y")), fence);
     rig_wait(rig, 600000);
     ck_assert_str_eq(rig_state(rig, "x"), "failed");
     ask("x", KIND(START)); /* and the count begins anew */

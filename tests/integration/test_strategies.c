@@ -64,12 +64,12 @@ END_TEST
 START_TEST(rest_for_one_leaves_those_before_it_alone)
 {
     three("rest_for_one");
-    uint64_t fence = child_fence(rig_get(rig, "db"));
+    uint64_t fence = child_fencing_token(rig_get(rig, "db"));
     rig_end(rig, "cache", 1, 0);
     rig_expect(rig, "-web +cache +web");
     rig_end(rig, "web", 1, 0);
     rig_expect(rig, "+web");
-    ck_assert_uint_eq(child_fence(rig_get(rig, "db")), fence);
+    ck_assert_uint_eq(child_fencing_token(rig_get(rig, "db")), fence);
     rig_end(rig, "db", 1, 0);
     rig_expect(rig, "-web -cache +db +cache +web");
     ck_all_running();

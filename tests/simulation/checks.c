@@ -191,7 +191,7 @@ void checks_ended(const struct task *task)
     const struct state *state = newest_state();
     /* Who knew why has died just now, and the others will hear of it. */
     if (state == NULL || state_revision(state) < checks.applied) return;
-    const struct child *child = state_child(state, task->name);
+    const struct child_record *child = state_child(state, task->name);
     if (child != NULL && child->epoch == task->epoch && child->node != NULL && !child->want_down) {
         world_fail("%s %" G_GUINT64_FORMAT "/%u on n%u was ended, though only agents and servers "
                    "failed for a short time",
@@ -275,11 +275,11 @@ static void look_at(const struct state *state, const uint8_t *bytes, size_t size
 }
 
 struct place_in_order {
-    const struct child *child;
+    const struct child_record *child;
     bool first;
 };
 
-static bool look_before(const struct child *other, void *data)
+static bool look_before(const struct child_record *other, void *data)
 {
     struct place_in_order *place = data;
     bool before =
@@ -291,7 +291,7 @@ static bool look_before(const struct child *other, void *data)
 
 /* Under rest_for_one one that was just being started goes on when the end of a later one begins a
  * plan: that waits for it, too. */
-static bool starts_before_the_rest(const struct state *state, const struct child *child)
+static bool starts_before_the_rest(const struct state *state, const struct child_record *child)
 {
     struct place_in_order place = {child, child->turn == TURN_STARTS};
     if (state_supervisor(state, child->spec->supervisor)->strategy !=
@@ -306,7 +306,7 @@ static void check_all_stopped(const struct state *state, const char *supervisor)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
-        const struct child *child = state_child(state, task->name);
+        const struct child_record *child = state_child(state, task->name);
         if (child == NULL || strcmp(child->spec->supervisor, supervisor) != 0) continue;
         if (child->turn == TURN_NONE || checks.excused[task->node] > 0) continue;
         bool is_older = task->epoch != child->epoch || child->node == NULL;
@@ -362,7 +362,7 @@ static void check_digest(const struct state *state)
     GByteArray *bytes = snapshot_serialise(snapshot);
     uint64_t digest = digest_of(bytes->data, bytes->len);
     const uint64_t *known = g_hash_table_lookup(checks.digests, &revision);
-    const char *broken = state_check(state);
+    const char *broken = state_check_invariants(state);
     if (broken != NULL) world_fail("a state is not sound: %s", broken);
     if (known == NULL) {
         g_hash_table_insert(checks.digests, g_memdup2(&revision, sizeof revision),
@@ -408,14 +408,14 @@ struct settling {
     bool waits;
 };
 
-static bool has_room(const struct node *node, void *data)
+static bool has_room(const struct node_record *node, void *data)
 {
     bool *any = data;
     if (node->state == BROOD__NODE_STATE__NODE_READY && node->eligible) *any = true;
     return !*any;
 }
 
-static bool visit_child(const struct child *child, void *data)
+static bool visit_child(const struct child_record *child, void *data)
 {
     struct settling *settling = data;
     uint64_t epoch = 0;
@@ -453,7 +453,7 @@ static char *find_strays(const struct state *state)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
-        const struct child *child = state_child(state, task->name);
+        const struct child_record *child = state_child(state, task->name);
         g_autofree char *node = g_strdup_printf("n%u", task->node);
         if (child == NULL || child->epoch != task->epoch || g_strcmp0(child->node, node) != 0) {
             return g_strdup_printf("a process of %s %" G_GUINT64_FORMAT " lives on %s, which the "

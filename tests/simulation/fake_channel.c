@@ -189,7 +189,7 @@ enum channel_unread channel_unread(struct channels *channels, const char *name, 
 
 /* ---- what must be so */
 
-static void begin_to_wait(const struct child *child)
+static void begin_to_wait(const struct child_record *child)
 {
     struct waiting *waiting = g_new0(struct waiting, 1);
     waiting->index = child->handoff_state_index;
@@ -217,7 +217,7 @@ static void check_delivery(const struct waiting *waiting, const Brood__ChildStat
 
 void fake_channels_reported(const struct state *state, const Brood__ChildStatus *status)
 {
-    const struct child *child = state_child(state, status->name);
+    const struct child_record *child = state_child(state, status->name);
     const struct waiting *waiting = g_hash_table_lookup(world.waiting, status->name);
     if (child == NULL || (waiting != NULL && child->create_index != waiting->create_index)) {
         g_hash_table_remove(world.waiting, status->name);
@@ -236,7 +236,7 @@ void fake_channels_reported(const struct state *state, const Brood__ChildStatus 
     g_hash_table_remove(world.waiting, status->name);
 }
 
-char *fake_channels_unsettled(const struct child *child)
+char *fake_channels_unsettled(const struct child_record *child)
 {
     const struct waiting *waiting = g_hash_table_lookup(world.waiting, child->name);
     bool lost = waiting != NULL && waiting->create_index == child->create_index &&

@@ -11,6 +11,6 @@ void fake_channels_close(void);
 /* A report was applied for the first time; `state` is what it has led to. */
 void fake_channels_reported(const struct state *state, const Brood__ChildStatus *status);
 /* What is not as it should be of a child after the last fault, for g_free; NULL: all is well. */
-char *fake_channels_unsettled(const struct child *child);
+char *fake_channels_unsettled(const struct child_record *child);
 
 #endif

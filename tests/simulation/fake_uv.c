@@ -463,7 +463,7 @@ struct signalled {
     int number;
 };
 
-static void heed_signal(void *data)
+static void on_signal(void *data)
 {
     struct signalled *signalled = data;
     const struct inner *inner = inner_of(signalled->loop);
@@ -478,7 +478,7 @@ void loop_signal(uv_loop_t *loop, int number)
 {
     struct signalled *signalled = g_new(struct signalled, 1);
     *signalled = (struct signalled){loop, number};
-    loop_turn_in(loop, 0, heed_signal, g_free, signalled);
+    loop_turn_in(loop, 0, on_signal, g_free, signalled);
 }
 
 /* ---- work: done at once, told in the next turn */

@@ -60,7 +60,7 @@ void kernel_cgroup_free(void *data)
 static void reap(void *data)
 {
     struct task_event *event = data;
-    event->kernel->core->heed_end(event->pid, event->code, event->signal);
+    event->kernel->core->on_end(event->pid, event->code, event->signal);
     g_free(event);
 }
 
@@ -72,7 +72,7 @@ struct emptied {
 static void tell_empty(void *data)
 {
     struct emptied *emptied = data;
-    emptied->kernel->core->heed_empty(emptied->slot);
+    emptied->kernel->core->on_empty(emptied->slot);
     g_free(emptied);
 }
 
@@ -171,7 +171,7 @@ struct executed {
 static void tell_outcome(void *data)
 {
     struct emptied *told = data;
-    told->kernel->core->heed_outcome(told->slot);
+    told->kernel->core->on_outcome(told->slot);
     g_free(told);
 }
 

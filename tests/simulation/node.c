@@ -77,7 +77,7 @@ static void warden_maybe_left(struct agent_node *node)
 }
 
 /* The warden sees that its agent has ended. */
-static void heed_agent_end(void *data)
+static void on_agent_end(void *data)
 {
     struct agent_node *node = data;
     agent_went(node);
@@ -101,7 +101,7 @@ static void on_agent_stopped(void *data)
     if (lost) agent_outlive_warden(node->running);
     end_agent(node);
     if (lost) world_in(10 * MILLISECOND, NULL, start_warden, NULL, node);
-    else if (node->warden.alive) world_in(50, &node->warden, heed_agent_end, NULL, node);
+    else if (node->warden.alive) world_in(50, &node->warden, on_agent_end, NULL, node);
 }
 
 static void open_agent(void *data)
@@ -164,7 +164,7 @@ void node_kill_agent(unsigned number)
     struct agent_node *node = node_get(number);
     if (!node->agent.alive) return;
     end_agent(node);
-    if (node->warden.alive) world_in(100, &node->warden, heed_agent_end, NULL, node);
+    if (node->warden.alive) world_in(100, &node->warden, on_agent_end, NULL, node);
 }
 
 static void agent_loses_warden(void *data)
@@ -225,7 +225,7 @@ static void leave_limit(void *data)
     node->core->stop_all();
     if (node->agent.alive) {
         end_agent(node);
-        heed_agent_end(node);
+        on_agent_end(node);
     }
     warden_maybe_left(node);
 }

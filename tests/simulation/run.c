@@ -85,7 +85,7 @@ void run_until(moment until)
     while (world_failure() == NULL && world_step(until)) {}
 }
 
-static bool undrain_node(const struct node *node, void *data)
+static bool undrain_node(const struct node_record *node, void *data)
 {
     (void)data;
     if (node->draining || !node->eligible)

@@ -67,7 +67,7 @@ static unsigned target_of(const char *word)
 
 /* ---- what must hold; NULL: it does */
 
-static const struct child *child_of(const char *name)
+static const struct child_record *child_of(const char *name)
 {
     const struct server *leader = servers_leader();
     return leader != NULL ? state_child(server_state(leader), name) : NULL;
@@ -75,7 +75,7 @@ static const struct child *child_of(const char *name)
 
 static char *check_runs(const char *name, char **words)
 {
-    const struct child *child = child_of(name);
+    const struct child_record *child = child_of(name);
     uint64_t epoch = 0;
     unsigned node = 0;
     bool lives = checks_lives(name, &epoch, &node);
@@ -97,7 +97,7 @@ static char *check_node(const char *name, const char *wanted)
 {
     const struct server *leader = servers_leader();
     const struct state *state = leader != NULL ? server_state(leader) : NULL;
-    const struct node *node = state != NULL ? state_node(state, name) : NULL;
+    const struct node_record *node = state != NULL ? state_node(state, name) : NULL;
     const char *is = node != NULL ? state_node_state_name(state, node) : "unknown";
     return strcmp(is, wanted) == 0 ? NULL : g_strdup_printf("node %s is %s", name, is);
 }

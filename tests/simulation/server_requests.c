@@ -127,7 +127,7 @@ static struct pending *pending_new(struct server *server, struct request *reques
 /* As in http/api/agents.c. */
 static bool heard_since_boot(const struct server *server, const char *name, int64_t uptime_ms)
 {
-    const struct node *node = state_node(operations_state(server->operations), name);
+    const struct node_record *node = state_node(operations_state(server->operations), name);
     return node != NULL && operations_may_have_heard(server->operations, node, uptime_ms);
 }
 

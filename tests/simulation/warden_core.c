@@ -215,50 +215,50 @@ bool cgroup_is_populated(int watch)
 
 /* ---- members.h */
 
-void members_signal(const struct child *child, int number, uint64_t before_ms)
+void members_signal(const struct process *process, int number, uint64_t before_ms)
 {
     (void)before_ms; /* all of a simulated child are started with it */
-    kernel.signal_others(kernel.machine, &child->identity, number);
+    kernel.signal_others(kernel.machine, &process->identity, number);
 }
 
-unsigned members_name(const struct child *child, char *text, size_t size)
+unsigned members_name(const struct process *process, char *text, size_t size)
 {
-    unsigned others = kernel.signal_others(kernel.machine, &child->identity, 0);
+    unsigned others = kernel.signal_others(kernel.machine, &process->identity, 0);
     snprintf(text, size, "%u others", others);
     return others;
 }
 
 /* ---- limits.h: there are none */
 
-bool limits_prepare(struct child *child, const struct warden_start *start, int cgroup)
+bool limits_prepare(struct process *process, const struct warden_start *start, int cgroup)
 {
-    (void)child;
+    (void)process;
     (void)start;
     (void)cgroup;
     return true;
 }
 
-enum warden_oom limits_find_oom(const struct child *child)
+enum warden_oom limits_find_oom(const struct process *process)
 {
-    (void)child;
+    (void)process;
     return WARDEN_OOM_NONE;
 }
 
-void limits_remove(struct child *child)
+void limits_remove(struct process *process)
 {
-    (void)child;
+    (void)process;
 }
 
 /* ---- output.h: simulated children write nothing */
 
-void output_count(struct child *child)
+void output_count(struct process *process)
 {
-    (void)child;
+    (void)process;
 }
 
-bool output_waits(const struct child *child)
+bool output_waits(const struct process *process)
 {
-    (void)child;
+    (void)process;
     return false;
 }
 
@@ -303,7 +303,7 @@ static void carry_out(void *message, size_t size)
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
     case WARDEN_LEASE: stop_take_lease(message); break;
-    case WARDEN_FORGET: child_forget(&((const struct warden_forget *)message)->identity); break;
+    case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
     case WARDEN_SHUTDOWN:
         shutdown_asked = true;
         start_refuse_all();
@@ -333,25 +333,25 @@ static void core_agent_went(void)
 static void core_tick(void)
 {
     uint64_t now_ms = loop_now_ms();
-    stop_heed_tick(now_ms);
-    child_heed_tick(now_ms);
+    stop_on_tick(now_ms);
+    process_on_tick(now_ms);
 }
 
-static void core_heed_outcome(uint32_t slot)
+static void core_on_outcome(uint32_t slot)
 {
-    struct child *child = table_find_slot(slot);
-    if (child != NULL) start_heed_outcome(child, false);
+    struct process *process = table_find_slot(slot);
+    if (process != NULL) start_on_outcome(process, false);
 }
 
-static void core_heed_empty(uint32_t slot)
+static void core_on_empty(uint32_t slot)
 {
-    struct child *child = table_find_slot(slot);
-    if (child != NULL) child_heed_events(child);
+    struct process *process = table_find_slot(slot);
+    if (process != NULL) process_on_events(process);
 }
 
-static void core_heed_end(int pid, int code, int signal)
+static void core_on_end(int pid, int code, int signal)
 {
-    child_heed_end(pid, code, signal);
+    process_on_end(pid, code, signal);
 }
 
 static bool core_shutdown_was_asked(void)
@@ -365,11 +365,11 @@ const struct warden_core warden_core = {
     .agent_came = core_agent_came,
     .agent_went = core_agent_went,
     .agent_spoke = core_agent_spoke,
-    .heed_outcome = core_heed_outcome,
-    .heed_empty = core_heed_empty,
-    .heed_end = core_heed_end,
+    .on_outcome = core_on_outcome,
+    .on_empty = core_on_empty,
+    .on_end = core_on_end,
     .leave = start_refuse_all,
     .stop_all = stop_all,
-    .live_count = child_live_count,
+    .live_count = process_live_count,
     .shutdown_was_asked = core_shutdown_was_asked,
 };

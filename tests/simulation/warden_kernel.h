@@ -58,9 +58,9 @@ struct warden_core {
     void (*agent_came)(unsigned starts);
     void (*agent_went)(void);
     void (*agent_spoke)(void);
-    void (*heed_outcome)(uint32_t slot);
-    void (*heed_empty)(uint32_t slot);
-    void (*heed_end)(int pid, int code, int signal);
+    void (*on_outcome)(uint32_t slot);
+    void (*on_empty)(uint32_t slot);
+    void (*on_end)(int pid, int code, int signal);
     void (*leave)(void); /* asked by a signal: what its agent does not stop it stops later */
     void (*stop_all)(void);
     unsigned (*live_count)(void);

@@ -28,12 +28,12 @@ static void carry_out(const char *const *wanted, bool whole)
         assignments[answer.n_assignments] = assignment;
     }
     answer.assignments = assignments;
-    struct plan plan;
-    plan_open(&plan);
-    plan_from_assignments(&plan, s->supervisor, &answer, whole);
+    struct assignment_events plan;
+    assignment_events_open(&plan);
+    assignment_events_from_assignments(&plan, s->supervisor, &answer, whole);
     for (guint i = 0; i < plan.events->len; i++)
         step(s, &g_array_index(plan.events, struct supervisor_event, i));
-    plan_close(&plan);
+    assignment_events_close(&plan);
     for (size_t i = 0; i < answer.n_assignments; i++)
         brood__assignment__free_unpacked(assignments[i], NULL);
 }
@@ -102,13 +102,13 @@ START_TEST(a_registration_disowns_what_belongs_elsewhere)
     gone.epoch = 3;
     answer.kill = kill;
     answer.n_kill = 1;
-    struct plan plan;
-    plan_open(&plan);
-    plan_from_registration(&plan, &answer);
+    struct assignment_events plan;
+    assignment_events_open(&plan);
+    assignment_events_from_registration(&plan, &answer);
     ck_assert_uint_eq(plan.events->len, 1);
     step(s, &g_array_index(plan.events, struct supervisor_event, 0));
     expect(s, "forget a; kill a");
-    plan_close(&plan);
+    assignment_events_close(&plan);
 }
 END_TEST
 
@@ -123,13 +123,13 @@ START_TEST(one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile)
     older.epoch = 3;
     answer.conflict = conflict;
     answer.n_conflict = 1;
-    struct plan plan;
-    plan_open(&plan);
-    plan_from_registration(&plan, &answer);
+    struct assignment_events plan;
+    assignment_events_open(&plan);
+    assignment_events_from_registration(&plan, &answer);
     ck_assert_uint_eq(plan.events->len, 1);
     step(s, &g_array_index(plan.events, struct supervisor_event, 0));
     expect(s, "tell a");
-    plan_close(&plan);
+    assignment_events_close(&plan);
     carry_out(WANTED("b"), true), expect(s, "start b 1.1; report b starting");
     carry_out(WANTED("a epoch=9"), true);
     expect(s, "forget a; kill a; forget b; kill b");
@@ -143,11 +143,11 @@ START_TEST(assignments_without_a_name_are_skipped)
     Brood__Assignments answer = BROOD__ASSIGNMENTS__INIT;
     answer.assignments = assignments;
     answer.n_assignments = 1;
-    struct plan plan;
-    plan_open(&plan);
-    plan_from_assignments(&plan, s->supervisor, &answer, true);
+    struct assignment_events plan;
+    assignment_events_open(&plan);
+    assignment_events_from_assignments(&plan, s->supervisor, &answer, true);
     ck_assert_uint_eq(plan.events->len, 0);
-    plan_close(&plan);
+    assignment_events_close(&plan);
 }
 END_TEST
 

@@ -4,11 +4,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static const struct belonging web = {.cgroup = "/sys/fs/cgroup/unified/sub/brood-7",
-                                     .name = "web",
-                                     .epoch = 812,
-                                     .incarnation = 2,
-                                     .fenced = true};
+static const struct process_owner web = {.cgroup = "/sys/fs/cgroup/unified/sub/brood-7",
+                                         .name = "web",
+                                         .epoch = 812,
+                                         .incarnation = 2,
+                                         .fenced = true};
 
 static const struct {
     const char *path;
@@ -30,26 +30,26 @@ static const struct {
 
 START_TEST(a_cgroup_is_that_of_one_start_of_one_child)
 {
-    ck_assert_msg(belonging_has_cgroup(&web, paths[_i].path) == paths[_i].inside, "%s",
+    ck_assert_msg(process_owner_has_cgroup(&web, paths[_i].path) == paths[_i].inside, "%s",
                   paths[_i].path);
-    struct belonging held = web;
+    struct process_owner held = web;
     held.fenced = false;
-    ck_assert(belonging_has_cgroup(&held, "/sub/brood-7/web.812.2"));
+    ck_assert(process_owner_has_cgroup(&held, "/sub/brood-7/web.812.2"));
 }
 END_TEST
 
 START_TEST(its_directory_is_where_the_warden_makes_it)
 {
-    g_autofree char *directory = belonging_cgroup(&web);
+    g_autofree char *directory = process_owner_cgroup(&web);
     ck_assert_str_eq(directory, "/sys/fs/cgroup/unified/sub/brood-7/fenced/web.812.2");
 }
 END_TEST
 
 /* One that has begun a session of its own is known by who has started it. */
-static bool has_a_leader(const struct belonging *weak)
+static bool has_a_leader(const struct process_owner *weak)
 {
     pid_t other = fork();
-    if (other == 0) _exit(setsid() > 0 && belonging_has(weak, getpid()) ? 0 : 1);
+    if (other == 0) _exit(setsid() > 0 && process_owner_has(weak, getpid()) ? 0 : 1);
     int status = 1;
     return other > 0 && waitpid(other, &status, 0) == other && status == 0;
 }
@@ -59,12 +59,12 @@ static bool has_a_leader(const struct belonging *weak)
 static int ask_within_a_session(void)
 {
     if (setsid() < 0) return 1;
-    struct belonging weak = web;
+    struct process_owner weak = web;
     weak.cgroup = NULL;
     weak.pid = getpid();
     pid_t member = fork();
-    if (member == 0) _exit(belonging_has(&weak, getpid()) ? 0 : 1);
-    g_autoptr(GArray) pids = belonging_pids(&weak);
+    if (member == 0) _exit(process_owner_has(&weak, getpid()) ? 0 : 1);
+    g_autoptr(GArray) pids = process_owner_pids(&weak);
     bool found = false;
     for (guint i = 0; i < pids->len; i++)
         found = found || g_array_index(pids, pid_t, i) == getpid();
@@ -75,16 +75,16 @@ static int ask_within_a_session(void)
 
 START_TEST(without_cgroups_it_is_the_session_that_counts)
 {
-    struct belonging weak = web;
+    struct process_owner weak = web;
     weak.cgroup = NULL;
     weak.pid = getpid();
-    ck_assert(belonging_has(&weak, getpid()));
-    ck_assert(!belonging_has(&weak, getppid()));
-    ck_assert(!belonging_has(&weak, 0));
+    ck_assert(process_owner_has(&weak, getpid()));
+    ck_assert(!process_owner_has(&weak, getppid()));
+    ck_assert(!process_owner_has(&weak, 0));
     weak.pid = 0;
-    ck_assert(!belonging_has(&weak, getpid()));
-    ck_assert(!belonging_has(&web, getpid()));
-    ck_assert_ptr_null(belonging_cgroup(&weak));
+    ck_assert(!process_owner_has(&weak, getpid()));
+    ck_assert(!process_owner_has(&web, getpid()));
+    ck_assert_ptr_null(process_owner_cgroup(&weak));
 }
 END_TEST
 

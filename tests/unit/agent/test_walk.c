@@ -21,7 +21,7 @@ struct place {
     uint32_t incarnation;
     uint64_t newest_fence;
     uint64_t newest_epoch; /* that was assigned */
-    uint64_t floor;        /* a new session never tells of what was over before it */
+    uint64_t ended_epoch;  /* a new session never tells of what was over before it */
     bool stopping;
 };
 
@@ -102,7 +102,7 @@ static void wish(struct walk *walk, struct place *place)
     uint64_t epoch = place->newest_epoch;
     if (epoch == 0 || pick(walk, 4) == 0) epoch = ++walk->revision;
     if (epoch > 1 && pick(walk, 10) == 0) epoch -= 1; /* old news */
-    if (epoch <= place->floor) epoch = ++walk->revision;
+    if (epoch <= place->ended_epoch) epoch = ++walk->revision;
     place->newest_epoch = MAX(place->newest_epoch, epoch);
     g_autofree char *words = g_strdup_printf(
         "%s epoch=%" G_GUINT64_FORMAT " restart=%s initial=%u max=%u within=500 stable=%u "
@@ -214,7 +214,7 @@ static void restart_agent(struct walk *walk)
     for (int i = 0; i < NAMES; i++) {
         struct place *place = &walk->places[i];
         const Brood__ChildStatus *status = supervisor_status(walk->s->supervisor, place->name);
-        if (status == NULL || status->ended) place->floor = place->newest_epoch;
+        if (status == NULL || status->ended) place->ended_epoch = place->newest_epoch;
         if (place->state == PROCESS_NONE) continue;
         struct supervisor_event event = about(place, EVENT_ALIVE);
         event.executed = place->state != PROCESS_ASKED;

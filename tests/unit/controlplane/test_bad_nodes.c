@@ -40,7 +40,7 @@ START_TEST(a_node_where_three_fail_that_run_elsewhere_is_set_aside_and_taken_bac
     run_on("c", "n2");
     ck_assert_uint_eq(judge(105000), 0); /* too early to say */
     ck_assert_uint_eq(judge(120000), 1);
-    const struct node *node = state_node(state, "n1");
+    const struct node_record *node = state_node(state, "n1");
     ck_assert_str_eq(state_node_refuses(node, NULL, NULL), "set aside");
     ck_assert_ptr_nonnull(strstr(node->aside_reason, "'a', 'b', 'c'"));
     ck_assert_uint_eq(judge(130000), 0);
@@ -142,7 +142,7 @@ START_TEST(a_child_is_not_placed_first_where_it_failed_lately)
     run_on("web", "n2");
     apply_code(state, report_spent(state, "web"));
     struct scheduler *scheduler = scheduler_new(state);
-    const struct child *child = state_child(state, "web");
+    const struct child_record *child = state_child(state, "web");
     Brood__Placing *placing = scheduler_explain(scheduler, child);
     ck_assert_uint_eq(placing->nodes[0]->penalty, PENALTY_POINTS);
     ck_assert_uint_eq(placing->nodes[2]->penalty, 0);

@@ -63,7 +63,8 @@ void add_child(const char *name, const char *require, const char *prefer)
 static const char *choose(const char *child, char *reason)
 {
     struct scheduler *scheduler = scheduler_new(state);
-    const struct node *node = scheduler_choose(scheduler, state_child(state, child), reason, 256);
+    const struct node_record *node =
+        scheduler_choose(scheduler, state_child(state, child), reason, 256);
     scheduler_free(scheduler);
     return node != NULL ? node->name : NULL;
 }
@@ -76,7 +77,7 @@ START_TEST(children_spread_over_the_nodes)
     add_child("web", NULL, NULL);
     struct scheduler *scheduler = scheduler_new(state);
     for (int i = 0; i < 30; i++) {
-        const struct node *node =
+        const struct node_record *node =
             scheduler_choose(scheduler, state_child(state, "web"), reason, sizeof reason);
         counts[node->name[1] - '1']++;
     }
@@ -151,7 +152,7 @@ static void count_choices(unsigned of, unsigned counts[4], GPtrArray *nodes)
     memset(counts, 0, 4 * sizeof *counts);
     for (unsigned i = 0; i < of; i++) {
         g_autofree char *name = g_strdup_printf("c-%u", i);
-        const struct node *node =
+        const struct node_record *node =
             scheduler_choose(scheduler, state_child(state, name), reason, sizeof reason);
         ck_assert_ptr_nonnull(node);
         counts[node->name[1] - '1']++;

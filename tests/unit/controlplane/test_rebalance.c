@@ -42,14 +42,14 @@ static void run_many(const char *prefix, unsigned count, const char *node)
 /* "web n1 n3; …" */
 static char *planned(size_t limit)
 {
-    struct rebalance_plan *plan = rebalance_plan_new(state, NULL, NULL, limit);
+    struct rebalance_moves *plan = rebalance_moves_new(state, NULL, NULL, limit);
     GString *text = g_string_new(NULL);
     for (guint i = 0; i < plan->moves->len; i++) {
         const Brood__Move *move = g_ptr_array_index(plan->moves, i);
         g_string_append_printf(text, "%s%s %s %s", i > 0 ? "; " : "", move->name, move->from,
                                move->to);
     }
-    rebalance_plan_free(plan);
+    rebalance_moves_free(plan);
     return g_string_free(text, FALSE);
 }
 
@@ -169,14 +169,14 @@ START_TEST(on_a_ring_each_goes_to_the_node_of_its_hash)
         elsewhere += here < scheduler_ring_score(name, state_node(state, "n2")) ||
                      here < scheduler_ring_score(name, state_node(state, "n3"));
     }
-    struct rebalance_plan *plan = rebalance_plan_new(state, NULL, NULL, 1000);
+    struct rebalance_moves *plan = rebalance_moves_new(state, NULL, NULL, 1000);
     ck_assert_uint_eq(plan->moves->len, elsewhere);
     for (guint i = 0; i < plan->moves->len; i++) {
         const Brood__Move *move = g_ptr_array_index(plan->moves, i);
         ck_assert(scheduler_ring_score(move->name, state_node(state, move->to)) >
                   scheduler_ring_score(move->name, state_node(state, "n1")));
     }
-    rebalance_plan_free(plan);
+    rebalance_moves_free(plan);
 }
 END_TEST
 
@@ -198,14 +198,14 @@ START_TEST(a_plan_that_was_cut_short_is_gone_on_with)
     run_as(put_with("c", BROOD__PLACEMENT__STRATEGY__BINPACK), "n1");
     run_as(put_with("d", BROOD__PLACEMENT__STRATEGY__BINPACK), "n2");
     run_as(put_with("e", BROOD__PLACEMENT__STRATEGY__BINPACK), "n2");
-    struct rebalance_plan *first = rebalance_plan_new(state, NULL, NULL, 1);
+    struct rebalance_moves *first = rebalance_moves_new(state, NULL, NULL, 1);
     ck_assert_uint_eq(first->moves->len, 1);
     ck_assert_str_eq(first->after, "d");
-    struct rebalance_plan *second = rebalance_plan_new(state, first->after, NULL, 10);
+    struct rebalance_moves *second = rebalance_moves_new(state, first->after, NULL, 10);
     ck_assert_str_eq(((Brood__Move *)g_ptr_array_index(second->moves, 0))->name, "e");
     ck_assert_ptr_null(second->after);
-    rebalance_plan_free(first);
-    rebalance_plan_free(second);
+    rebalance_moves_free(first);
+    rebalance_moves_free(second);
 }
 END_TEST
 
@@ -238,7 +238,7 @@ static void ck_step(struct rebalance *rebalance, uint64_t now_ms, const char *ex
 static void arrive(const char *name)
 {
     apply_code(state, report(state, name, BROOD__CHILD_STATE__STOPPED, true));
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     g_autofree char *to = g_strdup(child->move_to);
     ck_assert_ptr_nonnull(to);
     apply_code(state, assign(state, name, to));

@@ -24,7 +24,8 @@ static void tear_down(void)
 static const char *choose(char *reason)
 {
     struct scheduler *scheduler = scheduler_new(state);
-    const struct node *node = scheduler_choose(scheduler, state_child(state, "web"), reason, 256);
+    const struct node_record *node =
+        scheduler_choose(scheduler, state_child(state, "web"), reason, 256);
     scheduler_free(scheduler);
     return node != NULL ? node->name : NULL;
 }

@@ -61,7 +61,7 @@ static clock_t time_of_choices(const char *name)
 {
     char reason[256];
     struct scheduler *scheduler = scheduler_new(state);
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     clock_t begun = clock();
     for (int i = 0; i < 100; i++)
         scheduler_choose(scheduler, child, reason, sizeof reason);

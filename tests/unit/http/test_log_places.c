@@ -56,7 +56,7 @@ START_TEST(each_epoch_is_found_where_it_ran)
     run_on("n2");
     uint64_t second = epoch();
     run_on("n1");
-    const struct child *web = state_child(state, "web");
+    const struct child_record *web = state_child(state, "web");
     ck_assert_str_eq(log_place_of(state, web, first), "n1");
     ck_assert_str_eq(log_place_of(state, web, second), "n2");
     ck_assert_str_eq(log_place_of(state, web, 0), "n1");

@@ -5,7 +5,7 @@
 static bool is_whole(Brood__Command *command, const char *field)
 {
     struct fault fault = {.code = FAULT_NONE};
-    if (message_is_whole(&command->base, &fault)) return true;
+    if (message_check(&command->base, &fault)) return true;
     ck_assert_int_eq(fault.code, FAULT_INVALID);
     ck_assert_str_eq(fault.field, field);
     return false;
@@ -52,7 +52,7 @@ START_TEST(a_command_without_a_kind_is_whole)
 {
     Brood__Command command = BROOD__COMMAND__INIT;
     ck_assert(is_whole(&command, ""));
-    ck_assert(message_is_whole(&command.base, NULL));
+    ck_assert(message_check(&command.base, NULL));
 }
 END_TEST
 

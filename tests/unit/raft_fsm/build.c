@@ -100,8 +100,8 @@ Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind)
 Brood__Command *assign(const struct state *state, const char *name, const char *node)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_ASSIGN);
-    const struct child *child = state_child(state, name);
-    const struct node *record = node != NULL ? state_node(state, node) : NULL;
+    const struct child_record *child = state_child(state, name);
+    const struct node_record *record = node != NULL ? state_node(state, node) : NULL;
     Brood__Assign__Item *item = g_new(Brood__Assign__Item, 1);
     brood__assign__item__init(item);
     item->name = g_strdup(name);
@@ -123,8 +123,8 @@ Brood__Command *report(const struct state *state, const char *name, Brood__Child
                        bool ended)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_REPORT);
-    const struct child *child = state_child(state, name);
-    const struct node *node =
+    const struct child_record *child = state_child(state, name);
+    const struct node_record *node =
         child != NULL && child->node != NULL ? state_node(state, child->node) : NULL;
     command->report = g_new(Brood__Report, 1);
     brood__report__init(command->report);
@@ -232,7 +232,7 @@ Brood__Command *put_channel_child(const char *name)
 static Brood__Command *report_again(const struct state *state, const char *name,
                                     Brood__ChildStatus **status)
 {
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     Brood__Command *command = report(
         state, name, child != NULL ? child->reported_state : BROOD__CHILD_STATE__RUNNING, false);
     *status = command->report->report->children[0];
@@ -243,7 +243,7 @@ static Brood__Command *report_again(const struct state *state, const char *name,
 Brood__Command *report_handoff(const struct state *state, const char *name,
                                Brood__HandoffAnswer__Kind kind, const char *text)
 {
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status;
     Brood__Command *command = report_again(state, name, &status);
     status->handoff = g_new(Brood__HandoffAnswer, 1);
@@ -257,7 +257,7 @@ Brood__Command *report_handoff(const struct state *state, const char *name,
 
 Brood__Command *report_delivered(const struct state *state, const char *name)
 {
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status;
     Brood__Command *command = report_again(state, name, &status);
     status->has_handoff_delivered = true;
@@ -270,7 +270,7 @@ struct apply_result apply(struct state *state, Brood__Command *command)
     struct apply_result result;
     state_apply(state, command, &result);
     brood__command__free_unpacked(command, NULL);
-    ck_assert_msg(state_check(state) == NULL, "%s", state_check(state));
+    ck_assert_msg(state_check_invariants(state) == NULL, "%s", state_check_invariants(state));
     return result;
 }
 

@@ -123,7 +123,7 @@ END_TEST
 START_TEST(stop_then_start_gives_a_higher_epoch_and_fence)
 {
     run_child(state, "web", "n1");
-    uint64_t fence = child_fence(state_child(state, "web"));
+    uint64_t fence = child_fencing_token(state_child(state, "web"));
     ck_assert_int_eq(apply_code(state, child_request("web", KIND(STOP), NULL)), FAULT_NONE);
     ck_state("web", STOPPING);
     ck_assert_int_eq(apply_code(state, report(state, "web", BROOD__CHILD_STATE__STOPPED, true)),
@@ -134,7 +134,7 @@ START_TEST(stop_then_start_gives_a_higher_epoch_and_fence)
     ck_assert_int_eq(apply_code(state, assign(state, "web", "n1")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, report(state, "web", BROOD__CHILD_STATE__RUNNING, false)),
                      FAULT_NONE);
-    ck_assert_uint_gt(child_fence(state_child(state, "web")), fence);
+    ck_assert_uint_gt(child_fencing_token(state_child(state, "web")), fence);
 }
 END_TEST
 
@@ -182,7 +182,7 @@ START_TEST(a_stop_that_had_to_kill_is_told_by_itself)
         ck_assert_str_eq(event->type, "killed");
         ck_assert_str_eq(event->reason, "it was killed");
         if (kinds[i] == KIND(STOP)) {
-            const struct child *web = state_child(state, "web");
+            const struct child_record *web = state_child(state, "web");
             ck_assert_str_eq(web->reason, "it was asked to stop, but it was killed");
             ck_assert_int_eq(web->failure, BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT);
         }

@@ -20,7 +20,7 @@ static void tear_down(void)
 #define ck_done(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
 #define ck_state(expected) ck_assert_int_eq((int)web()->state, (int)BROOD__CHILD_STATE__##expected)
 
-static const struct child *web(void)
+static const struct child_record *web(void)
 {
     return state_child(state, "web");
 }

@@ -17,7 +17,7 @@ static void tear_down(void)
 #define KIND(name) BROOD__NODE_CHANGE__KIND__##name
 #define ck_done(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
 
-static const struct child *web(void)
+static const struct child_record *web(void)
 {
     return state_child(state, "web");
 }

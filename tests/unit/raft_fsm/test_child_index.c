@@ -17,7 +17,7 @@ static void quickly(struct state *state, Brood__Command *command)
     brood__command__free_unpacked(command, NULL);
 }
 
-static struct child *child_of(const struct state *state, unsigned number)
+static struct child_record *child_of(const struct state *state, unsigned number)
 {
     char name[32];
     snprintf(name, sizeof name, "c%05u", number);
@@ -40,7 +40,7 @@ struct walk {
     size_t count;
 };
 
-static bool walk_child(const struct child *child, void *data)
+static bool walk_child(const struct child_record *child, void *data)
 {
     struct walk *walk = data;
     if (walk->last != NULL) ck_assert_int_lt(strcmp(walk->last, child->name), 0);
@@ -62,7 +62,7 @@ START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
         unsigned number = (random >> 8) % NAMES;
         /* it fills, is emptied, and fills again */
         bool put = (random >> 28) < (step / 5000 % 2 == 0 ? 12 : 2);
-        struct child *child = child_of(state, number);
+        struct child_record *child = child_of(state, number);
         if (put) child_index_put(index, child_ref(child));
         else child_index_remove(index, child->name);
         count += (size_t)put - (size_t)there[number];
@@ -94,7 +94,7 @@ START_TEST(a_copy_keeps_what_the_original_gives_up)
         child_index_put(index, child_of(state, i));
     struct child_index *copy = child_index_copy(index);
     for (unsigned i = 0; i < 300; i += 2) {
-        struct child *child = child_of(state, i);
+        struct child_record *child = child_of(state, i);
         child_index_remove(index, child->name);
         child_unref(child);
     }
@@ -154,7 +154,7 @@ START_TEST(a_snapshot_written_elsewhere_is_the_state_as_it_was)
         ck_assert_uint_eq(writing.bytes->len, expected->len);
         ck_assert_mem_eq(writing.bytes->data, expected->data, expected->len);
         g_byte_array_unref(writing.bytes);
-        ck_assert_ptr_null(state_check(state));
+        ck_assert_ptr_null(state_check_invariants(state));
     }
     state_free(state);
 }

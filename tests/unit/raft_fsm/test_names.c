@@ -140,7 +140,7 @@ END_TEST
 START_TEST(a_node_that_is_set_aside_takes_nothing_until_it_is_taken_back_or_looked_at)
 {
     spend("web", "n1", 10000);
-    const struct node *node = state_node(state, "n1");
+    const struct node_record *node = state_node(state, "n1");
     ck_assert_ptr_null(state_node_refuses(node, NULL, NULL));
     Brood__Command *command = node_change("n1", BROOD__NODE_CHANGE__KIND__SET_ASIDE);
     command->node_change->reason = g_strdup("three fail there");

@@ -12,10 +12,10 @@ static Brood__Command *random_conflict(GRand *random, const struct state *state,
 {
     Brood__Command *command = report_handoff(
         state, name, (Brood__HandoffAnswer__Kind)g_rand_int_range(random, 0, 4), "\"old\"");
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status = command->report->report->children[0];
     if (child == NULL || child->overlap_count == 0) return command;
-    const struct node *node = state_node(state, child->overlaps[0].node);
+    const struct node_record *node = state_node(state, child->overlaps[0].node);
     g_free(command->report->node);
     command->report->node = g_strdup(child->overlaps[0].node);
     command->report->report->session = node != NULL ? node->session : 0;
@@ -142,7 +142,7 @@ static Brood__Command *random_name_command(GRand *random, const struct state *st
 /* An older epoch of the child lives on the node that registers, where that may be so. */
 static void add_live(Brood__Command *command, const struct state *state, const char *name)
 {
-    const struct child *child = state_child(state, name);
+    const struct child_record *child = state_child(state, name);
     Brood__AgentRegistration *registration = command->register_node->registration;
     if (child == NULL) return;
     registration->n_children = 1;
@@ -216,12 +216,12 @@ START_TEST(random_commands_keep_every_promise_of_the_state)
         brood__command__free_unpacked(command, NULL);
         apply_packed(first, packed, size);
         apply_packed(second, packed, size);
-        const char *fault = state_check(first);
+        const char *fault = state_check_invariants(first);
         ck_assert_msg(fault == NULL, "seed %u, step %d: %s", seed, step, fault);
         for (int i = 0; i < 12; i++) { /* an epoch of a name never falls */
             char name[8];
             g_snprintf(name, sizeof name, "c%d", i);
-            const struct child *child = state_child(first, name);
+            const struct child_record *child = state_child(first, name);
             if (child == NULL || child->epoch == 0) continue;
             ck_assert_msg(child->epoch >= epochs[i], "seed %u, step %d: an epoch fell", seed, step);
             epochs[i] = child->epoch;

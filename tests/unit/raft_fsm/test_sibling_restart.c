@@ -80,7 +80,7 @@ START_TEST(an_update_of_what_waits_for_its_turn_leaves_it_its_reason)
     Brood__Command *command = put_child("b", "/bin/false");
     command->put_child->spec->supervisor = g_strdup("all");
     done(command);
-    const struct child *child = state_child(state, "b");
+    const struct child_record *child = state_child(state, "b");
     ck_assert_int_eq((int)child->turn, TURN_WAITS);
     ck_assert_uint_eq(child->generation, 2);
     ck_assert(g_str_has_prefix(child->reason, "waits for its turn to start: "));

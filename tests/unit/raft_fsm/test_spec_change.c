@@ -132,7 +132,7 @@ START_TEST(what_a_plan_says_of_a_process_is_what_happens)
     bool had_ended = state_child(state, "web")->ended_at_ms != 0;
     bool was_leaving = state_child(state, "web")->want_down;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    const struct child *web = state_child(state, "web");
+    const struct child_record *web = state_child(state, "web");
     bool begins = (had_ended && web->ended_at_ms == 0) || (web->want_down && !was_leaving);
     ck_assert_int_eq(planned, begins);
     ck_assert_int_eq(planned, expected[situation][change]);
@@ -177,7 +177,7 @@ START_TEST(those_that_keep_apart_from_now_on_go_apart_as_far_as_there_is_room)
     ck_assert_ptr_nonnull(strstr(second->reason, "no other node fits, and it stays"));
     apply_result_clear(&result);
     ck_assert(state_child(state, "web-0")->want_down);
-    const struct child *stays = state_child(state, "web-1");
+    const struct child_record *stays = state_child(state, "web-1");
     ck_assert(!stays->want_down);
     ck_assert_ptr_nonnull(strstr(stays->reason, "'brood move web-1' moves it"));
     /* It says so only as long as it is true. */
@@ -196,7 +196,7 @@ START_TEST(a_node_that_gets_other_labels_stops_nobody_and_its_children_say_so)
     run_on("web", "n1");
     ck_assert_str_eq(state_child(state, "web")->reason, "");
     add_node("n1", "c");
-    const struct child *web = state_child(state, "web");
+    const struct child_record *web = state_child(state, "web");
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__RUNNING);
     ck_assert_str_eq(web->reason, "its placement forbids 'n1': constraint not met 'zone == a'; "
                                   "'brood move web' moves it");
@@ -233,7 +233,7 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
     ck_assert_int_eq(step->moves, changes[_i].moves);
     ck_assert_int_eq(step->restarts, changes[_i].moves);
     apply_result_clear(&result);
-    const struct child *web = state_child(state, "web");
+    const struct child_record *web = state_child(state, "web");
     ck_assert_int_eq(web->want_down, changes[_i].moves);
     if (!changes[_i].moves) ck_assert_ptr_nonnull(strstr(web->reason, "'brood move web' moves it"));
 }
@@ -312,7 +312,7 @@ START_TEST(what_another_program_did_is_forgotten_and_another_word_forgets_nothin
     ck_assert_int_eq((int)state_child(state, "web")->state, BROOD__CHILD_STATE__BACKOFF);
     ck_assert_str_eq(state_child(state, "web")->avoid_node, "n1");
     ck_assert_int_eq(apply_code(state, change_by(COMMAND)), FAULT_NONE);
-    const struct child *web = state_child(state, "web");
+    const struct child_record *web = state_child(state, "web");
     ck_assert_uint_eq(penalty(), 0);
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__PENDING);
     ck_assert_ptr_null(web->avoid_node);

@@ -33,7 +33,7 @@ static Brood__Command *cannot_start(const char *name, Brood__ChildStatus__Failur
     return command;
 }
 
-static const struct child *fail_on(const char *node, Brood__ChildStatus__Failure failure)
+static const struct child_record *fail_on(const char *node, Brood__ChildStatus__Failure failure)
 {
     ck_assert_int_eq(apply_code(state, assign(state, "web", node)), FAULT_NONE);
     ck_assert_str_eq(state_child(state, "web")->node, node);
@@ -47,7 +47,7 @@ START_TEST(a_command_that_does_not_exist_is_tried_on_three_nodes_and_no_more)
 {
     add_nodes(5);
     ck_assert_int_eq(apply_code(state, put_child("web", "/x")), FAULT_NONE);
-    const struct child *web = fail_on("n2", BAD_COMMAND);
+    const struct child_record *web = fail_on("n2", BAD_COMMAND);
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__PENDING);
     ck_assert_str_eq(web->reason, "command '/x' does not exist");
     ck_assert(child_has_tried(web, "n2") && !child_has_tried(web, "n1"));
@@ -67,7 +67,7 @@ START_TEST(where_there_is_no_other_node_it_has_failed_at_once)
     ck_assert_int_eq(apply_code(state, put_child("web", "/x")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__DRAIN)),
                      FAULT_NONE);
-    const struct child *web = fail_on("n1", BROOD__CHILD_STATUS__FAILURE__BAD_USER);
+    const struct child_record *web = fail_on("n1", BROOD__CHILD_STATUS__FAILURE__BAD_USER);
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__FAILED);
     ck_assert_str_eq(web->reason, "command '/x' does not exist; 'brood restart web' tries again");
 }
@@ -142,7 +142,7 @@ START_TEST(what_has_run_by_its_spec_waits_for_what_is_missing)
     uint64_t before_ms = 0;
     for (int turn = 0; turn < 3; turn++) {
         ck_assert_int_eq((int)fail_on("n1", BAD_COMMAND)->state, BROOD__CHILD_STATE__PENDING);
-        const struct child *web = fail_on("n2", BAD_COMMAND);
+        const struct child_record *web = fail_on("n2", BAD_COMMAND);
         ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__BACKOFF);
         ck_assert_uint_eq(web->ended_at_ms, 0);
         ck_assert_uint_gt(web->not_before_ms, before_ms);
@@ -174,7 +174,7 @@ START_TEST(a_snapshot_keeps_what_was_tried_and_what_limits_are_in_force)
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
-    const struct child *web = state_child(state, "web"), *db = state_child(state, "db");
+    const struct child_record *web = state_child(state, "web"), *db = state_child(state, "db");
     ck_assert(child_has_tried(web, "n1") && child_has_tried(web, "n2"));
     ck_assert_str_eq(db->limits_in_force[0], "memory:cgroup1");
     ck_assert_ptr_null(db->tried_nodes);

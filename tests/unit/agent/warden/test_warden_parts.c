@@ -15,51 +15,52 @@
 
 START_TEST(the_margins_are_those_of_the_design)
 {
-    struct fence fence = {0};
-    ck_assert_int_eq(fence_move(&fence, 1000, 11000, 10000), FENCE_MOVED);
-    ck_assert_uint_eq(fence_kill_ms(&fence), 10000);
-    ck_assert_uint_eq(fence_guard_ms(&fence), 10500);
-    ck_assert_uint_eq(fence_stop_ms(&fence, 0), 10000);
-    ck_assert_uint_eq(fence_stop_ms(&fence, 1000), 9000);
-    ck_assert_uint_eq(fence_stop_ms(&fence, 5000), 7500); /* a quarter of the lease at most */
-    ck_assert_uint_eq(fence_stop_ms(&fence, -1), 7500);
-    ck_assert(fence_allows(&fence, 7499, -1));
-    ck_assert(!fence_allows(&fence, 7500, -1));
-    ck_assert(fence_allows(&fence, 9999, 0));
-    ck_assert(!fence_allows(&fence, 10000, 0));
+    struct lease_clock fence = {0};
+    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 11000, 10000), LEASE_CLOCK_EXTENDED);
+    ck_assert_uint_eq(lease_clock_kill_ms(&fence), 10000);
+    ck_assert_uint_eq(lease_clock_guard_ms(&fence), 10500);
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, 0), 10000);
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, 1000), 9000);
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, 5000), 7500); /* a quarter of the lease at most */
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, -1), 7500);
+    ck_assert(lease_clock_allows(&fence, 7499, -1));
+    ck_assert(!lease_clock_allows(&fence, 7500, -1));
+    ck_assert(lease_clock_allows(&fence, 9999, 0));
+    ck_assert(!lease_clock_allows(&fence, 10000, 0));
 }
 END_TEST
 
 START_TEST(without_a_lease_nothing_is_allowed)
 {
-    struct fence fence = {.lease_ms = 10000};
-    ck_assert(!fence_allows(&fence, 0, 0));
-    ck_assert(!fence_allows(&fence, 1, -1));
-    ck_assert_uint_eq(fence_kill_ms(&fence), 0);
+    struct lease_clock fence = {.lease_ms = 10000};
+    ck_assert(!lease_clock_allows(&fence, 0, 0));
+    ck_assert(!lease_clock_allows(&fence, 1, -1));
+    ck_assert_uint_eq(lease_clock_kill_ms(&fence), 0);
 }
 END_TEST
 
 START_TEST(a_lease_moves_forwards_only)
 {
-    struct fence fence = {0};
-    ck_assert_int_eq(fence_move(&fence, 1000, 9000, 10000), FENCE_MOVED);
-    ck_assert_int_eq(fence_move(&fence, 1001, 8999, 10000), FENCE_SAME);
-    ck_assert_int_eq(fence_move(&fence, 1001, 9000, 5000), FENCE_SAME);
+    struct lease_clock fence = {0};
+    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 9000, 10000), LEASE_CLOCK_EXTENDED);
+    ck_assert_int_eq(lease_clock_extend(&fence, 1001, 8999, 10000), LEASE_CLOCK_SAME);
+    ck_assert_int_eq(lease_clock_extend(&fence, 1001, 9000, 5000), LEASE_CLOCK_SAME);
     ck_assert_uint_eq(fence.end_ms, 9000);
     ck_assert_uint_eq(fence.lease_ms, 10000);
-    ck_assert_int_eq(fence_move(&fence, 1002, 9001, 10000), FENCE_MOVED);
-    ck_assert_int_eq(fence_move(&fence, 1003, 0, 10000), FENCE_SAME);
+    ck_assert_int_eq(lease_clock_extend(&fence, 1002, 9001, 10000), LEASE_CLOCK_EXTENDED);
+    ck_assert_int_eq(lease_clock_extend(&fence, 1003, 0, 10000), LEASE_CLOCK_SAME);
     ck_assert_uint_eq(fence.end_ms, 9001);
 }
 END_TEST
 
 START_TEST(a_lease_cannot_end_later_than_its_length_from_now)
 {
-    struct fence fence = {0};
-    ck_assert_int_eq(fence_move(&fence, 1000, UINT64_MAX, 10000), FENCE_SHORTENED);
+    struct lease_clock fence = {0};
+    ck_assert_int_eq(lease_clock_extend(&fence, 1000, UINT64_MAX, 10000), LEASE_CLOCK_SHORTENED);
     ck_assert_uint_eq(fence.end_ms, 11000);
-    ck_assert_int_eq(fence_move(&fence, 1000, 12000, 0), FENCE_REFUSED);
-    ck_assert_int_eq(fence_move(&fence, 1000, 12000, FENCE_LEASE_MAX_MS + 1), FENCE_REFUSED);
+    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 12000, 0), LEASE_CLOCK_REFUSED);
+    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 12000, LEASE_CLOCK_MAX_MS + 1),
+                     LEASE_CLOCK_REFUSED);
     ck_assert_uint_eq(fence.end_ms, 11000);
 }
 END_TEST
@@ -127,14 +128,14 @@ START_TEST(no_bytes_make_the_check_read_beyond_them)
 }
 END_TEST
 
-static struct child *evicted;
+static struct process *evicted;
 
-static void note_eviction(struct child *child)
+static void note_eviction(struct process *process)
 {
-    evicted = child;
+    evicted = process;
 }
 
-static struct child *add(const char *name, uint64_t epoch)
+static struct process *add(const char *name, uint64_t epoch)
 {
     struct warden_identity identity = {.epoch = epoch, .incarnation = 1};
     snprintf(identity.name, sizeof identity.name, "%s", name);
@@ -143,7 +144,7 @@ static struct child *add(const char *name, uint64_t epoch)
 
 START_TEST(a_child_is_found_by_name_identity_pid_and_slot)
 {
-    struct child *web = add("web", 7), *db = add("db", 8);
+    struct process *web = add("web", 7), *db = add("db", 8);
     table_set_pid(web, 100);
     table_set_pid(db, 100 + 4096); /* the same chain */
     ck_assert_ptr_eq(table_find_name("web"), web);
@@ -175,11 +176,11 @@ START_TEST(a_full_table_gives_the_place_of_the_oldest_end)
     for (unsigned i = 0; i < LIMIT_NODE_CHILDREN; i++) {
         snprintf(name, sizeof name, "c%u", i);
         ck_assert_ptr_nonnull(add(name, 1));
-        table_find_name(name)->state = CHILD_RUNNING;
+        table_find_name(name)->state = PROCESS_RUNNING;
     }
     ck_assert_ptr_null(add("more", 1));
-    struct child *late = table_find_name("c17"), *early = table_find_name("c3000");
-    late->state = early->state = CHILD_ENDED;
+    struct process *late = table_find_name("c17"), *early = table_find_name("c3000");
+    late->state = early->state = PROCESS_ENDED;
     late->ended_ms = 20;
     early->ended_ms = 10;
     ck_assert_ptr_nonnull(add("more", 1));

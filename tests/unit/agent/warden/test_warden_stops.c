@@ -22,27 +22,27 @@ bool cgroup_is_weak(void)
     return true;
 }
 
-void members_signal(const struct child *child, int number, uint64_t before_ms)
+void members_signal(const struct process *process, int number, uint64_t before_ms)
 {
-    (void)child, (void)number, (void)before_ms;
+    (void)process, (void)number, (void)before_ms;
     looks++;
 }
 
-unsigned members_name(const struct child *child, char *text, size_t size)
+unsigned members_name(const struct process *process, char *text, size_t size)
 {
-    (void)child, (void)text, (void)size;
+    (void)process, (void)text, (void)size;
     looks++;
     return 0;
 }
 
-void child_kill(struct child *child)
+void process_kill(struct process *process)
 {
-    child->kill_sent = true;
+    process->kill_sent = true;
 }
 
-void child_complain(struct child *child)
+void process_complain(struct process *process)
 {
-    (void)child;
+    (void)process;
 }
 
 void guardian_set_deadline(uint64_t deadline_ms)
@@ -65,15 +65,15 @@ void loop_wake_at(uint64_t time_ms)
 }
 
 /* Its main process has ended, and has left `pid`, which leads the group. */
-static struct child *add_left(pid_t pid)
+static struct process *add_left(pid_t pid)
 {
-    struct child *child = table_add(&(struct warden_identity){.name = "web"}, NULL);
-    child->state = CHILD_EXITED;
-    child->pid = pid;
-    child->fence = true;
-    child->shutdown_ms = -1;
-    child->stop_signal = SIGTERM;
-    return child;
+    struct process *process = table_add(&(struct warden_identity){.name = "web"}, NULL);
+    process->state = PROCESS_EXITED;
+    process->pid = pid;
+    process->fence = true;
+    process->shutdown_ms = -1;
+    process->stop_signal = SIGTERM;
+    return process;
 }
 
 static pid_t start_sleeper(void)
@@ -95,40 +95,40 @@ static void lease_until(uint64_t end_ms)
 START_TEST(who_is_fenced_is_asked_without_a_look_at_all_processes)
 {
     pid_t pid = start_sleeper();
-    struct child *child = add_left(pid);
+    struct process *process = add_left(pid);
     int status;
     lease_until(loop_now_ms() + LEASE_MS / 5); /* it is asked to end a third before that */
-    stop_heed_tick(loop_now_ms());
-    ck_assert(child->fenced);
+    stop_on_tick(loop_now_ms());
+    ck_assert(process->fenced);
     ck_assert_int_eq(waitpid(pid, &status, 0), pid);
     ck_assert_int_eq(WTERMSIG(status), SIGTERM);
-    stop_rest(child);
+    stop_rest(process);
     ck_assert_uint_eq(looks, 0);
 }
 END_TEST
 
 START_TEST(with_time_left_only_those_are_asked_that_it_has_started)
 {
-    struct child *child = add_left(start_sleeper());
+    struct process *process = add_left(start_sleeper());
     lease_until(loop_now_ms() + LEASE_MS);
-    stop_rest(child);
+    stop_rest(process);
     ck_assert_uint_gt(looks, 0);
-    kill(child->pid, SIGKILL);
+    kill(process->pid, SIGKILL);
 }
 END_TEST
 
 START_TEST(a_leave_ends_also_a_stop_that_may_take_for_ever)
 {
-    struct child *child = add_left(start_sleeper());
+    struct process *process = add_left(start_sleeper());
     struct warden_stop stop = {.identity = {.name = "web"}, .signal = SIGTERM, .kill_after_ms = -1};
     stop_child(&stop);
-    ck_assert_uint_eq(child->kill_ms, NEVER_MS);
+    ck_assert_uint_eq(process->kill_ms, NEVER_MS);
     stop_all();
-    uint64_t kill_ms = child->kill_ms;
+    uint64_t kill_ms = process->kill_ms;
     ck_assert_uint_lt(kill_ms, loop_now_ms() + 3600000);
     stop_all(); /* which is said again and again */
-    ck_assert_uint_eq(child->kill_ms, kill_ms);
-    kill(child->pid, SIGKILL);
+    ck_assert_uint_eq(process->kill_ms, kill_ms);
+    kill(process->pid, SIGKILL);
 }
 END_TEST
 
