@@ -2,6 +2,7 @@
 #include "agent/decide/assignment_events.h"
 #include "agent/log.h"
 #include "agent/stop_signal.h"
+#include "base/clock.h"
 #include "client/endpoints.h"
 #include <errno.h>
 #include <fcntl.h>

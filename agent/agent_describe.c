@@ -1,5 +1,6 @@
 /* agent_describe.c — what an agent says of itself when it registers. */
 #include "agent/agent_internal.h"
+#include "base/clock.h"
 #include <string.h>
 
 struct described {

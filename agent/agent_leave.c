@@ -1,5 +1,6 @@
 #include "agent/agent_internal.h"
 #include "agent/log.h"
+#include "base/clock.h"
 
 #define SLACK_MS 1000 /* for the kills at the end of what the children may take */
 #define REPORT_MS 3000

@@ -1,6 +1,7 @@
 #include "agent/agent_internal.h"
 #include "agent/log.h"
 #include "agent/refused_limit.h"
+#include "base/clock.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

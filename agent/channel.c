@@ -1,5 +1,6 @@
 #include "agent/channel.h"
 #include "agent/log.h"
+#include "base/clock.h"
 #include "base/deadline.h"
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,6 @@
 #include "agent/agent_internal.h"
 #include "agent/log.h"
+#include "base/clock.h"
 #include "model/json.h"
 #include <inttypes.h>
 #include <string.h>

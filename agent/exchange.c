@@ -1,4 +1,5 @@
 #include "agent/exchange.h"
+#include "base/clock.h"
 #include "model/json.h"
 
 #define CONNECT_TIMEOUT_MS 2000

@@ -1,5 +1,5 @@
 #include "agent/log.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "model/json.h"
 #include <errno.h>
 #include <fcntl.h>

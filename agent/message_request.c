@@ -1,5 +1,5 @@
 #include "agent/message_request.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "model/json.h"
 #include "model/spec.h"
 #include <errno.h>

@@ -1,5 +1,6 @@
 #include "agent/record_file.h"
 #include "agent/store.h"
+#include "base/compare.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stddef.h>
@@ -111,16 +112,10 @@ static bool read_record(const char *text, size_t size, size_t *at, const char **
     return true;
 }
 
-static gint compare_names(gconstpointer a, gconstpointer b, gpointer data)
-{
-    (void)data;
-    return strcmp(a, b);
-}
-
 /* name → struct found, both in `text` but for the struct; `*end`: up to where it can be read. */
 static GTree *index_records(const char *text, size_t size, size_t *end)
 {
-    GTree *index = g_tree_new_full(compare_names, NULL, NULL, g_free);
+    GTree *index = g_tree_new_full(compare_keys, NULL, NULL, g_free);
     const char *name;
     struct found found;
     *end = 0;

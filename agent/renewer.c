@@ -5,6 +5,7 @@
 #include "agent/stuck.h"
 #include "agent/waits.h"
 #include "agent/warden_link.h"
+#include "base/clock.h"
 
 #define TOLD_MS 1000 /* what takes longer is worth a word */
 

@@ -1,5 +1,6 @@
 #include "agent/log.h"
 #include "agent/session_internal.h"
+#include "base/clock.h"
 #include <inttypes.h>
 #include <malloc.h>
 

@@ -1,5 +1,5 @@
 #include "agent/waits.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include <glib.h>
 
 #define WAITS_MAX 64

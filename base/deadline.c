@@ -1,25 +1,8 @@
 #include "base/deadline.h"
-#include <time.h>
+#include "base/clock.h"
 
 #define STEP_MS 1000
 #define LATE_MS 100
-
-static uint64_t read_clock(clockid_t clock)
-{
-    struct timespec now;
-    clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-uint64_t clock_boot_ms(void)
-{
-    return read_clock(CLOCK_BOOTTIME);
-}
-
-uint64_t clock_wall_ms(void)
-{
-    return read_clock(CLOCK_REALTIME);
-}
 
 uint64_t deadline_grace_ms(const uv_loop_t *loop, uint64_t end_ms, uint64_t limit_ms)
 {

@@ -1,14 +1,10 @@
-/* deadline.h — the clocks, and a timer that counts CLOCK_BOOTTIME. Loop thread only.
+/* deadline.h — a timer that counts CLOCK_BOOTTIME. Loop thread only.
  * libuv's timers stand still while the machine sleeps; this one looks at least once a second. */
 #ifndef BROOD_BASE_DEADLINE_H
 #define BROOD_BASE_DEADLINE_H
 
 #include <stdint.h>
 #include <uv.h>
-
-uint64_t clock_boot_ms(void);
-/* Since 1970. */
-uint64_t clock_wall_ms(void);
 
 /* The limit of something outside is over, which was to be at `end_ms` (of uv_now): how long it is
  * waited for still. What came in time may not have been read yet. Who looks late was halted or

@@ -2,7 +2,11 @@
 noinst_LIBRARIES += base/libbase.a
 base_libbase_a_SOURCES = \
 	base/address.c base/address.h \
+	base/clock.h \
+	base/compare.h \
 	base/deadline.c base/deadline.h \
 	base/fail_errno.c base/fail_errno.h \
+	base/hash.h \
+	base/message.c base/message.h \
 	base/new_file.c base/new_file.h
 BASE_LIBS = base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

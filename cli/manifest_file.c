@@ -1,4 +1,5 @@
 #include "cli/manifest_file.h"
+#include "base/compare.h"
 #include "cli/yaml.h"
 #include "model/json.h"
 #include "model/limits.h"
@@ -180,11 +181,6 @@ static bool add_file(cJSON *manifests, GHashTable *files, const char *path, GErr
     return false;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GError **error)
 {
     if (strcmp(path, "-") == 0 || !g_file_test(path, G_FILE_TEST_IS_DIR))
@@ -196,7 +192,7 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
         if (name[0] != '.' && has_suffix(name, all_suffixes))
             g_ptr_array_add(names, g_build_filename(path, name, NULL));
     if (names->len == 0) return refuse(error, "%s holds no .json, .yaml or .yml file", path);
-    g_ptr_array_sort(names, compare_names);
+    g_ptr_array_sort(names, compare_strings);
     for (guint i = 0; i < names->len; i++)
         if (!add_file(manifests, files, g_ptr_array_index(names, i), error)) return false;
     return true;

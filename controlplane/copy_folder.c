@@ -1,4 +1,5 @@
 #include "controlplane/copy_folder.h"
+#include "base/compare.h"
 #include "base/fail_errno.h"
 #include "base/new_file.h"
 #include "controlplane/decide/disk_reserve.h"
@@ -30,11 +31,6 @@ static uint64_t time_of(const char *name)
     return at == NULL ? 0 : (uint64_t)g_date_time_to_unix(at) * 1000;
 }
 
-static gint compare_names(gconstpointer a, gconstpointer b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 /* The names of the copies, oldest first; NULL: it cannot be read. */
 static GPtrArray *list(const char *folder, GError **error)
 {
@@ -44,7 +40,7 @@ static GPtrArray *list(const char *folder, GError **error)
     const char *name;
     while ((name = g_dir_read_name(directory)) != NULL)
         if (time_of(name) != 0) g_ptr_array_add(names, g_strdup(name));
-    g_ptr_array_sort(names, compare_names);
+    g_ptr_array_sort(names, compare_strings);
     return names;
 }
 

@@ -1,4 +1,5 @@
 #include "controlplane/leader_loop.h"
+#include "base/clock.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/era_watch.h"
 #include "controlplane/decide/name_leases.h"
@@ -133,7 +134,7 @@ static bool grant_at_election(const struct node_record *node, void *data)
     if (node->state == BROOD__NODE_STATE__NODE_READY ||
         node->state == BROOD__NODE_STATE__NODE_SILENT) {
         leases_grant(operations_leases(loop->operations), node->name, node->session,
-                     operations_now_ms());
+                     clock_boot_ms());
     }
     return true;
 }
@@ -193,7 +194,7 @@ static void on_event(void *data, const struct event *event)
     } else if (node->session == event->index) {
         /* A registration is a sign of life, and it was answered after it was committed: it counts
          * as a grant. */
-        leases_grant(leases, node->name, node->session, operations_now_ms());
+        leases_grant(leases, node->name, node->session, clock_boot_ms());
     }
     operations_write_unlock(loop->operations);
 }
@@ -290,12 +291,12 @@ static void look_at_the_rest(struct leader_loop *loop, const struct state *state
 {
     if (loop->names_in_flight == 0) {
         GPtrArray *commands = g_ptr_array_new();
-        name_leases_look(loop->names, state, operations_now_ms(), commands);
+        name_leases_look(loop->names, state, clock_boot_ms(), commands);
         propose_all(loop, commands, &loop->names_in_flight);
     }
     if (loop->moves_in_flight == 0 && reconciler_held_until_ms(loop->reconciler) == 0) {
         GPtrArray *commands = g_ptr_array_new();
-        rebalance_look(loop->rebalance, state, operations_now_ms(), commands);
+        rebalance_look(loop->rebalance, state, clock_boot_ms(), commands);
         propose_all(loop, commands, &loop->moves_in_flight);
     }
 }
@@ -312,15 +313,15 @@ static void on_look(uv_timer_t *timer)
     }
     membership_loop_look(loop->membership, operations_node(loop->operations));
     operations_write_lock(loop->operations);
-    leases_tick(operations_leases(loop->operations), operations_now_ms());
+    leases_tick(operations_leases(loop->operations), clock_boot_ms());
     operations_write_unlock(loop->operations);
-    bool settled = era_watch_look(&loop->era, state, operations_now_ms());
+    bool settled = era_watch_look(&loop->era, state, clock_boot_ms());
     if (loop->nodes_in_flight == 0) {
         if (settled) settle_era(loop);
         GPtrArray *commands = g_ptr_array_new();
         operations_write_lock(loop->operations);
         reconciler_watch_nodes(loop->reconciler, state, operations_leases(loop->operations),
-                               operations_now_ms(), commands);
+                               clock_boot_ms(), commands);
         operations_write_unlock(loop->operations);
         bad_nodes_judge(state, operations_leases(loop->operations), wall_ms(), commands);
         tell_hold(loop, reconciler_held_until_ms(loop->reconciler));

@@ -1,5 +1,6 @@
 /* operations.c — the queue, the locks and the status: what any thread may call; opening and
  * closing. */
+#include "base/clock.h"
 #include "controlplane/operations_internal.h"
 #include "model/limits.h"
 #include <string.h>
@@ -10,13 +11,6 @@
 #define DAY_S (24 * 60 * 60)
 
 G_DEFINE_QUARK(brood - server - error, server_error)
-
-uint64_t operations_now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 static uint64_t wall_ms(void)
 {
@@ -49,7 +43,7 @@ static void push(struct operations *operations, struct operation *operation)
 {
     bool wake;
     operation->next = NULL;
-    operation->queued_ms = operations_now_ms();
+    operation->queued_ms = clock_boot_ms();
     pthread_mutex_lock(&operations->queue_mutex);
     wake = operations->queue_head == NULL;
     *operations->queue_tail = operation;
@@ -172,7 +166,7 @@ void operations_status(struct operations *operations, struct server_status *stat
     } else if (contact == 0) {
         status->last_contact_ms = UINT64_MAX;
     } else {
-        uint64_t now = operations_now_ms();
+        uint64_t now = clock_boot_ms();
         status->last_contact_ms = now > contact ? now - contact : 0;
     }
 }
@@ -189,7 +183,7 @@ size_t operations_peers(struct operations *operations, struct server_peer *peers
 int64_t operations_lease_remaining_ms(struct operations *operations, const char *node,
                                       uint64_t session)
 {
-    uint64_t end = leases_end_ms(operations->leases, node, session), now = operations_now_ms();
+    uint64_t end = leases_end_ms(operations->leases, node, session), now = clock_boot_ms();
     if (end == 0) return -1;
     return end > now ? (int64_t)(end - now) : 0;
 }
@@ -207,7 +201,7 @@ bool operations_may_have_heard(struct operations *operations, const struct node_
                  node->state == BROOD__NODE_STATE__NODE_SILENT;
     if (alive && leases_end_ms(operations->leases, node->name, node->session) == 0) return true;
     return leases_may_have_heard(operations->leases, node->name, node->session, within_ms,
-                                 operations_now_ms());
+                                 clock_boot_ms());
 }
 
 void operations_subscribe(struct operations *operations, void (*changed)(void *data), void *data)

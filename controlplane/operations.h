@@ -138,7 +138,4 @@ bool operations_may_have_heard(struct operations *operations, const struct node_
  * leadership or the failure changed. Subscribers are added before the loop runs, at most 16. */
 void operations_subscribe(struct operations *operations, void (*changed)(void *data), void *data);
 
-/* CLOCK_BOOTTIME in milliseconds: the one clock of leases. Any thread. */
-uint64_t operations_now_ms(void);
-
 #endif

@@ -1,5 +1,6 @@
 /* operations_pump.c — in each turn of the loop: takes what is queued, and gives Raft one batch, or
  * one barrier. Loop thread. */
+#include "base/clock.h"
 #include "controlplane/operations_internal.h"
 #include "model/limits.h"
 
@@ -128,7 +129,7 @@ static void on_gap(uv_timer_t *timer)
 
 static void barrier(struct operations *operations)
 {
-    uint64_t now = operations_now_ms();
+    uint64_t now = clock_boot_ms();
     if (!barrier_is_due(operations, now)) {
         if (uv_is_active((uv_handle_t *)&operations->gap)) return;
         uv_timer_start(&operations->gap, on_gap,
@@ -223,7 +224,7 @@ static void give_up_old(GQueue *queue, uint64_t now)
 static void on_tick(uv_timer_t *timer)
 {
     struct operations *operations = timer->data;
-    uint64_t now = operations_now_ms();
+    uint64_t now = clock_boot_ms();
     give_up_old(&operations->proposals, now);
     give_up_old(&operations->readers, now);
     give_up_old(&operations->batch_readers, now);

@@ -1,5 +1,6 @@
 /* operations_raft.c — what Raft says: answers to those who wait, and what other threads are shown
  * of it. Loop thread. */
+#include "base/clock.h"
 #include "controlplane/operations_internal.h"
 #include "controlplane/peers/peer_stream.h"
 #include <string.h>
@@ -18,7 +19,7 @@ static void answer_renewal(struct operations *operations, struct operation *oper
     struct cluster_settings settings = state_settings(state);
     operations_write_lock(operations);
     leases_configure(operations->leases, settings.lease_ms, settings.kill_budget_ms);
-    bool renewed = leases_renew(operations->leases, node->name, node->session, operations_now_ms());
+    bool renewed = leases_renew(operations->leases, node->name, node->session, clock_boot_ms());
     leases_note_trouble(operations->leases, node->name, node->session, &operation->trouble);
     operations_write_unlock(operations);
     if (!renewed) {
@@ -155,7 +156,7 @@ void operations_publish(struct operations *operations)
                   sizeof status.credentials_fault);
         find_leader_http(operations, &status);
         uint64_t since = raft_node_last_contact_ms(node);
-        if (since != UINT64_MAX) contact = operations_now_ms() - since;
+        if (since != UINT64_MAX) contact = clock_boot_ms() - since;
         while (count < G_N_ELEMENTS(peers) && raft_node_peer(node, count, &peer)) {
             peers[count].id = peer.id;
             g_strlcpy(peers[count].raft, peer.address, sizeof peers[count].raft);
@@ -169,7 +170,7 @@ void operations_publish(struct operations *operations)
     }
     status.disk = operations->disk;
     status.copies = operations->copies;
-    uint64_t now = operations_now_ms();
+    uint64_t now = clock_boot_ms();
     if (operations->held_until_ms > now) status.moves_held_ms = operations->held_until_ms - now;
     if (operations->watch != NULL) {
         status.longest_turn_us = loop_watch_longest_us(operations->watch);

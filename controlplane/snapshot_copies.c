@@ -1,4 +1,5 @@
 #include "controlplane/snapshot_copies.h"
+#include "base/clock.h"
 #include "controlplane/copy_folder.h"
 #include "controlplane/operations_loop.h"
 
@@ -33,7 +34,7 @@ struct snapshot_copies {
 
 static uint64_t now_ms(void)
 {
-    return (uint64_t)g_get_real_time() / 1000;
+    return clock_wall_ms();
 }
 
 /* ------------------------------------------------------------------ the thread */

@@ -1,4 +1,5 @@
 #include "http/http_server.h"
+#include "base/clock.h"
 
 #include "http/http_thread.h"
 
@@ -129,7 +130,7 @@ struct http_server *http_server_open(const struct http_options *options,
         g_strdup(options->advertise != NULL ? options->advertise : options->listen);
     server->options.version = g_strdup(options->version != NULL ? options->version : "");
     server->operations = operations;
-    server->opened_ms = (uint64_t)(g_get_real_time() / 1000);
+    server->opened_ms = clock_wall_ms();
     server->port = port;
     server->threads = g_new0(struct http_thread, count);
     for (; server->thread_count < count; server->thread_count++) {

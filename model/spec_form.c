@@ -1,5 +1,6 @@
 /* spec_form.c — the one form of a spec in which equal specs have equal bytes, its opposite that
  * shows every default, and what differs between two. */
+#include "base/compare.h"
 #include "model/json_internal.h"
 #include "model/spec.h"
 #include <glib.h>
@@ -50,11 +51,6 @@ static bool canonicalise(ProtobufCMessage *message)
     for (unsigned i = 0; i < type->n_fields; i++)
         if (canonicalise_field(&type->fields[i], message)) any = true;
     return any;
-}
-
-static int compare_strings(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 static int compare_codes(const void *a, const void *b)

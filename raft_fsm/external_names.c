@@ -1,5 +1,6 @@
 /* external_names.c — names that somebody has registered for what brood does not run: the records,
  * and the order in which they were last refreshed. */
+#include "base/compare.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
@@ -41,12 +42,6 @@ void name_unref(struct name_record *record)
 
 /* ------------------------------------------------------------------ the index */
 
-static int compare_names(const void *a, const void *b, void *data)
-{
-    (void)data;
-    return strcmp(a, b);
-}
-
 static int compare_refresh(const void *a, const void *b, void *data)
 {
     const struct slot *left = a, *right = b;
@@ -66,7 +61,7 @@ static void slot_free(void *data)
 struct external_names *external_names_new(void)
 {
     struct external_names *names = g_new0(struct external_names, 1);
-    names->by_name = g_tree_new_full(compare_names, NULL, NULL, slot_free);
+    names->by_name = g_tree_new_full(compare_keys, NULL, NULL, slot_free);
     names->by_refresh = g_tree_new_full(compare_refresh, NULL, NULL, NULL);
     return names;
 }

@@ -1,4 +1,5 @@
 #include "raft_fsm/records.h"
+#include "base/compare.h"
 #include "model/arena.h"
 #include "model/limits.h"
 #include <string.h>
@@ -230,11 +231,6 @@ bool spec_in_group(const struct spec *spec, const char *group)
 bool child_in_group(const struct child_record *child, const char *group)
 {
     return spec_in_group(child->spec, group) || has_joined(child, group);
-}
-
-static int compare_strings(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 GPtrArray *child_groups(const struct child_record *child)

@@ -1,14 +1,9 @@
 #include "raft_fsm/state.h"
+#include "base/compare.h"
 #include "model/limits.h"
 #include "model/spec.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
-
-static int compare_names(const void *a, const void *b, void *data)
-{
-    (void)data;
-    return strcmp(a, b);
-}
 
 static int compare_wanted(const void *a, const void *b, void *data)
 {
@@ -55,8 +50,8 @@ struct state *state_new(void)
     struct state *state = g_new0(struct state, 1);
     state->children = child_index_new();
     state->names = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
-    state->nodes = g_tree_new_full(compare_names, NULL, NULL, node_slot_free);
-    state->supervisors = g_tree_new_full(compare_names, NULL, NULL, supervisor_slot_free);
+    state->nodes = g_tree_new_full(compare_keys, NULL, NULL, node_slot_free);
+    state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
     state->events = events_new(LIMIT_EVENTS);
     state->cluster_id = g_strdup("");
     state->lease_ms = 10000;
@@ -66,8 +61,8 @@ struct state *state_new(void)
     state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     state->idempotency = g_hash_table_new(g_str_hash, g_str_equal);
     g_queue_init(&state->idempotency_order);
-    state->touched = g_tree_new_full(compare_names, NULL, g_free, NULL);
-    state->touched_places = g_tree_new_full(compare_names, NULL, g_free, NULL);
+    state->touched = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
     state->external = external_names_new();
     state->era.number = 1;
@@ -398,8 +393,8 @@ void state_load_supervisor(struct state *state, struct supervisor_record *superv
     struct supervisor_slot *slot = state_supervisor_slot(state, supervisor->name);
     if (slot == NULL) {
         slot = g_new0(struct supervisor_slot, 1);
-        slot->children = g_tree_new_full(compare_names, NULL, NULL, NULL);
-        slot->by_node = g_tree_new_full(compare_names, NULL, g_free, NULL);
+        slot->children = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+        slot->by_node = g_tree_new_full(compare_keys, NULL, g_free, NULL);
         slot->record = supervisor;
         g_tree_insert(state->supervisors, supervisor->name, slot);
         return;

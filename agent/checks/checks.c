@@ -6,6 +6,7 @@
 #include "agent/decide/check_policy.h"
 #include "agent/decide/restart_policy.h"
 #include "agent/log.h"
+#include "base/clock.h"
 #include "base/deadline.h"
 #include "model/spec.h"
 #include <inttypes.h>

@@ -1,5 +1,6 @@
 #include "agent/decide/limits_in_force.h"
 #include "agent/decide/supervisor_internal.h"
+#include "base/compare.h"
 #include <string.h>
 
 G_DEFINE_QUARK(brood - supervisor, supervisor_error)
@@ -15,12 +16,6 @@ void supervisor_effects_close(struct supervisor_effects *effects)
     effects->items = NULL;
 }
 
-static gint compare_names(gconstpointer a, gconstpointer b, gpointer data)
-{
-    (void)data;
-    return strcmp(a, b);
-}
-
 static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
 {
     const struct child *one = a, *other = b;
@@ -33,9 +28,9 @@ static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
 struct supervisor *supervisor_new(void)
 {
     struct supervisor *supervisor = g_new0(struct supervisor, 1);
-    supervisor->children = g_tree_new_full(compare_names, NULL, NULL, (GDestroyNotify)child_free);
+    supervisor->children = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)child_free);
     supervisor->deadlines = g_tree_new_full(compare_deadlines, NULL, NULL, NULL);
-    supervisor->waiting = g_tree_new_full(compare_names, NULL, NULL, NULL);
+    supervisor->waiting = g_tree_new_full(compare_keys, NULL, NULL, NULL);
     supervisor->ended_epochs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     supervisor->gone = g_ptr_array_new_with_free_func((GDestroyNotify)child_free);
     return supervisor;

@@ -1,5 +1,5 @@
 #include "agent/logs/log_file.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>

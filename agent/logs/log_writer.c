@@ -3,7 +3,7 @@
 #include "agent/log.h"
 #include "agent/logs/log_file.h"
 #include "agent/waits.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "model/limits.h"
 #include <errno.h>
 

@@ -3,6 +3,7 @@
 #include "agent/decide/log_line.h"
 #include "agent/log.h"
 #include "agent/logs/log_writer.h"
+#include "base/clock.h"
 #include "base/deadline.h"
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,5 @@
 #include "controlplane/consensus/raft_node_alone.h"
+#include "base/clock.h"
 
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
@@ -140,7 +141,7 @@ static bool propose_era(struct recovery *recovery, const struct raft_directory_m
     uint64_t proposer; /* of its own: what another one has proposed would not be applied again */
     if (getrandom(&proposer, sizeof proposer, 0) != sizeof proposer) return false;
     describe_server(state, mark, recovery->http, &server);
-    Brood__Command *command = era_command_new(state, (uint64_t)g_get_real_time() / 1000, &server);
+    Brood__Command *command = era_command_new(state, clock_wall_ms(), &server);
     size_t size = entry_size(command);
     uint8_t *entry = raft_node_entry_new(size);
     entry_pack(command, proposer, 1, entry);

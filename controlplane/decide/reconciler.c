@@ -1,4 +1,5 @@
 #include "controlplane/decide/reconciler.h"
+#include "base/compare.h"
 #include "controlplane/decide/brake.h"
 #include "controlplane/decide/scheduler.h"
 #include "model/limits.h"
@@ -459,11 +460,6 @@ uint64_t reconciler_deadline_ms(const struct reconciler *reconciler)
 {
     GTreeNode *first = g_tree_node_first(reconciler->due);
     return first != NULL ? ((const struct due *)g_tree_node_key(first))->at_ms : UINT64_MAX;
-}
-
-static int compare_strings(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 GPtrArray *reconciler_work(const struct reconciler *reconciler)

@@ -1,4 +1,5 @@
 #include "http/api/child_wait.h"
+#include "base/clock.h"
 
 #include "http/api/children.h"
 #include "http/api/render.h"
@@ -178,7 +179,7 @@ static enum verdict settle(struct request *request, struct waiting *waiting,
         return VERDICT_REACHED;
     }
     if (waiting->fence != child_fencing_token(child)) {
-        uint64_t wall_ms = (uint64_t)g_get_real_time() / 1000;
+        uint64_t wall_ms = clock_wall_ms();
         uint64_t before_ms = waiting->looked || wall_ms < child->started_at_ms
                                  ? 0
                                  : MIN(wall_ms - child->started_at_ms, stable_ms);

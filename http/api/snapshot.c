@@ -1,5 +1,6 @@
 /* snapshot.c — the whole state at one moment, as a file to keep: written while it is sent, so that
  * it is never in memory as a whole, and other requests have their turns between its pieces. */
+#include "base/clock.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
@@ -46,9 +47,8 @@ static void free_download(struct request *request)
 void snapshot_get(struct request *request)
 {
     const struct http_options *options = &request->thread->server->options;
-    struct snapshot_origin origin = {.version = options->version,
-                                     .server_id = options->server_id,
-                                     .at_ms = (uint64_t)g_get_real_time() / 1000};
+    struct snapshot_origin origin = {
+        .version = options->version, .server_id = options->server_id, .at_ms = clock_wall_ms()};
     struct download *download = g_new0(struct download, 1);
     struct MHD_Response *response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, PIECE_BYTES,
                                                                       read_snapshot, request, NULL);

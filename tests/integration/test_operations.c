@@ -1,5 +1,6 @@
 /* The control plane as http sees it: many threads call it at once, it is stopped, killed and
  * started again. */
+#include "base/clock.h"
 #include "model/limits.h"
 #include "tests/integration/operations_rig.h"
 #include "tests/unit/raft_fsm/build.h"
@@ -270,14 +271,14 @@ START_TEST(many_renewals_share_few_log_entries)
 {
     struct renewer renewers[10];
     uint64_t session = register_n1();
-    uint64_t before = settled_commit_index(), began_ms = operations_now_ms();
+    uint64_t before = settled_commit_index(), began_ms = clock_boot_ms();
     for (int i = 0; i < 10; i++) {
         renewers[i].session = session;
         pthread_create(&renewers[i].thread, NULL, run_renewals, &renewers[i]);
     }
     for (int i = 0; i < 10; i++)
         pthread_join(renewers[i].thread, NULL);
-    uint64_t took_ms = operations_now_ms() - began_ms;
+    uint64_t took_ms = clock_boot_ms() - began_ms;
     uint64_t after = settled_commit_index();
     ck_assert_uint_le(after - before, took_ms / 50 + 3);
     /* Ten in a row cannot share one: each is granted after an entry that came after it. */

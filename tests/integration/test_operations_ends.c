@@ -1,5 +1,6 @@
 /* The ends and starts of a control plane: stopped under load, killed, started twice, without a
  * quorum, never run. */
+#include "base/clock.h"
 #include "tests/integration/operations_rig.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <signal.h>
@@ -38,9 +39,9 @@ START_TEST(a_stop_under_load_answers_all_and_a_restart_remembers)
     for (int round = 0; round < 3; round++) {
         struct writer *writers = start_writers(&world, WRITERS * (unsigned)round, WRITES_MAX, -1);
         g_usleep(100000 + 77000 * (useconds_t)round);
-        uint64_t began_ms = operations_now_ms();
+        uint64_t began_ms = clock_boot_ms();
         world_stop(&world);
-        uint64_t took_ms = operations_now_ms() - began_ms;
+        uint64_t took_ms = clock_boot_ms() - began_ms;
         join_writers(writers);
         ck_assert_msg(took_ms < 10000, "the stop took %u ms", (unsigned)took_ms);
         for (unsigned i = 0; i < WRITERS; i++) {

@@ -1,5 +1,5 @@
 #include "tests/unit/agent/checks_rig.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include <check.h>
 #include <glib.h>
 #include <stdlib.h>

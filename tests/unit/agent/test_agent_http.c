@@ -1,5 +1,5 @@
 #include "agent/agent_http.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "client/client.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/suites.h"

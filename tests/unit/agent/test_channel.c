@@ -1,5 +1,5 @@
 #include "agent/channel.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/suites.h"
 #include <errno.h>

@@ -1,7 +1,7 @@
 #include "agent/logs/log_file.h"
 #include "agent/logs/log_reader.h"
 #include "agent/logs/logs.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "model/limits.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/suites.h"

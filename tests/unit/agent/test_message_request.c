@@ -1,7 +1,7 @@
 /* test_message_request.c — POST /v1/messages of the agent's HTTP, over real sockets to children
  * that the test plays. */
 #include "agent/agent_http.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "client/client.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/suites.h"

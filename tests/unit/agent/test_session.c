@@ -1,5 +1,5 @@
 #include "agent/session.h"
-#include "base/deadline.h"
+#include "base/clock.h"
 #include "client/endpoints.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/fake_server.h"

@@ -1,5 +1,6 @@
 /* test_snapshot_copies.c — what is told of a disk that hangs. The folder and the control plane are
  * stand-ins. */
+#include "base/clock.h"
 #include "controlplane/copy_folder.h"
 #include "controlplane/operations_loop.h"
 #include "controlplane/snapshot_copies.h"
@@ -16,7 +17,7 @@ bool copy_folder_newest(const char *folder, uint64_t *at_ms, GError **error)
 {
     (void)folder;
     (void)error;
-    *at_ms = (uint64_t)g_get_real_time() / 1000;
+    *at_ms = clock_wall_ms();
     g_mutex_lock(&disk);
     g_mutex_unlock(&disk);
     return true;

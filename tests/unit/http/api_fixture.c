@@ -1,4 +1,5 @@
 #include "tests/unit/http/api_fixture.h"
+#include "base/clock.h"
 
 #include "http/http_server.h"
 #include "raft_fsm/era.h"
@@ -179,7 +180,7 @@ void api_begin_era(void)
     g_autoptr(GAsyncQueue) done = g_async_queue_new();
     struct operation operation = {.done = proposed, .operation_data = done};
     Brood__Command *command =
-        era_command_new(operations_read_lock(operations), (uint64_t)g_get_real_time() / 1000, NULL);
+        era_command_new(operations_read_lock(operations), clock_wall_ms(), NULL);
 
     operations_read_unlock(operations);
     operations_propose(operations, &operation, command);

@@ -1,0 +1,26 @@
+/* hash.h — FNV-1a with 64 bits (Fowler, Noll, Vo). Pure; libc alone.
+ * Its values are stored on disks and decide placement, so they must be the same in every release,
+ * which GLib does not promise of its hashes. It is no defence against an attacker. */
+#ifndef BROOD_BASE_HASH_H
+#define BROOD_BASE_HASH_H
+
+#include <stdint.h>
+#include <string.h>
+
+#define HASH_INIT UINT64_C(0xcbf29ce484222325)
+
+/* Goes on from `hash`: HASH_INIT, or an earlier result. */
+static inline uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        hash = (hash ^ ((const uint8_t *)bytes)[i]) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
+/* Without its NUL. */
+static inline uint64_t hash_string(uint64_t hash, const char *text)
+{
+    return hash_bytes(hash, text, strlen(text));
+}
+
+#endif

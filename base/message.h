@@ -1,0 +1,23 @@
+/* message.h — what protobuf-c lacks for a message of any type. Pure; any thread. */
+#ifndef BROOD_BASE_MESSAGE_H
+#define BROOD_BASE_MESSAGE_H
+
+#include <protobuf-c/protobuf-c.h>
+#include <stdbool.h>
+
+/* A message with its defaults. It owns what is put into it; the caller frees it. */
+void *message_new(const ProtobufCMessageDescriptor *descriptor);
+/* A deep copy, which the caller frees. */
+void *message_copy(const ProtobufCMessage *message);
+/* Frees a message that is new, copied, unpacked or decoded, and all that it owns. Takes NULL. */
+void message_free(void *message);
+/* Its `*size` bytes, never NULL; the caller frees them with g_free. */
+uint8_t *message_pack(const ProtobufCMessage *message, size_t *size);
+/* Two of one type have the same bytes: a default that is set differs from one that is left out. */
+bool message_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
+
+/* As g_autofree, for a local pointer to a message. */
+#define message_autofree __attribute__((cleanup(message_cleanup)))
+void message_cleanup(void *variable);
+
+#endif
