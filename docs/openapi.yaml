@@ -1,31 +1,31 @@
-# The REST API of brood. Served as JSON at /openapi.json (openapi_json.awk says which part of YAML this file is written in).
-# A test asks every operation here of a real server, with its example, and every route of http/routes.c stands here.
+# The REST API of brood, served as JSON at /openapi.json. openapi_json.awk defines the YAML subset that this file uses.
+# A test sends every operation's example to a real server, and checks that every route in http/routes.c is listed here.
 openapi: "3.0.3"
 info:
   title: brood
   version: "1"
-  description: "A distributed supervisor: named operating-system processes, each on one node of many, found and restarted under its name. Any server answers: writes and current reads go through the leader. Every answer carries X-Brood-Index (the revision that it shows), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes carry their unit in the name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors."
+  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors."
 tags:
   - name: children
-    description: "Processes with names"
+    description: "Named processes"
   - name: names
-    description: "Where is it?"
+    description: "Look up a name"
   - name: groups
-    description: "Named sets of children, by their specs or joined at run time"
+    description: "Named sets of children, which join through their specs or at run time"
   - name: supervisors
     description: "Named sets of children"
   - name: apply
     description: "Manifests"
   - name: nodes
-    description: "The machines"
+    description: "The machines that run children"
   - name: cluster
     description: "The servers"
   - name: events
-    description: "What happens"
+    description: "The cluster’s event history"
   - name: health
-    description: "For operators"
+    description: "Health checks and metrics"
   - name: agents
-    description: "The agents’ own protocol"
+    description: "The internal protocol between agents and servers"
 paths:
   /v1/agents/{name}:
     put:
@@ -44,11 +44,11 @@ paths:
             example: {"id": "5d0c2f5e", "boot_id": "0c9e9f2c-1f62-4d0f-8d5e-000000000001", "address": "10.0.0.2", "http": "10.0.0.2:4702", "labels": {"zone": "a"}, "version": "0.1.0", "containment": "cgroup", "children": []}
       responses:
         "200":
-          description: "Registered; which of its live children go on, and which must die"
+          description: "Registered. The response says which live children to keep and which to kill"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/AgentRegistered"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409":
-          description: "Another agent holds the name, and its lease may still run"
+          description: "Another agent holds the name, and its lease may still be valid"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/lease:
@@ -68,18 +68,18 @@ paths:
             example: {"session": 17}
       responses:
         "200":
-          description: "Granted, counted from when the request was sent"
+          description: "Granted. The lease counts from when the request was sent"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/LeaseGrant"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409":
-          description: "The session is over: register again"
+          description: "The session has ended; register again"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/assignments:
     get:
       tags: ["agents"]
-      summary: "What a node is to run"
-      description: "With index=0 all assignments of the node, otherwise those decided after the index; answered from the asked server’s own state. Blocks until there is one, or the time limit: then the list is empty and the index the same."
+      summary: "Get a node’s assignments"
+      description: "With index=0, returns all of the node’s assignments; otherwise, those made after the index. The server responds from its local state. The request blocks until there is an assignment. On timeout, the list is empty and the index unchanged."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/index"}
@@ -97,7 +97,7 @@ paths:
   /v1/agents/{name}/reports:
     post:
       tags: ["agents"]
-      summary: "Statuses of a node’s children"
+      summary: "Report the status of a node’s children"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -111,17 +111,17 @@ paths:
             example: {"session": 17, "children": [{"name": "web", "epoch": 812, "incarnation": 1, "state": "running", "pid": 4711, "ready": true, "ports": {"http": 31001}, "started_at": "2026-01-31T12:00:00.000Z"}], "leaving": false}
       responses:
         "200":
-          description: "Taken; `index` is the revision"
+          description: "Accepted; `index` is the revision"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Index"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409":
-          description: "The session is over: register again, then send everything"
+          description: "The session has ended; register again, then resend every status"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups:
     get:
       tags: ["groups"]
-      summary: "All groups that have members"
+      summary: "List the groups that have members"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -134,14 +134,14 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
       responses:
         "200":
-          description: "In the order of their names"
+          description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GroupList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}:
     get:
       tags: ["groups"]
-      summary: "The members of a group, with their places"
+      summary: "List a group’s members and their locations"
       parameters:
         - {"name": "group", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: state
@@ -159,7 +159,7 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
       responses:
         "200":
-          description: "In the order of their names"
+          description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GroupMembers"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
@@ -167,7 +167,7 @@ paths:
   /v1/groups/{group}/members/{name}:
     put:
       tags: ["groups"]
-      summary: "A child joins a group; it stays in it through restarts and moves"
+      summary: "Add a child to a group; membership survives restarts and moves"
       parameters:
         - {"name": "group", "in": "path", "required": true, "schema": {"type": "string"}, "example": "team"}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
@@ -176,19 +176,19 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "It was in the group already"
+          description: "The child was already a member"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Membership"}}}
         "201":
           description: "Joined"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Membership"}}}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is being removed, or has joined 32 groups"
+          description: "The child is being removed, or has already joined 32 groups"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
     delete:
       tags: ["groups"]
-      summary: "A child leaves a group that it has joined"
+      summary: "Remove a child from a group that it has joined"
       parameters:
         - {"name": "group", "in": "path", "required": true, "schema": {"type": "string"}, "example": "team"}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
@@ -200,19 +200,19 @@ paths:
           description: "Left"
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is in the group by its spec"
+          description: "The membership comes from the child’s spec"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}/messages:
     post:
       tags: ["groups"]
       summary: "Publish: send a message to every member of a group"
-      description: "To at most 1000 members. Those that cannot be reached are named in `failed`; they keep nobody else from getting it."
+      description: "The group may have at most 1000 members. Unreachable members are listed in `failed`, and do not prevent delivery to the others."
       parameters:
         - {"name": "group", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: timeout_ms
           in: query
-          description: "For all of them together"
+          description: "Timeout for the whole group"
           schema: {"type": "integer", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -225,7 +225,7 @@ paths:
             example: {"type": "hello"}
       responses:
         "202":
-          description: "To how many it was given"
+          description: "The number of members that received the message"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Published"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409":
@@ -237,12 +237,12 @@ paths:
     post:
       tags: ["groups"]
       summary: "Multi-call: call every member of a group"
-      description: "All at once, within one time limit. Each member’s result stands for itself, in the order of names; a silent one only costs the time limit."
+      description: "Calls all members in parallel, with one shared timeout. Each member has its own result, sorted by name. A member that does not reply delays the response until the timeout, but does not affect the others."
       parameters:
         - {"name": "group", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: timeout_ms
           in: query
-          description: "For all of them together"
+          description: "Timeout for the whole group"
           schema: {"type": "integer", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -255,7 +255,7 @@ paths:
             example: {"type": "hello"}
       responses:
         "200":
-          description: "Each member’s result, whatever it is"
+          description: "Each member’s result, successful or not"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Replies"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409":
@@ -282,7 +282,7 @@ paths:
             example: {"strategy": "one_for_one", "max_children": 10, "max_restarts": 5, "max_seconds": 60, "on_limit": "stop_child"}
       responses:
         "200":
-          description: "Changed, or as it was"
+          description: "Updated or unchanged"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
         "201":
           description: "Created"
@@ -295,7 +295,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
     get:
       tags: ["supervisors"]
-      summary: "A supervisor with its counts"
+      summary: "Get a supervisor and its counts"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
         - {"$ref": "#/components/parameters/stale"}
@@ -314,7 +314,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
     delete:
       tags: ["supervisors"]
-      summary: "Remove a supervisor, its children first"
+      summary: "Remove a supervisor’s children, then the supervisor"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -323,21 +323,21 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
       responses:
         "200":
-          description: "With `dry_run`: what would be done"
+          description: "With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "202":
-          description: "It goes once its children are gone"
+          description: "The supervisor will be removed once its children are gone"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "`default` is always there"
+          description: "`default` cannot be removed"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/supervisors:
     get:
       tags: ["supervisors"]
-      summary: "All supervisors"
+      summary: "List supervisors"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -350,7 +350,7 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
       responses:
         "200":
-          description: "In the order of their names"
+          description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/SupervisorList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         default: {"$ref": "#/components/responses/Other"}
@@ -370,11 +370,11 @@ paths:
           schema: {"type": "string", "enum": ["running", "stopped"]}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (1000), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       requestBody:
         required: true
@@ -384,7 +384,7 @@ paths:
             example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "shop-web"}
       responses:
         "200":
-          description: "With `dry_run`: what would be done"
+          description: "With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "201":
           description: "Created"
@@ -394,7 +394,7 @@ paths:
           description: "There is no such supervisor"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
-          description: "`exists`: the name is taken, by `child`; `limit`: the supervisor has its max_children; `conflict`: it cannot be started, see the reason"
+          description: "`exists`: the name is taken (see `child`); `limit`: the supervisor has reached max_children; `conflict`: the child cannot start (see the reason)"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
@@ -402,7 +402,7 @@ paths:
     put:
       tags: ["children"]
       summary: "Create or change a child"
-      description: "A running child is restarted when its process must differ: another command, env, cwd, user, umask, ports, limits, partition or channel, a first use of the notify socket, or another watchdog. Otherwise it goes on, and the change holds at once; one whose new `placement` forbids the node where it runs is moved, if another fits. A job that is done runs again for the changes that restart a running child only, and what has failed is tried again for any but those of description, groups, meta, retain_ms and logs. `?dry_run` says which of it would happen."
+      description: "A running child is restarted if the change requires a new process: a different command, env, cwd, user, umask, ports, limits, partition, channel or watchdog, or a first use of the notify socket. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. `?dry_run` shows what would happen."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -416,11 +416,11 @@ paths:
           schema: {"type": "string", "enum": ["running", "stopped"]}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (1000), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       requestBody:
         required: true
@@ -430,7 +430,7 @@ paths:
             example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent"}
       responses:
         "200":
-          description: "Changed, or as it was: the generation tells"
+          description: "Updated or unchanged; compare the generation"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "201":
           description: "Created"
@@ -440,19 +440,19 @@ paths:
           description: "There is no such supervisor"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
-          description: "`limit`, or `conflict` with the reason why what `wait` asks for cannot be"
+          description: "`limit`, or `conflict` with the reason why the child cannot reach the state in `wait`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
     get:
       tags: ["children"]
-      summary: "A child"
+      summary: "Get a child"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: explain
           in: query
-          description: "Not the child, but per node why it would be placed there, or why not (Placing)"
+          description: "Instead of the child, return for each node why the child would or would not be placed there (Placing)"
           schema: {"type": "boolean"}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -463,7 +463,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "The child, every default shown"
+          description: "The child, with all defaults filled in"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
         "404": {"$ref": "#/components/responses/NotFound"}
@@ -479,25 +479,25 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - name: wait
           in: query
-          description: "Wait until nothing of it lives"
+          description: "Wait until all of the child’s processes are gone"
           schema: {"type": "string"}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (1000), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       responses:
         "200":
-          description: "With `dry_run`: what would be done"
+          description: "With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "202":
-          description: "It goes once nothing of it lives"
+          description: "The child will be removed once all of its processes are gone"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
-          description: "It is gone (with `wait`)"
+          description: "Removed (with `wait`)"
         "404": {"$ref": "#/components/responses/NotFound"}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
@@ -505,7 +505,7 @@ paths:
   /v1/children:
     get:
       tags: ["children"]
-      summary: "Children, by filters"
+      summary: "List children"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -518,34 +518,34 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
         - name: supervisor
           in: query
-          description: "Of this supervisor"
+          description: "Only children of this supervisor"
           schema: {"type": "string"}
         - name: group
           in: query
-          description: "In this group"
+          description: "Only children in this group"
           schema: {"type": "string"}
         - name: node
           in: query
-          description: "On this node"
+          description: "Only children on this node"
           schema: {"type": "string"}
         - name: state
           in: query
-          description: "In this state"
+          description: "Only children in this state"
           schema: {"$ref": "#/components/schemas/ChildState"}
         - name: prefix
           in: query
-          description: "Whose name begins so"
+          description: "Only children whose name has this prefix"
           schema: {"type": "string"}
       responses:
         "200":
-          description: "In the order of their names"
+          description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/ChildList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/start:
     post:
       tags: ["children"]
-      summary: "Let a child run"
+      summary: "Start an existing child"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -559,11 +559,11 @@ paths:
           schema: {"type": "string", "enum": ["running", "stopped"]}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (1000), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       responses:
         "200":
@@ -571,7 +571,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is being removed, or what `wait` asks for cannot be"
+          description: "The child is being removed, or cannot reach the state in `wait`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
@@ -593,11 +593,11 @@ paths:
           schema: {"type": "string", "enum": ["running", "stopped"]}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (1000), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       responses:
         "200":
@@ -605,7 +605,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is being removed, or what `wait` asks for cannot be"
+          description: "The child is being removed, or cannot reach the state in `wait`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
@@ -627,11 +627,11 @@ paths:
           schema: {"type": "string", "enum": ["running", "stopped"]}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (1000), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       responses:
         "200":
@@ -639,7 +639,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is being removed, or what `wait` asks for cannot be"
+          description: "The child is being removed, or cannot reach the state in `wait`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
@@ -661,11 +661,11 @@ paths:
           schema: {"type": "string", "enum": ["running", "stopped"]}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (1000), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       requestBody:
         required: false
@@ -711,45 +711,45 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is not running"
+          description: "The child is not running"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/logs:
     get:
       tags: ["children"]
-      summary: "What a child wrote"
-      description: "From its node’s agent, through any server, at the pace of the reader. With `Accept: text/event-stream` each line is an event. Each line is whole, and of one stream. Without `follow` the answer ends where the output ended when it was asked for. What is followed goes on while the child is stopped, and with each new epoch from its first line on, on whichever node that runs; it ends when the child is removed. An answer that is cut (the last chunk is missing) was not whole: its server or the child’s agent has stopped. Then ask again."
+      summary: "Read a child’s output"
+      description: "Any server streams the output from the child’s agent, at the client’s pace. With `Accept: text/event-stream`, each line is an event. Each line is complete and comes from one stream. Without `follow`, the response has only the output that existed at the time of the request. With `follow`, it stays open while the child is stopped, continues from the first line of each new epoch on any node, and ends when the child is removed. If the final chunk is missing, the server or the agent has stopped and the response is incomplete; repeat the request."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/pretty"}
         - name: stream
           in: query
-          description: "Which of the two"
+          description: "Which output stream to read"
           schema: {"type": "string", "enum": ["stdout", "stderr", "both"]}
         - name: tail
           in: query
-          description: "So many lines from the end"
+          description: "Start this many lines before the end"
           schema: {"type": "integer", "minimum": 0}
         - name: follow
           in: query
-          description: "Go on with what comes, until the child is removed; with `epoch`, until that is over"
+          description: "Stream new output until the child is removed or, with `epoch`, until that epoch ends"
           schema: {"type": "boolean"}
         - name: epoch
           in: query
-          description: "Of this epoch alone, from the node that ran it; 404 when that has no output of it"
+          description: "Only this epoch’s output, from the node that ran it; 404 if that node has none"
           schema: {"type": "integer", "minimum": 0}
         - name: timestamps
           in: query
-          description: "Before each line, when it began to come: `2026-12-21T05:30:00.123Z`"
+          description: "Prefix each line with the time its first byte arrived: `2026-12-21T05:30:00.123Z`"
           schema: {"type": "boolean"}
         - name: positions
           in: query
-          description: "Before each line, and before its time, its position: the epoch, a point, and the millisecond in which it ended, as in `812.1732304929123`"
+          description: "Prefix each line, before any timestamp, with its position: the epoch, a dot, and the millisecond at which the line ended, as in `812.1732304929123`"
           schema: {"type": "boolean"}
         - name: from
           in: query
-          description: "Go on after an answer that was cut: with the lines of this position, of which some may have come, and all that followed"
+          description: "Resume an interrupted response from this position. Lines at that position may be repeated"
           schema: {"type": "string"}
       responses:
         "200":
@@ -758,14 +758,14 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It has never run"
+          description: "The child has never run"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/events:
     get:
       tags: ["children"]
-      summary: "A child’s own timeline, newest last"
+      summary: "List a child’s events, oldest first"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/min_index"}
@@ -774,11 +774,11 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - name: after
           in: query
-          description: "Only what came after this index"
+          description: "Only events after this index"
           schema: {"type": "integer", "minimum": 0}
         - name: limit
           in: query
-          description: "So many of the newest (100)"
+          description: "Return at most this many of the newest events (default 100)"
           schema: {"type": "integer", "minimum": 0}
       responses:
         "200":
@@ -791,7 +791,7 @@ paths:
   /v1/names/{name}:
     get:
       tags: ["names"]
-      summary: "Where is it?"
+      summary: "Look up a name"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}
@@ -807,28 +807,28 @@ paths:
           schema: {"type": "string", "enum": ["running"]}
         - name: timeout_ms
           in: query
-          description: "How long at most (30000, beside the time that a stop of the child takes)"
+          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
-          description: "With wait=running, for a child whose spec has no `ready` of its own: it has run for so long by then (0), so that one that ends at once is no success"
+          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 0), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
       responses:
         "200":
-          description: "Its place"
+          description: "The name’s location"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It cannot be running: see the reason"
+          description: "The child cannot reach `running`; see the reason"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
     put:
       tags: ["names"]
-      summary: "Register a name for something that brood does not run, or refresh it"
-      description: "It is gone when it is not put again within `ttl_ms`; putting it again unchanged is the refresh. With `If-None-Match: *` it is created only. A new leader gives every name its whole `ttl_ms` anew."
+      summary: "Register or refresh a name for a service that brood does not run"
+      description: "The name expires unless you repeat the PUT within `ttl_ms`. With `If-None-Match: *`, the request only creates. A new leader restarts every name’s `ttl_ms`."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "outside-db"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -851,13 +851,13 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409":
-          description: "`exists`: a child has the name; `limit`: 10000 are registered"
+          description: "`exists`: a child has the name; `limit`: 10000 names are already registered"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
       tags: ["names"]
-      summary: "Give a registered name up"
+      summary: "Unregister a name"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "outside-db"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -866,21 +866,21 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
       responses:
         "200":
-          description: "Of a dry run: what would be done"
+          description: "With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
-          description: "It is free"
+          description: "The name is free"
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is a child’s"
+          description: "The name belongs to a child"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/check:
     post:
       tags: ["names"]
-      summary: "May the holder of this fence write?"
-      description: "Linearizable: the answer is true of a moment after the request came."
+      summary: "Check whether a fencing token is current"
+      description: "Linearizable: the result was true at some moment after the request arrived."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -894,7 +894,7 @@ paths:
             example: {"fence": 53215234}
       responses:
         "200":
-          description: "Whether it is the newest fence of something that may run"
+          description: "Whether this is the newest fencing token of a child that is allowed to run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/FenceState"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
@@ -903,12 +903,12 @@ paths:
     post:
       tags: ["names"]
       summary: "Send a message to a child’s channel"
-      description: "For a child with `channel: true`: it reads {\"type\":\"message\",\"body\":…} as a line of BROOD_CHANNEL_FD. Delivered at most once, in the order of arrival at its agent, and never kept; an Idempotency-Key means nothing here. 202 means that its agent has given the whole line to the child’s socket, not that the child has read it. Nothing of it is in the log."
+      description: "The child must have `channel: true`. It reads {\"type\":\"message\",\"body\":…} as a line from BROOD_CHANNEL_FD. Messages are delivered at most once, in the order in which they reach the agent. They are not stored and bypass the Raft log, and Idempotency-Key has no effect. 202 means that the agent has written the whole line to the child’s socket, not that the child has read it."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: timeout_ms
           in: query
-          description: "How long it may take the child to make room in its socket"
+          description: "How long to wait for space in the child’s socket"
           schema: {"type": "integer", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -921,29 +921,29 @@ paths:
             example: {"type": "hello"}
       responses:
         "202":
-          description: "Given to the child’s socket"
+          description: "Written to the child’s socket"
           content: {"application/json": {"schema": {"type": "object", "properties": {"name": {"type": "string"}}}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It has no channel: its spec does not say so, or it has closed it"
+          description: "The child’s spec has no channel, or the child has closed it"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413": {"$ref": "#/components/responses/TooLarge"}
         "429":
-          description: "Too many messages wait for it already"
+          description: "Too many messages are already pending for the child"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503":
-          description: "It is not running, or its node’s agent cannot be reached; nothing was delivered"
+          description: "The child is not running, or its agent is unreachable; nothing was delivered"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "504":
-          description: "timeout: it does not read; unknown_outcome: its process ended before it was done with it"
+          description: "timeout: the child is not reading; unknown_outcome: its process exited during the request"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/call:
     post:
       tags: ["names"]
       summary: "Call a child and wait for its reply"
-      description: "As a message, but with an id, which the child’s {\"type\":\"reply\",\"id\":…,\"body\":…} names. The reply’s body is the answer’s, as the child wrote it."
+      description: "Sends a message with an id, which the child repeats in {\"type\":\"reply\",\"id\":…,\"body\":…}. The response is the reply’s body, exactly as the child wrote it."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: timeout_ms
@@ -962,28 +962,28 @@ paths:
       responses:
         "200":
           description: "The reply’s body: any JSON"
-          content: {"application/json": {"schema": {"description": "What the child said"}}}
+          content: {"application/json": {"schema": {"description": "The child’s reply"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It has no channel: its spec does not say so, or it has closed it"
+          description: "The child’s spec has no channel, or the child has closed it"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413": {"$ref": "#/components/responses/TooLarge"}
         "429":
-          description: "Too many messages wait for it already"
+          description: "Too many messages are already pending for the child"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503":
-          description: "It is not running, or its node’s agent cannot be reached; nothing was delivered"
+          description: "The child is not running, or its agent is unreachable; nothing was delivered"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "504":
-          description: "timeout: it has not replied in time, and may still act on it; unknown_outcome: its process ended before it was done with it"
+          description: "timeout: the child did not reply in time, but may still act on the call; unknown_outcome: its process exited during the request"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/apply:
     post:
       tags: ["apply"]
       summary: "Apply a manifest: many children, all or nothing"
-      description: "One entry of the log. `count` makes NAME-0, NAME-1 …; a `supervisor` that is not there is made; settings of the supervisor that a manifest has made go when a later one leaves them out; `prune` removes the supervisor’s children that the manifest leaves out. A child of another supervisor is refused with 409 `conflict`, unless `adopt` is true. `dry_run` answers with the plan alone; so does a repeated Idempotency-Key: what is left to do, which is nothing unless somebody has changed a child since."
+      description: "The manifest is applied as one log entry. `count` creates NAME-0, NAME-1 and so on. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the supervisor’s children that the manifest omits. A child of another supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has nothing to do unless a child has been changed since."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -991,7 +991,7 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - name: if_index
           in: query
-          description: "Refuse when specs have changed after this index"
+          description: "Reject the request if specs have changed after this index"
           schema: {"type": "integer", "minimum": 0}
       requestBody:
         required: true
@@ -1001,11 +1001,11 @@ paths:
             example: {"supervisor": "shop", "strategy": "one_for_one", "prune": false, "children": [{"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "front", "count": 2}]}
       responses:
         "200":
-          description: "What is done, child by child"
+          description: "The action taken for each child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Plan"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404":
-          description: "A child names a supervisor that is not there"
+          description: "A child names a supervisor that does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
           description: "`limit` or `conflict`"
@@ -1016,7 +1016,7 @@ paths:
   /v1/nodes:
     get:
       tags: ["nodes"]
-      summary: "All nodes"
+      summary: "List nodes"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -1029,14 +1029,14 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
       responses:
         "200":
-          description: "In the order of their names"
+          description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/NodeList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}:
     get:
       tags: ["nodes"]
-      summary: "A node"
+      summary: "Get a node"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1055,7 +1055,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
     patch:
       tags: ["nodes"]
-      summary: "Change a node’s labels, or whether it is given children"
+      summary: "Change a node’s labels or its eligibility for new children"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1078,7 +1078,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
     delete:
       tags: ["nodes"]
-      summary: "Forget a node that has left or is lost"
+      summary: "Remove a node that has left or is lost"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1087,10 +1087,10 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
       responses:
         "204":
-          description: "It is forgotten"
+          description: "Removed"
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "It is still there"
+          description: "The node has not left and is not lost"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1121,7 +1121,7 @@ paths:
   /v1/nodes/{name}/undrain:
     post:
       tags: ["nodes"]
-      summary: "Give a node children again"
+      summary: "Let a drained node receive children again"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1138,8 +1138,8 @@ paths:
   /v1/nodes/{name}/confirm-dead:
     post:
       tags: ["nodes"]
-      summary: "Nothing of the node lives any more: I have looked"
-      description: "Its children are started elsewhere at once, also those that are held. When it is not true, a name may run twice. Who said so, and how he knew, stands in the event `confirmed_dead`, and as the node's reason."
+      summary: "Confirm that no process is running on a node any more"
+      description: "The node’s children, including those with the policy `hold`, start elsewhere immediately. If you are wrong, a name may run twice. The `confirmed_dead` event and the node’s reason record who confirmed it and why."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1161,8 +1161,8 @@ paths:
   /v1/rebalance:
     post:
       tags: ["nodes"]
-      summary: "Move children until the nodes are even"
-      description: "A few at a time, and no two off one node. `spread`: no node holds clearly more than another for its weight; `ring`: each is on the node of its hash; `binpack`: as few nodes as possible; before that, constraints and preferences. Temporary children, those of the policy `hold` and what does not run stay where they are. With `dry_run` the moves are only told. A new leader goes on with it; the event `rebalance_done` says that it is over, as `rebalancing` of `GET /v1/cluster` does."
+      summary: "Move children until the nodes are balanced"
+      description: "Moves a few children at a time, never two from the same node. Constraints and preferences take priority over the strategy’s goal. `spread`: no node has clearly more than another, relative to its weight. `ring`: each child is on the node that its name hashes to. `binpack`: use as few nodes as possible. Children that are temporary, have the policy `hold` or are not running do not move. `dry_run` only lists the moves. A new leader continues the rebalance. The `rebalance_done` event and `rebalancing` in `GET /v1/cluster` show when it has finished."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1170,10 +1170,10 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
       responses:
         "200":
-          description: "Of a dry run: what would be moved"
+          description: "With `dry_run`: the planned moves"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/RebalancePlan"}}}
         "202":
-          description: "It has begun: what is to be moved, as seen now"
+          description: "Started. The response lists the moves currently expected"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/RebalancePlan"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster:
@@ -1198,7 +1198,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
     get:
       tags: ["cluster"]
-      summary: "Who leads, who is there, how the settings stand"
+      summary: "Get the leader, the servers and the settings"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -1215,12 +1215,12 @@ paths:
   /v1/cluster/self:
     get:
       tags: ["cluster"]
-      summary: "Who this server is, and with whom its cluster began"
+      summary: "Get this server’s identity and its cluster’s initial members"
       parameters:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "For other servers: those of a first start, those that join, and one that does not know its cluster's id yet"
+          description: "Used by other servers that are bootstrapping, are joining, or do not know their cluster’s id yet"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Self"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1228,7 +1228,7 @@ paths:
     post:
       tags: ["cluster"]
       summary: "Add a server to the cluster"
-      description: "What `brood server --join` asks for by itself, with its token; without one the server is announced, and added once it is started. It is sent the log first, and votes once it has caught up: `role` in `GET /v1/cluster` says how far it is. One change at a time: 409 `conflict`, to be tried again, while another server comes or goes, or while a voter does not answer. 409 `exists` when the id was ever used, or an address is in use. With `replaces`, which a server whose files are damaged sends by itself, the old one is removed by the same entry of the log."
+      description: "`brood server --join` sends this request itself, with its token. Without a token, the server is only announced, and is added once it starts. It first receives the log, and becomes a voter when it has caught up; `role` in `GET /v1/cluster` shows the progress. Returns 409 `conflict` while another server is joining or leaving, or a voter is unreachable; retry later. Returns 409 `exists` if the id has ever been used or an address is in use. A server with damaged files sends `replaces`, which removes its old id in the same log entry."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1242,10 +1242,10 @@ paths:
             example: {"id": 4, "raft": "10.0.0.4:4701", "http": "10.0.0.4:4700"}
       responses:
         "200":
-          description: "It has been added, or announced, before"
+          description: "The server was already added or announced"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
         "201":
-          description: "It is being added"
+          description: "The server is being added"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409": {"$ref": "#/components/responses/Conflict"}
@@ -1254,9 +1254,9 @@ paths:
     delete:
       tags: ["cluster"]
       summary: "Remove a server from the cluster"
-      description: "A leader hands leadership over first. The server has gone once `GET /v1/cluster` does not show it; its process ends by itself with exit code 78, and its id is never used again. 409 `conflict` when the voters that answer would be too few without it, or while another server comes or goes."
+      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, or while another server is joining or leaving."
       parameters:
-        - {"name": "name", "in": "path", "required": true, "description": "Its id", "schema": {"type": "string"}, "example": "4"}
+        - {"name": "name", "in": "path", "required": true, "description": "The server’s id", "schema": {"type": "string"}, "example": "4"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1270,10 +1270,10 @@ paths:
   /v1/cluster/servers/{name}/release:
     put:
       tags: ["cluster"]
-      summary: "A server tells which release it runs"
-      description: "Servers do so themselves, when they have started. 409 `conflict` when the cluster uses a format that this release does not understand."
+      summary: "Report the release that a server runs"
+      description: "Servers send this request themselves after they start. Returns 409 `conflict` if the release does not support the cluster’s format."
       parameters:
-        - {"name": "name", "in": "path", "required": true, "description": "Its id", "schema": {"type": "string"}, "example": "1"}
+        - {"name": "name", "in": "path", "required": true, "description": "The server’s id", "schema": {"type": "string"}, "example": "1"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1281,7 +1281,7 @@ paths:
         content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServerRelease"}, "example": {"version": "0.1.0", "format": 1}}}
       responses:
         "204":
-          description: "It is known"
+          description: "Recorded"
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
@@ -1289,24 +1289,24 @@ paths:
   /v1/cluster/transfer:
     post:
       tags: ["cluster"]
-      summary: "Hand leadership to another server"
+      summary: "Transfer leadership to another server"
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "202":
-          description: "It is being handed over"
+          description: "The transfer has started"
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409":
-          description: "Nobody can take over: no other server that votes can be reached"
+          description: "No other voter is reachable"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/snapshot:
     get:
       tags: ["cluster"]
-      summary: "The whole state at one moment, as a file"
-      description: "What `brood snapshot save` asks for. It has all that was acknowledged before the question, whichever server is asked: a follower first asks the leader how far it is. The file says what it holds and ends with a checksum; `brood snapshot inspect` reads it. It holds the specs with their secrets: keep it as one."
+      summary: "Download a point-in-time snapshot of the whole state"
+      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs and any secrets in them, so treat it as a secret."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
@@ -1319,32 +1319,32 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "503": {"$ref": "#/components/responses/Unavailable"}
         "504":
-          description: "This server did not reach the leader’s revision in time; nothing is wrong with the leader’s own"
+          description: "This server did not catch up with the leader’s revision in time. The leader’s own state is not affected"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/events:
     get:
       tags: ["events"]
-      summary: "What happens, as a stream that can be resumed"
-      description: "The same on every server. With `Accept: text/event-stream` server-sent events, whose id is the index and stands on the last event of an index; otherwise one JSON document a line. `Last-Event-ID` resumes. A reader that is too slow is dropped."
+      summary: "Stream events, optionally resuming from an index"
+      description: "Events are identical on every server. The response has one JSON document per line or, with `Accept: text/event-stream`, server-sent events. Their id is the index, and is set on the last event of each index. Use `Last-Event-ID` to resume. The server disconnects clients that read too slowly."
       x-try-query: "follow=false"
       parameters:
         - {"$ref": "#/components/parameters/pretty"}
         - name: after
           in: query
-          description: "Only what came after this index; everything that is kept otherwise. 409 `ahead` when it is above the present one; 503 `unavailable` by a follower that has not reached it"
+          description: "Only events after this index (default: all retained events). 409 `ahead` if it is above the current index; 503 `unavailable` from a follower that has not reached it"
           schema: {"type": "integer", "minimum": 0}
         - name: topic
           in: query
-          description: "child, node, cluster, supervisor, deployment, name: some of them, with commas (of deployments nothing is told yet)"
+          description: "Comma-separated topics: child, node, cluster, supervisor, deployment, name. There are no deployment events yet"
           schema: {"type": "string"}
         - name: name
           in: query
-          description: "Of this child, node or supervisor alone"
+          description: "Only events of this child, node or supervisor"
           schema: {"type": "string"}
         - name: follow
           in: query
-          description: "Go on with what happens (true)"
+          description: "Keep streaming new events (default true)"
           schema: {"type": "boolean"}
       responses:
         "200":
@@ -1353,7 +1353,7 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "409": {"$ref": "#/components/responses/Conflict"}
         "410":
-          description: "The events after that index are no longer kept; `oldest_index` says from where on they are"
+          description: "The events after that index are no longer retained; `oldest_index` says where the history starts"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /livez:
@@ -1362,39 +1362,39 @@ paths:
       summary: "Is the process alive?"
       responses:
         "200":
-          description: "It is"
+          description: "Alive"
           content: {"text/plain": {"schema": {"type": "string"}}}
         default: {"$ref": "#/components/responses/Other"}
   /readyz:
     get:
       tags: ["health"]
-      summary: "May this server be sent requests?"
-      description: "A request of HTTP/1.1 needs `Host`, which a load balancer’s check may leave out: libmicrohttpd 1.0.1 (Debian 13) answers 400 without it."
+      summary: "Is this server ready for requests?"
+      description: "HTTP/1.1 requires a `Host` header, which some load balancer checks omit. Without it, libmicrohttpd 1.0.1 (Debian 13) returns 400."
       parameters:
         - name: noleader
           in: query
-          description: "Also without a leader"
+          description: "Report ready even without a leader"
           schema: {"type": "boolean"}
       responses:
         "200":
-          description: "It may; a line for each check. One that begins with [!] tells of something that is refused, such as writes when the disk is nearly full"
+          description: "Ready. There is one line per check. A line that starts with [!] means that some requests are rejected, such as writes when the disk is nearly full"
           content: {"text/plain": {"schema": {"type": "string"}}}
         "503":
-          description: "It may not; a line says why"
+          description: "Not ready; a line says why"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /metrics:
     get:
       tags: ["health"]
-      summary: "Figures, in Prometheus’ text form"
+      summary: "Get metrics in the Prometheus text format"
       parameters:
         - name: children
           in: query
-          description: "Also, for each child, brood_child_up (1 or 0; no line for one that was stopped or has done its work) and brood_child_restarts_total"
+          description: "Add the per-child metrics brood_child_up (1 or 0; omitted for stopped children and finished jobs) and brood_child_restarts_total"
           schema: {"type": "boolean"}
       responses:
         "200":
-          description: "The figures"
+          description: "The metrics"
           content: {"text/plain": {"schema": {"type": "string"}}}
         default: {"$ref": "#/components/responses/Other"}
   /openapi.json:
@@ -1432,105 +1432,105 @@ components:
     stale:
       name: stale
       in: query
-      description: "Show the asked server’s own state, which may be behind"
+      description: "Read this server’s local state, which may lag behind the leader’s"
       schema: {"type": "boolean"}
     consistent:
       name: consistent
       in: query
-      description: "Linearizable: after a round of the quorum"
+      description: "Make the read linearizable, with a round trip to a quorum"
       schema: {"type": "boolean"}
     min_index:
       name: min_index
       in: query
-      description: "Show at least this revision (read your own writes on a follower); 504 when it does not come within wait_ms"
+      description: "Wait until the server has at least this revision, to read your own writes on a follower; 504 if that takes longer than wait_ms"
       schema: {"type": "integer", "minimum": 0}
     index:
       name: index
       in: query
-      description: "Block until something in this result has changed after this revision. 409 `conflict` when that revision was lost in a recovery from an older copy: see `era` in `GET /v1/cluster`; 409 `ahead` when it is above the present one: it is of another cluster; 503 `unavailable` by a follower that has not reached it"
+      description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older copy (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. 503 `unavailable` from a follower that has not reached it"
       schema: {"type": "integer", "minimum": 0}
     wait_ms:
       name: wait_ms
       in: query
-      description: "How long to block at most (30000), and up to 1/16 more"
+      description: "Maximum time to block (default 30000). The server adds up to 1/16 of it"
       schema: {"type": "integer", "minimum": 0, "maximum": 600000}
     redirect:
       name: redirect
       in: query
-      description: "Answer 307 to the leader’s address rather than forward"
+      description: "Redirect to the leader with 307 instead of forwarding the request"
       schema: {"type": "boolean"}
     pretty:
       name: pretty
       in: query
-      description: "With line breaks"
+      description: "Pretty-print the JSON"
       schema: {"type": "boolean"}
     dry_run:
       name: dry_run
       in: query
-      description: "Check and plan, change nothing"
+      description: "Validate the request and return the plan, without changing anything"
       schema: {"type": "boolean"}
     limit:
       name: limit
       in: query
-      description: "So many at most"
+      description: "Maximum number of items"
       schema: {"type": "integer", "minimum": 1, "maximum": 1000, "default": 100}
     cursor:
       name: cursor
       in: query
-      description: "The next_cursor of the page before"
+      description: "The next_cursor of the previous page"
       schema: {"type": "string"}
     If-Match:
       name: If-Match
       in: header
-      description: "An ETag: refuse with 412 unless the object is at it; * : unless it exists"
+      description: "Return 412 unless the object has this ETag or, with *, unless it exists"
       schema: {"type": "string"}
     If-None-Match:
       name: If-None-Match
       in: header
-      description: "* : refuse with 412 when it exists"
+      description: "With *, return 412 if the object exists"
       schema: {"type": "string"}
     Idempotency-Key:
       name: Idempotency-Key
       in: header
-      description: "A request that is repeated with the same key within an hour happens once, unless 10,000 others with a key have come since"
+      description: "A request repeated with the same key within an hour takes effect only once, unless 10,000 other requests with keys have arrived in between"
       schema: {"type": "string", "maxLength": 128}
   responses:
     BadRequest:
-      description: "Invalid: `field` says where"
+      description: "The request is invalid; `field` says where"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     NotFound:
-      description: "There is no such thing"
+      description: "The object does not exist"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Conflict:
-      description: "It does not fit the present state"
+      description: "The request conflicts with the current state"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Precondition:
-      description: "The condition does not hold; the object as it is stands in the problem"
+      description: "The precondition failed; the problem document includes the current object"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     TooLarge:
       description: "The body is too large"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Unavailable:
-      description: "Not at the moment; Retry-After says when"
+      description: "Temporarily unavailable; Retry-After says when to retry"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Timeout:
-      description: "The time limit has passed; the state and its reason stand in the problem"
+      description: "Timed out; the problem document includes the state and its reason"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Other:
-      description: "Any problem: 405, 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (unknown_outcome: repeat it)"
+      description: "Any other problem: 405, 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (unknown_outcome: repeat the request)"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     NotModified:
-      description: "The record is as If-None-Match has it. What an answer derives from other records does not change its ETag: a node's `drained` and lease, a supervisor's `counts`"
+      description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`"
   schemas:
     Problem:
       type: object
-      description: "RFC 9457; the object concerned is a further member"
+      description: "RFC 9457. The affected object is an extension member"
       required: ["type", "title", "status", "detail", "code", "field", "retryable", "request_id"]
       properties:
         type: {"type": "string", "description": "A URN"}
         title: {"type": "string"}
         status: {"type": "integer"}
-        detail: {"type": "string", "description": "A sentence"}
+        detail: {"type": "string", "description": "A human-readable explanation"}
         code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "gone", "precondition", "too_large", "unsupported", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
         field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter"}
         retryable: {"type": "boolean", "description": "May the same request succeed later?"}
@@ -1545,10 +1545,10 @@ components:
       properties:
         name: {"type": "string"}
         status: {"type": "string", "enum": ["ok", "timeout", "not_running", "error"]}
-        body: {"description": "With ok: what the child said"}
-        code: {"type": "string", "description": "Otherwise: what a request to this one child is answered with"}
-        detail: {"type": "string", "description": "A sentence"}
-        ms: {"type": "integer", "description": "How long it took"}
+        body: {"description": "If the status is ok: the child’s reply"}
+        code: {"type": "string", "description": "If the status is not ok: the error code that a request to this child alone would return"}
+        detail: {"type": "string", "description": "A human-readable explanation"}
+        ms: {"type": "integer", "description": "Duration of the call"}
     Replies:
       type: object
       properties:
@@ -1556,11 +1556,11 @@ components:
     Published:
       type: object
       properties:
-        count: {"type": "integer", "description": "Members whose socket has it"}
+        count: {"type": "integer", "description": "Number of members whose socket received the message"}
         failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
     ChildState:
       type: string
-      description: "pending: no node fits or none is chosen yet; completed: ended well; backoff: crashed, see restart_at; failed: given up; lost: its node’s lease has ended; unknown: its node is silent. What is not running has a reason."
+      description: "pending: no node fits, or none has been chosen yet; completed: exited successfully; backoff: crashed, see restart_at; failed: brood has given up; lost: its node’s lease has expired; unknown: its node is silent. Every state other than running has a reason."
       enum: ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown"]
     ChildSpec:
       type: object
@@ -1571,29 +1571,29 @@ components:
         name: {"type": "string", "pattern": "[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?"}
         supervisor: {"type": "string", "default": "default"}
         description: {"type": "string"}
-        command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is replaced", "items": {"type": "string"}}
-        env: {"type": "object", "description": "Text to text. Besides it a process sees BROOD_*, PATH, LANG, and the HOME, USER, LOGNAME and SHELL of its user, over which env wins", "additionalProperties": {"type": "string"}}
+        command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}}
+        env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
         cwd: {"type": "string", "nullable": true}
-        user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a number; none: as the agent", "example": "www-data:adm"}
+        user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
         umask: {"type": "string", "default": "0022"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "default": "permanent"}
-        success_exit_codes: {"type": "array", "description": "Good ends beside 0, which always is one", "items": {"type": "integer"}}
-        success_signals: {"type": "array", "description": "Ending by one of these is a good end, too", "items": {"type": "string"}, "example": ["SIGTERM"]}
-        shutdown_ms: {"type": "integer", "description": "How long all of its processes have to end after stop_signal, before they are killed. 0: kill at once; -1: wait for ever. Another value holds at once while it is stopping", "default": 5000}
+        success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer"}}
+        success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
+        shutdown_ms: {"type": "integer", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "default": 5000}
         stop_signal: {"type": "string", "default": "SIGTERM"}
         backoff: {"type": "object", "properties": {"initial_ms": {"type": "integer"}, "factor": {"type": "number"}, "max_ms": {"type": "integer"}, "jitter": {"type": "number"}, "reset_after_ms": {"type": "integer"}}}
-        restart_limit: {"type": "object", "description": "More restarts than this within the window, and it moves", "properties": {"max": {"type": "integer"}, "within_ms": {"type": "integer"}}}
-        ready: {"type": "object", "description": "When it counts as running: exec once it is started, notify once it says READY=1 on NOTIFY_SOCKET, http once a GET answers 2xx or 3xx, tcp once its port takes a connection, command once that exits with 0; not by timeout_ms: stopped, and started again by policy", "properties": {"type": {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}, "timeout_ms": {"type": "integer", "default": 30000}, "stable_ms": {"type": "integer", "default": 0}, "port": {"type": "string", "nullable": true, "description": "A label of ports, or a number (in a request also as a JSON number). Only the child itself is believed there"}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "host": {"type": "string", "nullable": true, "description": "Of http: what is said as Host; null: localhost and the port"}}}
-        health: {"type": "object", "nullable": true, "description": "What it must go on doing once it is ready; so many failures in a row: stopped, and started again by policy. notify is a watchdog: WATCHDOG=1 within each interval_ms · failures", "properties": {"type": {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "default": "http"}, "port": {"type": "string", "nullable": true}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "interval_ms": {"type": "integer", "default": 5000}, "timeout_ms": {"type": "integer", "default": 1000}, "failures": {"type": "integer", "default": 3}, "start_period_ms": {"type": "integer", "description": "After its start: until the first check that is passed none counts as failed", "default": 0}, "host": {"type": "string", "nullable": true, "description": "As that of ready"}}}
-        ports: {"type": "object", "description": "Label to number; 0: the agent picks a free one", "additionalProperties": {"type": "integer"}}
+        restart_limit: {"type": "object", "description": "The child moves to another node after more restarts than this within the window", "properties": {"max": {"type": "integer"}, "within_ms": {"type": "integer"}}}
+        ready: {"type": "object", "description": "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies", "properties": {"type": {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}, "timeout_ms": {"type": "integer", "default": 30000}, "stable_ms": {"type": "integer", "default": 0}, "port": {"type": "string", "nullable": true, "description": "A label from ports, or a port number (requests may use a JSON number). The listening process must belong to the child"}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "host": {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}}}
+        health: {"type": "object", "nullable": true, "description": "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures", "properties": {"type": {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "default": "http"}, "port": {"type": "string", "nullable": true}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "interval_ms": {"type": "integer", "default": 5000}, "timeout_ms": {"type": "integer", "default": 1000}, "failures": {"type": "integer", "default": 3}, "start_period_ms": {"type": "integer", "description": "Failures do not count for this long after the start, or until the first check passes", "default": 0}, "host": {"type": "string", "nullable": true, "description": "Same as in ready"}}}
+        ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer"}}
         groups: {"type": "array", "items": {"type": "string"}}
-        meta: {"type": "object", "description": "Text to text", "additionalProperties": {"type": "string"}}
-        placement: {"type": "object", "properties": {"require": {"type": "array", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "`group:NAME`, or a child: not on a node where one of these is", "items": {"type": "string"}}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
-        partition: {"type": "string", "description": "Cut off from the servers: fence stops it at the end of the lease and starts it elsewhere; hold keeps it where it is; overlap keeps it and starts it elsewhere too, until the node is back", "enum": ["fence", "hold", "overlap"], "default": "fence"}
-        retain_ms: {"type": "integer", "description": "How long it is shown once it has ended for good", "default": 3600000}
-        channel: {"type": "boolean", "description": "It gets a socket for messages, a line of JSON each: BROOD_CHANNEL_FD", "default": false}
-        handoff_timeout_ms: {"type": "integer", "description": "With a channel: how long it may take to hand its state over before it is moved; 0: it is not asked", "default": 5000}
-        limits: {"type": "object", "nullable": true, "description": "Each is in force by the best that the node has: see limits_in_force of a child", "properties": {"memory_bytes": {"type": "integer", "minimum": 1048576}, "cpu_millis": {"type": "integer", "description": "Thousandths of one processor", "minimum": 10, "maximum": 1000000}, "pids": {"type": "integer", "description": "Processes and threads", "minimum": 1, "maximum": 4194304}, "nofile": {"type": "integer", "minimum": 16}}}
+        meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
+        placement: {"type": "object", "properties": {"require": {"type": "array", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
+        partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "default": "fence"}
+        retain_ms: {"type": "integer", "description": "How long the child stays visible after its final exit", "default": 3600000}
+        channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "default": false}
+        handoff_timeout_ms: {"type": "integer", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "default": 5000}
+        limits: {"type": "object", "nullable": true, "description": "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force", "properties": {"memory_bytes": {"type": "integer", "minimum": 1048576}, "cpu_millis": {"type": "integer", "description": "Thousandths of a CPU", "minimum": 10, "maximum": 1000000}, "pids": {"type": "integer", "description": "Processes and threads", "minimum": 1, "maximum": 4194304}, "nofile": {"type": "integer", "minimum": 16}}}
         logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
     Child:
       type: object
@@ -1604,69 +1604,69 @@ components:
         state: {"$ref": "#/components/schemas/ChildState"}
         reason: {"type": "string", "description": "Why it is not running"}
         node: {"type": "string", "nullable": true}
-        epoch: {"type": "integer", "description": "Grows with each placement", "nullable": true}
+        epoch: {"type": "integer", "description": "Increases with each placement", "nullable": true}
         incarnation: {"type": "integer", "description": "Counts the starts within one epoch", "nullable": true}
-        fence: {"type": "integer", "description": "epoch · 65536 + incarnation: the token for outside resources", "nullable": true}
+        fence: {"type": "integer", "description": "The fencing token, for external resources: epoch · 65536 + incarnation", "nullable": true}
         pid: {"type": "integer", "nullable": true}
-        ports: {"type": "object", "description": "Label to number", "additionalProperties": {"type": "integer"}}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}
         address: {"type": "string", "nullable": true}
         restarts: {"type": "integer"}
         last_exit: {"type": "object", "nullable": true, "properties": {"code": {"type": "integer", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
         started_at: {"type": "string", "nullable": true, "format": "date-time"}
         restart_at: {"type": "string", "nullable": true, "format": "date-time"}
         ready: {"type": "boolean"}
-        status_text: {"type": "string", "description": "What it says of itself: STATUS= on NOTIFY_SOCKET"}
+        status_text: {"type": "string", "description": "The text that the child sent as STATUS= to NOTIFY_SOCKET"}
         containment: {"type": "string", "nullable": true, "enum": ["cgroup", "weak"]}
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
-        limits_in_force: {"type": "array", "description": "Of one that lives: by what each of its limits is in force, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "Of what class the reason is; null: nothing is wrong", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout"]}
-        unkillable: {"type": "boolean", "description": "It was killed, and something of it lives on: see reason"}
-        tried_nodes: {"type": "array", "description": "Where it could not be started at all, since it last ran or its spec changed", "items": {"type": "string"}}
-        groups: {"type": "array", "description": "Of its spec, and those that it has joined", "items": {"type": "string"}}
-        handoff: {"type": "string", "description": "Where the hand-off of its state stands: its process was asked for it, or it is exported and waits for the next process", "nullable": true, "enum": ["asked", "exported"]}
-        handoff_reason: {"type": "string", "description": "Why it stayed though it was to be moved, or was not given its state", "nullable": true}
+        limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if nothing is wrong", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout"]}
+        unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
+        tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
+        groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
+        handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported"]}
+        handoff_reason: {"type": "string", "description": "Why the child stayed despite a move, or did not get its state", "nullable": true}
     Name:
       type: object
       properties:
         name: {"type": "string"}
         node: {"type": "string", "nullable": true}
         address: {"type": "string", "nullable": true}
-        ports: {"type": "object", "description": "Label to number", "additionalProperties": {"type": "integer"}}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}
         epoch: {"type": "integer", "nullable": true}
         fence: {"type": "integer", "nullable": true}
         pid: {"type": "integer", "nullable": true}
-        state: {"allOf": [{"$ref": "#/components/schemas/ChildState"}], "description": "Of an external one always `running`: whoever registered it says so"}
+        state: {"allOf": [{"$ref": "#/components/schemas/ChildState"}], "description": "Always `running` for an external name; brood does not check it"}
         ready: {"type": "boolean"}
-        meta: {"type": "object", "description": "Text to text, of the spec or the registration", "additionalProperties": {"type": "string"}}
-        ttl_ms: {"type": "integer", "description": "Of an external one", "nullable": true}
-        external: {"type": "boolean", "description": "brood does not run it: somebody has registered the name"}
+        meta: {"type": "object", "description": "Map of strings, from the spec or the registration", "additionalProperties": {"type": "string"}}
+        ttl_ms: {"type": "integer", "description": "For external names only", "nullable": true}
+        external: {"type": "boolean", "description": "The name is registered for a service that brood does not run"}
     NameSpec:
       type: object
       required: ["address"]
       additionalProperties: false
       properties:
         address: {"type": "string", "maxLength": 255}
-        ports: {"type": "object", "description": "Label to number", "additionalProperties": {"type": "integer", "minimum": 1, "maximum": 65535}}
-        meta: {"type": "object", "description": "Text to text", "additionalProperties": {"type": "string"}}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "minimum": 1, "maximum": 65535}}
+        meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
         ttl_ms: {"type": "integer", "minimum": 1000, "maximum": 86400000, "default": 30000}
     RebalancePlan:
       type: object
       properties:
         moves: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "from": {"type": "string"}, "to": {"type": "string"}}}}
-        complete: {"type": "boolean", "description": "false: there are more than these, or may be"}
+        complete: {"type": "boolean", "description": "false: there may be more moves than those listed"}
     ClusterPatch:
       type: object
       additionalProperties: false
       properties:
-        rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When the nodes are evened out"}
-        format: {"type": "integer", "minimum": 1, "description": "What the log may hold from now on: at most `known_format` of `GET /v1/cluster`; there is no way back"}
+        rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes"}
+        format: {"type": "integer", "minimum": 1, "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
     Placing:
       type: object
       properties:
         name: {"type": "string"}
-        node: {"type": "string", "description": "Where it is", "nullable": true}
-        reason: {"type": "string", "description": "Why it fits nowhere", "nullable": true}
+        node: {"type": "string", "description": "The child’s current node", "nullable": true}
+        reason: {"type": "string", "description": "Why no node fits", "nullable": true}
         nodes:
           type: array
           items:
@@ -1674,11 +1674,11 @@ components:
             properties:
               node: {"type": "string"}
               fits: {"type": "boolean"}
-              reason: {"type": "string", "description": "Why it does not fit"}
+              reason: {"type": "string", "description": "Why this node does not fit"}
               children: {"type": "integer"}
-              preferred: {"type": "integer", "description": "How many of placement.prefer hold"}
-              chosen: {"type": "boolean", "description": "Where it would be placed now"}
-              penalty: {"type": "integer", "description": "What it has failed there lately, in points that are halved every two minutes; the more, the less it is placed there"}
+              preferred: {"type": "integer", "description": "How many of placement.prefer this node satisfies"}
+              chosen: {"type": "boolean", "description": "Whether the child would be placed on this node now"}
+              penalty: {"type": "integer", "description": "Points for the child’s recent failures on this node, halved every two minutes. More points make placement here less likely"}
     Group:
       type: object
       properties:
@@ -1706,23 +1706,23 @@ components:
       additionalProperties: false
       properties:
         name: {"type": "string"}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "default": "one_for_one", "description": "Whose restart the end of one child brings: its own; that of all; its own and that of those created after it. They stop in the reverse order of their creation, and start in order"}
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "default": "one_for_one", "description": "Which children restart when one exits. one_for_one: only that child; one_for_all: all; rest_for_one: that child and those created after it. They stop in reverse order of creation and start in order"}
         max_children: {"type": "integer", "description": "null: no limit", "nullable": true}
-        max_restarts: {"type": "integer", "minimum": 0, "maximum": 1000, "description": "One more within max_seconds is too many; null: no limit", "nullable": true}
-        max_seconds: {"type": "integer", "minimum": 1, "maximum": 86400, "description": "5 where max_restarts is given alone", "nullable": true}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "default": "stop_child", "description": "Restarts are counted for each child, and that one fails; or over all children, and all of them fail"}
+        max_restarts: {"type": "integer", "minimum": 0, "maximum": 1000, "description": "Maximum number of restarts within max_seconds; null: no limit", "nullable": true}
+        max_seconds: {"type": "integer", "minimum": 1, "maximum": 86400, "description": "Defaults to 5 if max_restarts is set", "nullable": true}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "default": "stop_child", "description": "stop_child: restarts are counted per child, and only that child fails; stop_all: they are counted across all children, and all fail"}
     Supervisor:
       type: object
       properties:
         name: {"type": "string"}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
         max_children: {"type": "integer", "nullable": true}
-        counts: {"type": "object", "properties": {"specs": {"type": "integer"}, "active": {"type": "integer"}, "stopped": {"type": "integer"}, "failed": {"type": "integer"}, "by_state": {"type": "object", "description": "State to count, of those that are not 0", "additionalProperties": {"type": "integer"}}, "by_node": {"type": "object", "description": "Node to count", "additionalProperties": {"type": "integer"}}}}
+        counts: {"type": "object", "properties": {"specs": {"type": "integer"}, "active": {"type": "integer"}, "stopped": {"type": "integer"}, "failed": {"type": "integer"}, "by_state": {"type": "object", "description": "Number of children per state, omitting zeros", "additionalProperties": {"type": "integer"}}, "by_node": {"type": "object", "description": "Number of children per node", "additionalProperties": {"type": "integer"}}}}
         max_restarts: {"type": "integer", "nullable": true}
         max_seconds: {"type": "integer", "nullable": true}
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
-        plan: {"type": "object", "nullable": true, "description": "A restart of several children that is under way", "properties": {"step": {"type": "string", "enum": ["stopping", "starting"]}, "reason": {"type": "string", "description": "Who ended, and how"}, "begun_at": {"type": "string", "format": "date-time"}, "waiting": {"type": "integer", "description": "Children whose turn has not come, or is now"}}}
-        reason: {"type": "string", "description": "Why it has stopped all of its children; empty once one of them is started by hand"}
+        plan: {"type": "object", "nullable": true, "description": "The sibling restart in progress", "properties": {"step": {"type": "string", "enum": ["stopping", "starting"]}, "reason": {"type": "string", "description": "Which child exited, and how"}, "begun_at": {"type": "string", "format": "date-time"}, "waiting": {"type": "integer", "description": "Children that are being handled now or are waiting for their turn"}}}
+        reason: {"type": "string", "description": "Why the supervisor stopped all its children; cleared when one is started manually"}
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
     Node:
@@ -1732,17 +1732,17 @@ components:
         id: {"type": "string"}
         address: {"type": "string"}
         http: {"type": "string"}
-        labels: {"type": "object", "description": "Text to text", "additionalProperties": {"type": "string"}}
+        labels: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
         state: {"type": "string", "enum": ["ready", "silent", "lost", "draining", "drained", "left"]}
         reason: {"type": "string"}
-        eligible: {"type": "boolean", "description": "May be given children"}
-        penalty: {"type": "integer", "description": "What children have failed there lately, in points that are halved every two minutes"}
-        set_aside: {"type": "boolean", "description": "It is given no children, because several failed there, and nowhere else, that run elsewhere, until its penalty has decayed or somebody sets `eligible`; or because its agent hangs, until it no longer does: see reason"}
-        lease_remaining_ms: {"type": "integer", "description": "Only the leader counts leases", "nullable": true}
+        eligible: {"type": "boolean", "description": "The node can receive children"}
+        penalty: {"type": "integer", "description": "Points for recent failures of children on this node, halved every two minutes"}
+        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or its agent hangs, which lasts until the agent recovers"}
+        lease_remaining_ms: {"type": "integer", "description": "Only the leader tracks leases", "nullable": true}
         children: {"type": "integer"}
         version: {"type": "string"}
         containment: {"type": "string", "enum": ["cgroup", "weak"]}
-        weight: {"type": "integer", "description": "How much it takes, compared with other nodes"}
+        weight: {"type": "integer", "description": "The node’s share of the children, relative to other nodes"}
         boot_id: {"type": "string"}
         session: {"type": "integer"}
         create_index: {"type": "integer"}
@@ -1751,23 +1751,23 @@ components:
       type: object
       properties:
         cluster_id: {"type": "string"}
-        era: {"type": "integer", "description": "1, and one more each time that the cluster was recovered from an older copy. An `index`, `min_index` or `after` that was given out after that copy was made is refused with 409 `conflict`: read without it, and go on from the answer’s"}
-        settling: {"type": "boolean", "description": "It has just been recovered: nothing is started until the leases of before are over"}
+        era: {"type": "integer", "description": "Starts at 1 and increases with each recovery from an older copy. An `index`, `min_index` or `after` issued between the copy and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
+        settling: {"type": "boolean", "description": "The cluster has just been recovered, and starts nothing until all earlier leases have expired"}
         leader: {"type": "object", "nullable": true, "properties": {"id": {"type": "integer"}, "http": {"type": "string"}, "raft": {"type": "string"}}}
         term: {"type": "integer"}
         index: {"type": "integer"}
         lease_ms: {"type": "integer"}
         kill_budget_ms: {"type": "integer"}
-        answered_by: {"type": "integer", "description": "The id of the server that answers"}
+        answered_by: {"type": "integer", "description": "The id of the responding server"}
         rebalance: {"type": "string", "enum": ["on_request", "on_join"]}
-        rebalancing: {"type": "boolean", "description": "Children are being moved until the nodes are even"}
-        next_server_id: {"type": "integer", "description": "Above every id that a server has or ever had"}
-        format: {"type": "integer", "description": "What the log may hold: commands and fields of a newer one are not used yet"}
-        known_format: {"type": "integer", "description": "The newest that all servers understand; `brood cluster upgrade` puts it into use"}
-        version: {"type": "string", "description": "Of brood, on the server that answers"}
-        libraft: {"type": "string", "description": "The release of libraft that is linked into it"}
-        servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The release that it runs; empty until it has said so"}, "format": {"type": "integer", "description": "The newest format that it understands"}, "awaited": {"type": "boolean", "description": "Announced, but it has not come yet"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null where it is not known", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, certificate_expires (30 days before), credentials_refused (new files are not good, and not in force), no_leader, leader_silent, server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits"}, "detail": {"type": "string"}}}}
+        rebalancing: {"type": "boolean", "description": "A rebalance is in progress"}
+        next_server_id: {"type": "integer", "description": "Higher than any server id ever used"}
+        format: {"type": "integer", "description": "The log format in use. Commands and fields of newer formats are not used yet"}
+        known_format: {"type": "integer", "description": "The newest format that all servers support; `brood cluster upgrade` enables it"}
+        version: {"type": "string", "description": "The responding server’s release of brood"}
+        libraft: {"type": "string", "description": "The responding server’s release of libraft"}
+        servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
+        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, certificate_expires (30 days before expiry), credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits"}, "detail": {"type": "string"}}}}
     Self:
       type: object
       properties:
@@ -1776,9 +1776,9 @@ components:
         http: {"type": "string"}
         phase: {"type": "string", "enum": ["prepared", "initialised"]}
         members: {"type": "array", "items": {"type": "object"}}
-        token: {"type": "string", "nullable": true, "description": "Of the data directory, once it has asked to be added to a running cluster"}
-        tls: {"type": "boolean", "description": "Its connections to other servers are sealed: all servers of a cluster use TLS, or none"}
-        peer_secret: {"type": "boolean", "description": "It has a `--peer-secret-file`: all have one, or none"}
+        token: {"type": "string", "nullable": true, "description": "Identifies the data directory; set once the server has asked to join a running cluster"}
+        tls: {"type": "boolean", "description": "The server uses TLS with its peers. All servers of a cluster do, or none"}
+        peer_secret: {"type": "boolean", "description": "The server has a `--peer-secret-file`. All servers of a cluster do, or none"}
     Server:
       type: object
       properties:
@@ -1791,7 +1791,7 @@ components:
       type: object
       properties:
         version: {"type": "string", "description": "Such as 0.1.0"}
-        format: {"type": "integer", "description": "The newest format that it understands"}
+        format: {"type": "integer", "description": "The newest format that it supports"}
     ServerRequest:
       type: object
       required: ["id", "raft", "http"]
@@ -1799,21 +1799,21 @@ components:
         id: {"type": "integer", "minimum": 1, "description": "Never used before in this cluster"}
         raft: {"type": "string", "description": "host:port, where the other servers reach it"}
         http: {"type": "string", "description": "host:port of its API"}
-        token: {"type": "string", "description": "Made by the server itself, when it joins; none: it is announced, and added once it comes"}
-        replaces: {"type": "integer", "description": "A server at the same address that has lost its files: it is removed, and this one is it from then on"}
+        token: {"type": "string", "description": "Generated by the joining server. If omitted, the server is announced now and added when it starts"}
+        replaces: {"type": "integer", "description": "The id of a server at the same address that has lost its files. It is removed, and the new server takes its place"}
     Event:
       type: object
       properties:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "name"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop that did not end in time), unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved …; of a plan: restarting, starting, started or stopped, and limit, of the supervisor, plan_stop and plan_start of its children"}
+        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
         node: {"type": "string", "nullable": true}
         previous_node: {"type": "string", "nullable": true}
-        previous_supervisor: {"type": "string", "nullable": true, "description": "Which the child has left by this"}
+        previous_supervisor: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event"}
         reason: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "nullable": true}
         incarnation: {"type": "integer", "nullable": true}
@@ -1857,13 +1857,13 @@ components:
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
         prune: {"type": "boolean"}
         adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor"}
-        children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"type": "integer", "description": "Makes NAME-0, NAME-1 …"}}}]}}
+        children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"type": "integer", "description": "Creates NAME-0, NAME-1 …"}}}]}}
     Plan:
       type: object
       properties:
-        plan: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["create", "update", "delete", "none"]}, "restarts": {"type": "boolean"}, "changes": {"type": "array", "description": "Fields of the spec", "items": {"type": "string"}}, "generation": {"type": "integer", "description": "Of its spec after this", "nullable": true}, "moves": {"type": "boolean", "description": "Its placement forbids the node where it runs: it is started on another"}, "reason": {"type": "string", "description": "Why it moves, or stays though it may not be there", "nullable": true}}}}
-        left_over: {"type": "array", "description": "Children that go on though the manifest leaves them out: of its supervisor without `prune`, or those of a higher number than a lowered `count` makes", "items": {"type": "string"}}
-        supervisor_action: {"type": "string", "description": "What becomes of the supervisor's own settings", "enum": ["create", "update", "none"]}
+        plan: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["create", "update", "delete", "none"]}, "restarts": {"type": "boolean"}, "changes": {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}, "generation": {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}, "moves": {"type": "boolean", "description": "The child moves because its placement excludes its current node"}, "reason": {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}}}}
+        left_over: {"type": "array", "description": "Children that remain although the manifest omits them: the supervisor’s other children without `prune`, or those numbered beyond a reduced `count`", "items": {"type": "string"}}
+        supervisor_action: {"type": "string", "description": "What happens to the supervisor's own settings", "enum": ["create", "update", "none"]}
         index: {"type": "integer"}
     Index:
       type: object
@@ -1873,7 +1873,7 @@ components:
       type: object
       additionalProperties: false
       properties:
-        node: {"type": "string", "description": "Where to; none: anywhere else"}
+        node: {"type": "string", "description": "The target node. Default: any other node"}
     SignalRequest:
       type: object
       required: ["signal"]
@@ -1884,12 +1884,12 @@ components:
       type: object
       additionalProperties: false
       properties:
-        deadline_ms: {"type": "integer", "description": "Within which every child must have stopped"}
+        deadline_ms: {"type": "integer", "description": "Time within which every child must have stopped"}
     NodePatch:
       type: object
       additionalProperties: false
       properties:
-        labels: {"type": "object", "description": "Text to text. They replace those that the agent was started with until it is started with others", "additionalProperties": {"type": "string"}}
+        labels: {"type": "object", "description": "Map of strings. Overrides the agent’s labels until the agent is started with different ones", "additionalProperties": {"type": "string"}}
         eligible: {"type": "boolean"}
     FenceCheck:
       type: object
@@ -1901,25 +1901,25 @@ components:
       type: object
       properties:
         current: {"type": "boolean"}
-        fence: {"type": "integer", "description": "The newest"}
+        fence: {"type": "integer", "description": "The newest fencing token"}
     AgentRegistration:
       type: object
       required: ["id", "boot_id"]
       additionalProperties: false
       properties:
-        id: {"type": "string", "description": "Made once and kept"}
+        id: {"type": "string", "description": "The agent’s id, generated once and stored"}
         boot_id: {"type": "string"}
         address: {"type": "string"}
         http: {"type": "string"}
-        labels: {"type": "object", "description": "Text to text", "additionalProperties": {"type": "string"}}
+        labels: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
         version: {"type": "string"}
         containment: {"type": "string"}
         weight: {"type": "integer", "minimum": 1, "maximum": 1000, "default": 1}
-        children: {"type": "array", "description": "Everything that may have a live process", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}, "unkillable": {"type": "boolean", "description": "It was to be dead by the end of the lease, and is not"}}}}
-        machine: {"type": "string", "description": "A digest of the machine's id: another boot_id of the same machine is a reboot"}
-        instance: {"type": "string", "description": "This start of the agent, random"}
-        former: {"type": "array", "description": "The starts before it in its data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
-        uptime_ms: {"type": "integer", "description": "Since the machine was started"}
+        children: {"type": "array", "description": "Every child that may have a live process", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}, "unkillable": {"type": "boolean", "description": "The child should have died by the end of the lease, but is still alive"}}}}
+        machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot"}
+        instance: {"type": "string", "description": "A random id for this start of the agent"}
+        former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
+        uptime_ms: {"type": "integer", "description": "Time since the machine booted"}
     AgentRegistered:
       type: object
       properties:
@@ -1936,8 +1936,8 @@ components:
       additionalProperties: false
       properties:
         session: {"type": "integer"}
-        stalled_ms: {"type": "integer", "description": "For so long the agent's main loop has not come round: nothing new is placed there from 3 s on"}
-        waits_for: {"type": "string", "description": "What the agent, or a part of it, has waited for longest"}
+        stalled_ms: {"type": "integer", "description": "How long the agent's main loop has been stalled. From 3 s on, the node receives no new children"}
+        waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest"}
         waited_ms: {"type": "integer"}
     LeaseGrant:
       type: object
@@ -1949,15 +1949,15 @@ components:
     Assignments:
       type: object
       properties:
-        index: {"type": "integer", "description": "Ask for what comes after this next time"}
+        index: {"type": "integer", "description": "Pass this as the index of the next request"}
         session: {"type": "integer"}
-        assignments: {"type": "array", "items": {"type": "object", "properties": {"spec": {"$ref": "#/components/schemas/ChildSpec"}, "generation": {"type": "integer"}, "epoch": {"type": "integer"}, "want": {"type": "string", "enum": ["up", "down"]}, "index": {"type": "integer"}, "stop_within_ms": {"type": "integer", "nullable": true}, "restarts": {"type": "integer"}, "signal": {"type": "string", "nullable": true}, "signal_index": {"type": "integer", "nullable": true}, "incarnation": {"type": "integer", "nullable": true, "description": "The newest that is known of this epoch"}}}}
+        assignments: {"type": "array", "items": {"type": "object", "properties": {"spec": {"$ref": "#/components/schemas/ChildSpec"}, "generation": {"type": "integer"}, "epoch": {"type": "integer"}, "want": {"type": "string", "enum": ["up", "down"]}, "index": {"type": "integer"}, "stop_within_ms": {"type": "integer", "nullable": true}, "restarts": {"type": "integer"}, "signal": {"type": "string", "nullable": true}, "signal_index": {"type": "integer", "nullable": true}, "incarnation": {"type": "integer", "nullable": true, "description": "The newest known incarnation of this epoch"}}}}
     AgentReport:
       type: object
       required: ["session"]
       additionalProperties: false
       properties:
         session: {"type": "integer"}
-        children: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}, "incarnation": {"type": "integer"}, "state": {"$ref": "#/components/schemas/ChildState"}, "reason": {"type": "string"}, "pid": {"type": "integer"}, "ports": {"type": "object", "description": "Label to number", "additionalProperties": {"type": "integer"}}, "last_exit": {"type": "object"}, "started_at": {"type": "string", "nullable": true, "format": "date-time"}, "restart_at": {"type": "string", "nullable": true, "format": "date-time"}, "ready": {"type": "boolean"}, "status_text": {"type": "string"}, "failure": {"type": "string"}, "ended": {"type": "boolean", "description": "Nothing of this epoch lives any more"}, "limit_reached": {"type": "boolean"}, "limits_in_force": {"type": "array", "items": {"type": "string"}}}}}
+        children: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}, "incarnation": {"type": "integer"}, "state": {"$ref": "#/components/schemas/ChildState"}, "reason": {"type": "string"}, "pid": {"type": "integer"}, "ports": {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}, "last_exit": {"type": "object"}, "started_at": {"type": "string", "nullable": true, "format": "date-time"}, "restart_at": {"type": "string", "nullable": true, "format": "date-time"}, "ready": {"type": "boolean"}, "status_text": {"type": "string"}, "failure": {"type": "string"}, "ended": {"type": "boolean", "description": "All processes of this epoch are gone"}, "limit_reached": {"type": "boolean"}, "limits_in_force": {"type": "array", "items": {"type": "string"}}}}}
         leaving: {"type": "boolean"}
-        sequence: {"type": "integer", "description": "Grows with each report of a session; one that was overtaken is not taken"}
+        sequence: {"type": "integer", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
