@@ -27,9 +27,6 @@ agent_libagent_a_SOURCES = \
 	agent/refused_limit.c agent/refused_limit.h \
 	agent/renewer.c agent/renewer.h \
 	agent/session.c agent/session.h \
-	agent/session_internal.h \
-	agent/session_poll.c \
-	agent/session_report.c \
 	agent/stop_signal.c agent/stop_signal.h \
 	agent/store.c agent/store.h \
 	agent/stuck.c agent/stuck.h \

@@ -1,11 +1,43 @@
+#include "agent/session.h"
+#include "agent/exchange.h"
 #include "agent/log.h"
-#include "agent/session_internal.h"
+#include "agent/renewer.h"
+#include "agent/session.h"
 #include "base/clock.h"
+#include "model/json.h"
+#include <cjson/cJSON.h>
 #include <inttypes.h>
+#include <malloc.h>
 
 #define REGISTER_TIMEOUT_MS 5000
 #define CONFLICT_RETRY_MS 1000
 #define LOG_AGAIN_MS 10000
+
+struct session {
+    uv_loop_t *loop;
+    struct client *client;
+    struct endpoints *servers;      /* for what the leader answers */
+    struct endpoints *poll_servers; /* for what any server does */
+    char *known_servers;            /* as the cluster said last; NULL: it has not */
+    char *node;
+    struct reports *reports;
+    struct session_hooks hooks;
+    struct lease lease;
+    struct renewer *renewer;
+    struct exchange registering, polling, reporting;
+    struct deadline poll_begins; /* the answer with assignments, at the latest */
+    struct deadline leave_limit;
+    uint64_t id;              /* of the session; 0: not registered */
+    uint64_t index;           /* of the assignments that were taken; 0: none in this session */
+    uint64_t min_index;       /* answers below it are old */
+    uint64_t behind;          /* the newest assignment that we know of and have not got */
+    uint64_t report_sequence; /* of the last report in this session */
+    uint64_t polled_ms;       /* when assignments were last asked for */
+    uint64_t conflict_logged_ms, silence_logged_ms;
+    bool holding, leaving, closing;
+    bool report_failed; /* the last one: it waits for another try */
+    bool told;          /* that we leave */
+};
 
 /* ---------------------------------------------------------------- exchanges */
 
@@ -19,16 +51,18 @@ static void log_silence(struct session *session, const char *what, const char *s
     log_warning("%s failed server=%s why=%s", what, server, why);
 }
 
-uint64_t exchange_failed(struct exchange *exchange, const char *what,
-                         const struct client_answer *answer)
+/* The server did not help: the next one, after a wait. Returns the wait. */
+static uint64_t exchange_failed(struct exchange *exchange, const char *what,
+                                const struct client_answer *answer)
 {
     g_autofree char *why = answer_describe_fault(answer);
     log_silence(exchange->owner, what, endpoints_current(exchange->endpoints), why);
     return endpoints_failed(exchange->endpoints);
 }
 
-ProtobufCMessage *exchange_decode(const struct client_answer *answer,
-                                  const ProtobufCMessageDescriptor *type)
+/* The message in an answer with status 200, or NULL. */
+static ProtobufCMessage *exchange_decode(const struct client_answer *answer,
+                                         const ProtobufCMessageDescriptor *type)
 {
     struct fault fault;
     ProtobufCMessage *message = answer_decode(answer, type, &fault);
@@ -46,7 +80,28 @@ static void fall_silent(struct session *session)
     exchange_cancel(&session->reporting);
 }
 
-void session_take_servers(struct session *session, char **servers, size_t count)
+/* The last word has been said, or cannot be: nothing follows it. */
+static void session_finish_leave(struct session *session)
+{
+    deadline_set(&session->leave_limit, UINT64_MAX);
+    fall_silent(session); /* a refused renewal would register the node that has just left */
+    session->hooks.left(session->told, session->hooks.data);
+}
+
+/* The session is over: register again. */
+static void session_lost(struct session *session, const char *why)
+{
+    if (session->id == 0) return;
+    log_info("the session is over node=%s why=%s", session->node, why);
+    session->id = 0;
+    renewer_stop(session->renewer);
+    exchange_cancel(&session->polling);
+    exchange_cancel(&session->reporting);
+    reports_failed(session->reports);
+    exchange_later(&session->registering, 0);
+}
+
+static void session_take_servers(struct session *session, char **servers, size_t count)
 {
     endpoints_update(session->servers, (const char *const *)servers, count);
     endpoints_update(session->poll_servers, (const char *const *)servers, count);
@@ -57,6 +112,235 @@ void session_take_servers(struct session *session, char **servers, size_t count)
     g_free(session->known_servers);
     session->known_servers = g_strdup(known->str);
     if (session->hooks.servers != NULL) session->hooks.servers(known->str, session->hooks.data);
+}
+
+/* ---------------------------------------------------------------- assignments */
+
+#define POLL_WAIT_MAX_MS 30000
+#define SLACK_MIN_MS 1000
+#define WHOLE_MS 10000    /* for all assignments, which may be megabytes */
+#define LARGE_COUNT 100   /* assignments in one answer */
+#define POLL_PAUSE_MS 100 /* after an answer that was of no use */
+
+static void take_assignments(struct session *session, const Brood__Assignments *answer, bool whole)
+{
+    session->index = answer->index;
+    if (answer->index > session->min_index) session->min_index = answer->index;
+    session->hooks.assignments(answer, whole, session->hooks.data);
+}
+
+/* The time was up, and there was nothing new. */
+static bool is_quiet(const struct session *session, const Brood__Assignments *answer)
+{
+    return answer->session == session->id && session->index > 0 &&
+           answer->index == session->index && answer->n_assignments == 0;
+}
+
+/* Not of another registration of this node, nor older than what we know? */
+static bool is_usable(const struct session *session, const Brood__Assignments *answer)
+{
+    return answer->session == session->id && answer->index >= session->min_index &&
+           answer->index >= session->index;
+}
+
+static void on_assignments(const struct client_answer *answer, void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    if (answer->outcome == CLIENT_CANCELLED) return;
+    exchange->call = NULL;
+    Brood__Assignments *assignments =
+        (Brood__Assignments *)exchange_decode(answer, &brood__assignments__descriptor);
+    bool whole = session->index == 0;
+    if (assignments == NULL) {
+        exchange_later(exchange, exchange_failed(exchange, "fetching assignments", answer));
+    } else if (assignments->session > session->id) {
+        session_lost(session, "another registration has taken its place");
+    } else if (is_quiet(session, assignments)) {
+        endpoints_answered(exchange->endpoints);
+        /* A server that does not wait is not asked without a pause. */
+        exchange_later(exchange,
+                       clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
+    } else if (!is_usable(session, assignments)) {
+        log_info("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, assignments->index,
+                 session->min_index);
+        endpoints_failed(exchange->endpoints);
+        exchange_later(exchange, POLL_PAUSE_MS);
+    } else {
+        endpoints_answered(exchange->endpoints);
+        take_assignments(session, assignments, whole);
+        if (session->id != 0 && !session->holding) exchange_later(exchange, 0);
+    }
+    if (assignments == NULL) return;
+    bool was_large = assignments->n_assignments > LARGE_COUNT;
+    brood__assignments__free_unpacked(assignments, NULL);
+    if (was_large) malloc_trim(0); /* megabytes of text have passed through */
+}
+
+/* A server that was lost with another node must be noticed before that node's names are placed
+ * anew, which is 0.8 T later at the soonest. So it is asked to wait for half of a lease, and taken
+ * for dead a fifth after that. */
+static uint64_t wait_ms_of(const struct session *session)
+{
+    return MIN(session->lease.lease_ms / 2, POLL_WAIT_MAX_MS);
+}
+
+static uint64_t slack_ms_of(const struct session *session)
+{
+    return MAX(session->lease.lease_ms / 5, SLACK_MIN_MS);
+}
+
+static void session_poll(void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    uint64_t wait_ms = wait_ms_of(session);
+    uint64_t slack_ms = session->index == 0 ? WHOLE_MS : slack_ms_of(session);
+    g_autofree char *path =
+        g_strdup_printf("/assignments?index=%" PRIu64 "&wait_ms=%" PRIu64 "&min_index=%" PRIu64,
+                        session->index, wait_ms, session->min_index);
+    session->polled_ms = clock_boot_ms();
+    /* All assignments may take their time to come, but not to begin. */
+    deadline_set(&session->poll_begins, session->polled_ms + wait_ms + slack_ms_of(session));
+    exchange_send(exchange, "GET", path, NULL, wait_ms + slack_ms, on_assignments);
+}
+
+static void ask_another(struct session *session)
+{
+    exchange_cancel(&session->polling);
+    endpoints_failed(session->poll_servers);
+    session->behind = 0;
+    exchange_later(&session->polling, 0);
+}
+
+static void session_poll_is_late(void *data)
+{
+    struct session *session = data;
+    const struct client_call *call = session->polling.call;
+    if (call == NULL || client_call_status(call) != 0) return;
+    log_info("asking another server for assignments: the last one does not answer");
+    ask_another(session);
+}
+
+/* The leader knows of an assignment that we have not got. That is normal for a moment; when it is
+ * still so at the next renewal, the server that we ask is behind. */
+static void session_note_newest(struct session *session, uint64_t index)
+{
+    if (index <= session->index || session->index == 0 || session->holding) {
+        session->behind = 0;
+        return;
+    }
+    if (session->behind <= session->index) {
+        session->behind = index;
+        return;
+    }
+    log_info("asking another server for assignments known=%" PRIu64 " newest=%" PRIu64,
+             session->index, index);
+    if (index > session->min_index) session->min_index = index;
+    ask_another(session);
+}
+
+/* ---------------------------------------------------------------- reports */
+
+#define REPORT_TIMEOUT_MS 2000
+#define REFUSED_RETRY_MS 1000
+
+/* The revision at which the reports were applied: older states know less than we have told. */
+static uint64_t index_of(const struct client_answer *answer)
+{
+    cJSON *object = json_parse(answer->body, answer->size, NULL);
+    const cJSON *index = cJSON_GetObjectItemCaseSensitive(object, "index");
+    uint64_t value =
+        cJSON_IsNumber(index) && index->valuedouble > 0 ? (uint64_t)index->valuedouble : 0;
+    cJSON_Delete(object);
+    return value;
+}
+
+static void ended_known(const Brood__ChildStatus *status, void *data)
+{
+    struct session *session = data;
+    session->hooks.ended_known(status, session->hooks.data);
+}
+
+static void reported(struct session *session, const struct client_answer *answer)
+{
+    uint64_t index = index_of(answer);
+    endpoints_answered(session->reporting.endpoints);
+    session->report_failed = false;
+    if (index > session->min_index) session->min_index = index;
+    if (session->leaving) session->told = true;
+    reports_arrived(session->reports, ended_known, session);
+}
+
+static void on_reported(const struct client_answer *answer, void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    if (answer->outcome == CLIENT_CANCELLED) return;
+    exchange->call = NULL;
+    if (answer_has_status(answer, 200)) {
+        reported(session, answer);
+        if (session->leaving && reports_idle(session->reports)) session_finish_leave(session);
+        else session_report(session, 0);
+        return;
+    }
+    reports_failed(session->reports);
+    if (answer_has_status(answer, 409)) {
+        if (session->leaving && session->told)
+            session_finish_leave(session); /* the first batch has ended the session */
+        else session_lost(session, "a report was refused");
+        return;
+    }
+    uint64_t wait_ms = exchange_failed(exchange, "a report", answer);
+    session->report_failed = true;
+    bool refused = answer->outcome == CLIENT_ANSWERED && answer->status < 500;
+    exchange_later(exchange, refused ? REFUSED_RETRY_MS : wait_ms);
+}
+
+static void session_send_reports(void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    if (session->id == 0 || exchange->call != NULL) return;
+    Brood__AgentReport report = BROOD__AGENT_REPORT__INIT;
+    if (!session->leaving && !reports_ready(session->reports)) return;
+    report.has_session = TRUE;
+    report.session = session->id;
+    report.has_sequence = TRUE;
+    report.sequence = ++session->report_sequence;
+    report.children =
+        (Brood__ChildStatus **)(uintptr_t)reports_take(session->reports, &report.n_children);
+    report.has_leaving = session->leaving;
+    report.leaving = session->leaving;
+    exchange_send(exchange, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS, on_reported);
+}
+
+void session_report(struct session *session, uint64_t wait_ms)
+{
+    if (session->id == 0 || session->reporting.call != NULL) return;
+    if (session->holding && !session->leaving) return;
+    if (!session->leaving && !reports_ready(session->reports)) return;
+    uint64_t due_ms = clock_boot_ms() + wait_ms;
+    struct deadline *next = &session->reporting.next;
+    /* After a failure the wait stands: news do not make a server answer sooner. */
+    if (next->due_ms == UINT64_MAX || (!session->report_failed && due_ms < next->due_ms))
+        deadline_set(next, due_ms);
+}
+
+void session_hold(struct session *session)
+{
+    session->holding = true;
+    exchange_cancel(&session->polling);
+}
+
+void session_leave(struct session *session, uint64_t limit_ms)
+{
+    session->holding = session->leaving = true;
+    /* Nothing runs here that needs a lease; and a renewal that is refused because the leave is
+     * known already, before its answer is here, would begin another session. */
+    renewer_stop(session->renewer);
+    deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
+    session_report(session, 0);
 }
 
 /* ---------------------------------------------------------------- the lease */
@@ -156,18 +440,6 @@ static void send_registration(void *data)
     brood__agent_registration__free_unpacked(registration, NULL);
 }
 
-void session_lost(struct session *session, const char *why)
-{
-    if (session->id == 0) return;
-    log_info("the session is over node=%s why=%s", session->node, why);
-    session->id = 0;
-    renewer_stop(session->renewer);
-    exchange_cancel(&session->polling);
-    exchange_cancel(&session->reporting);
-    reports_failed(session->reports);
-    exchange_later(&session->registering, 0);
-}
-
 /* ---------------------------------------------------------------- opening and closing */
 
 static void open_exchange(struct session *session, struct exchange *exchange,
@@ -183,13 +455,6 @@ static void leave_limit_passed(void *data)
     struct session *session = data;
     log_warning("the leave could not be reported node=%s", session->node);
     session_finish_leave(session);
-}
-
-void session_finish_leave(struct session *session)
-{
-    deadline_set(&session->leave_limit, UINT64_MAX);
-    fall_silent(session); /* a refused renewal would register the node that has just left */
-    session->hooks.left(session->told, session->hooks.data);
 }
 
 static void session_free(void *data)
@@ -242,6 +507,11 @@ void session_start(struct session *session, const struct lease *lease)
 {
     session->lease = *lease;
     exchange_later(&session->registering, 0);
+}
+
+uint64_t session_id(const struct session *session)
+{
+    return session->id;
 }
 
 uint64_t session_newest_index(const struct session *session)

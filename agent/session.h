@@ -33,6 +33,8 @@ struct session;
 struct session *session_open(uv_loop_t *loop, const char *servers, const char *node,
                              int lease_socket, struct reports *reports,
                              const struct session_hooks *hooks, GError **error);
+/* 0: not registered. */
+uint64_t session_id(const struct session *session);
 /* The newest revision that any server has told it of; 0: none has yet. */
 uint64_t session_newest_index(const struct session *session);
 /* Freed by the loop's later turns, which must still be run. No hook is called any more. */

@@ -1,5 +1,5 @@
 #include "tests/simulation/checks.h"
-#include "agent/session_internal.h"
+#include "agent/session.h"
 #include "raft_fsm/commands/apply.h"
 #include "raft_fsm/snapshot.h"
 #include "tests/simulation/coverage.h"
@@ -147,7 +147,7 @@ void checks_lease(unsigned number, uint64_t end_ms)
     const struct server *leader = servers_leader();
     if (leader == NULL || node->running == NULL) return;
     uint64_t leader_ms = leases_end_ms(operations_leases(leader->operations), node->machine.name,
-                                       node->running->session->id);
+                                       session_id(node->running->session));
     if (leader_ms == 0) return; /* registered again, or given up by a word of its own */
     moment here = machine_when_boot(&node->machine, end_ms * 1000);
     moment there = machine_when_boot(&leader->machine, leader_ms * 1000);
