@@ -8,6 +8,7 @@
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <uv.h>
 
 struct account {
     char *name, *home, *shell;
@@ -20,5 +21,22 @@ struct account {
 bool account_find(const char *user, struct account *account, struct start_failure *failure);
 void account_copy(struct account *copy, const struct account *account);
 void account_clear(struct account *account);
+
+struct account_lookups;
+struct account_lookups *account_lookups_open(uv_loop_t *loop);
+/* Waits for no look-up that is under way. NULL is taken. */
+void account_lookups_close(struct account_lookups *lookups);
+
+struct account_lookup;
+/* `found` is called once, from the loop: `account` is NULL when there is none, because of
+ * `failure`.
+ */
+struct account_lookup *account_lookup_begin(struct account_lookups *lookups, const char *user,
+                                            void (*found)(const struct account *account,
+                                                          const struct start_failure *failure,
+                                                          void *data),
+                                            void *data);
+/* `found` is not called any more. */
+void account_lookup_cancel(struct account_lookup *lookup);
 
 #endif

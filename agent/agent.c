@@ -1,5 +1,4 @@
 #include "agent/agent_internal.h"
-#include "agent/decide/assignment_events.h"
 #include "agent/log.h"
 #include "agent/stop_signal.h"
 #include "base/clock.h"
@@ -22,40 +21,108 @@
 #define RESTART_MS 500
 #define OUTPUT_KEPT_S (UINT64_C(7) * 24 * 3600) /* of children that are not here any more */
 
-/* ---------------------------------------------------------------- what the servers say */
+/* ---------------------------------------------------------------- the registration */
 
-static void feed_plan(struct agent *agent, const struct assignment_events *plan)
+struct described {
+    GPtrArray *children, *idle; /* Brood__LiveChild * */
+    uint64_t newest_index;
+};
+
+static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view)
 {
-    for (guint i = 0; i < plan->events->len; i++)
-        agent_feed(agent, &g_array_index(plan->events, struct supervisor_event, i));
+    Brood__LiveChild *child = g_new0(Brood__LiveChild, 1);
+    brood__live_child__init(child);
+    child->name = g_strdup(view->name);
+    child->has_epoch = TRUE;
+    child->epoch = view->epoch;
+    child->has_unkillable = child->unkillable = view->unkillable;
+    return child;
 }
 
-static void on_registered(const Brood__AgentRegistered *answer, void *data)
+static void describe_child(const struct supervisor_child_view *view, void *data)
 {
-    struct agent *agent = data;
-    struct assignment_events plan;
-    assignment_events_open(&plan);
-    assignment_events_from_registration(&plan, answer);
-    feed_plan(agent, &plan);
-    assignment_events_close(&plan);
-    agent_report_all(agent);
-    for (size_t i = 0; i < answer->n_kill; i++) {
-        const Brood__LiveChild *killed = answer->kill[i];
-        if (killed->name != NULL &&
-            !supervisor_is_alive(agent->supervisor, killed->name, killed->epoch))
-            agent_report_dead(agent, killed->name, killed->epoch); /* it was, a moment ago */
+    struct described *described = data;
+    if (view->live) g_ptr_array_add(described->children, live_child_new(view));
+    if (view->idle) g_ptr_array_add(described->idle, live_child_new(view));
+    described->newest_index = MAX(described->newest_index, view->epoch);
+}
+
+static void describe_children(const struct agent *agent, Brood__AgentRegistration *registration)
+{
+    struct described described = {.children = g_ptr_array_new(),
+                                  .idle = g_ptr_array_new(),
+                                  .newest_index = session_newest_index(agent->session)};
+    Brood__AgentPast *past = registration->past = g_new(Brood__AgentPast, 1);
+    brood__agent_past__init(past);
+    supervisor_each(agent->supervisor, describe_child, &described);
+    registration->n_children = described.children->len;
+    registration->children = (Brood__LiveChild **)g_ptr_array_free(described.children, FALSE);
+    past->n_idle = described.idle->len;
+    past->idle = (Brood__LiveChild **)g_ptr_array_free(described.idle, FALSE);
+    past->has_newest_index = TRUE;
+    past->newest_index = described.newest_index;
+}
+
+static void describe_labels(Brood__AgentRegistration *registration, const char *const *labels)
+{
+    size_t count = 0;
+    while (labels != NULL && labels[count] != NULL)
+        count++;
+    registration->labels = g_new0(Brood__StringEntry *, count + 1);
+    for (size_t i = 0; i < count; i++) {
+        const char *equals = strchr(labels[i], '=');
+        Brood__StringEntry *label = g_new0(Brood__StringEntry, 1);
+        brood__string_entry__init(label);
+        label->key = equals != NULL ? g_strndup(labels[i], (gsize)(equals - labels[i]))
+                                    : g_strdup(labels[i]);
+        label->value = g_strdup(equals != NULL ? equals + 1 : "");
+        registration->labels[i] = label;
     }
+    registration->n_labels = count;
 }
 
-static void on_assignments(const Brood__Assignments *answer, bool whole, void *data)
+static void describe_identity(Brood__AgentRegistration *registration,
+                              const struct identity *identity)
+{
+    registration->id = g_strdup(identity->id);
+    registration->boot_id = g_strdup(identity->boot_id);
+    registration->machine = g_strdup(identity->machine);
+    registration->instance = g_strdup(identity->instance);
+    registration->n_former = identity->former->len;
+    registration->former = g_new0(char *, identity->former->len + 1);
+    for (guint i = 0; i < identity->former->len; i++)
+        registration->former[i] = g_strdup(g_ptr_array_index(identity->former, i));
+    registration->has_uptime_ms = TRUE;
+    registration->uptime_ms = (int64_t)clock_boot_ms();
+}
+
+/* Where the children's ports are reached; newly allocated. */
+static char *agent_address(const struct agent *agent)
+{
+    if (agent->options->advertise != NULL) return g_strdup(agent->options->advertise);
+    const char *http = agent_http_address(agent->http);
+    return g_strndup(http, (gsize)(strrchr(http, ':') - http));
+}
+
+static Brood__AgentRegistration *agent_describe(void *data)
 {
     struct agent *agent = data;
-    struct assignment_events plan;
-    assignment_events_open(&plan);
-    assignment_events_from_assignments(&plan, agent->supervisor, answer, whole);
-    feed_plan(agent, &plan);
-    assignment_events_close(&plan);
+    Brood__AgentRegistration *registration = g_new0(Brood__AgentRegistration, 1);
+    brood__agent_registration__init(registration);
+    describe_identity(registration, store_identity(agent->store));
+    registration->address = agent_address(agent);
+    registration->http = g_strdup(agent_http_address(agent->http));
+    registration->version = g_strdup(agent->options->version);
+    registration->has_containment = TRUE;
+    registration->containment = agent->weak ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
+    describe_labels(registration, agent->options->labels);
+    registration->has_weight = true;
+    registration->weight = agent->options->weight;
+    describe_children(agent, registration);
+    return registration;
 }
+
+/* ---------------------------------------------------------------- what the servers say */
 
 /* The settings go to the disk when they change; the end itself only when the warden dies. */
 static void keep_lease(struct agent *agent)
@@ -81,6 +148,76 @@ static void on_ended_known(const Brood__ChildStatus *status, void *data)
     struct supervisor_event event = {
         .kind = EVENT_ACKNOWLEDGED, .name = status->name, .epoch = status->epoch};
     agent_feed(data, &event);
+}
+
+/* ---------------------------------------------------------------- leaving */
+
+#define SLACK_MS 1000 /* for the kills at the end of what the children may take */
+#define REPORT_MS 3000
+#define FLUSH_MS 50
+
+static void agent_finish(struct agent *agent)
+{
+    g_autoptr(GError) error = NULL;
+    if (agent->finished) return;
+    agent->finished = true;
+    if (!warden_link_shutdown(agent->link, &error)) log_warning("shutdown: %s", error->message);
+    deadline_set(&agent->exit_soon, clock_boot_ms() + FLUSH_MS);
+}
+
+static void agent_left(bool told, void *data)
+{
+    struct agent *agent = data;
+    log_info("left node=%s reported=%d", agent->options->name, told);
+    agent_finish(agent);
+}
+
+void agent_leave_check(struct agent *agent)
+{
+    if (agent->finished || agent->telling || supervisor_any_alive(agent->supervisor)) return;
+    agent->telling = true;
+    deadline_set(&agent->leave_limit, UINT64_MAX);
+    /* A lease that nothing uses any more must not let a successor start what others run by now:
+     * while that cannot be written down, the leave is not told, and the names move when the lease
+     * ends. */
+    struct store_lease none = {.lease_ms = agent->lease.lease_ms,
+                               .kill_budget_ms = agent->lease.kill_budget_ms};
+    g_autoptr(GError) error = NULL;
+    if (!store_save_lease(agent->store, &none, &error)) {
+        log_warning("the leave is not told: %s", error->message);
+        agent_left(false, agent);
+        return;
+    }
+    agent_report_all(agent);
+    session_leave(agent->session, REPORT_MS);
+}
+
+/* One is being stopped that may take so long from now. */
+void agent_leave_await(struct agent *agent, int64_t limit_ms)
+{
+    if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
+    uint64_t end_ms = clock_boot_ms() + (uint64_t)limit_ms + SLACK_MS;
+    if (agent->leaving && !agent->telling && end_ms > agent->leave_limit.due_ms)
+        deadline_set(&agent->leave_limit, end_ms);
+}
+
+static void agent_leave(struct agent *agent)
+{
+    if (agent->leaving) return;
+    agent->leaving = true;
+    agent->restarting = false;
+    deadline_set(&agent->exit_soon, UINT64_MAX);
+    log_info("leaving node=%s children=%zu", agent->options->name,
+             supervisor_count(agent->supervisor));
+    if (!agent->ready) {
+        agent_finish(agent);
+        return;
+    }
+    session_hold(agent->session);
+    deadline_set(&agent->leave_limit, clock_boot_ms() + SLACK_MS);
+    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE,
+                                                 .limit_ms = agent->options->stop_within_ms});
+    agent_leave_check(agent);
 }
 
 /* ---------------------------------------------------------------- the loop's own events */
@@ -226,9 +363,9 @@ static bool open_session(struct agent *agent, GError **error)
     struct session_hooks hooks = {
         .data = agent,
         .describe = agent_describe,
-        .registered = on_registered,
+        .registered = agent_on_registered,
         .lease = on_lease,
-        .assignments = on_assignments,
+        .assignments = agent_on_assignments,
         .ended_known = on_ended_known,
         .left = agent_left,
         .servers = on_servers,

@@ -2,7 +2,7 @@
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
-#include "agent/account_lookup.h"
+#include "agent/account.h"
 #include "agent/agent.h"
 #include "agent/agent_http.h"
 #include "agent/channel.h"
@@ -33,7 +33,7 @@ struct agent {
     struct child_checks *checks;
     struct logs *logs;
     struct channels *channels;
-    GPtrArray *handoff_requests;           /* of agent_handoff.c */
+    GPtrArray *handoff_requests;           /* of handoff.c */
     struct deadline handoff_requests_look; /* at one of these */
     struct agent_http *http;
     struct session *session;
@@ -63,32 +63,18 @@ void agent_outlive_warden(struct agent *agent);
 
 /* effects.c: feeds the supervisor and carries its effects out. */
 void agent_feed(struct agent *agent, const struct supervisor_event *event);
+void agent_on_registered(const Brood__AgentRegistered *answer, void *agent);
+void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *agent);
 void agent_report_all(struct agent *agent);
-/* Nothing lives of it, and it will not be started again here. After a recovery from an older copy
- * the name is not started elsewhere before that is known. */
-void agent_report_dead(struct agent *agent, const char *name, uint64_t epoch);
-/* Where the children's ports are reached; newly allocated. */
-char *agent_address(const struct agent *agent);
-Brood__AgentRegistration *agent_describe(void *data);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
-bool agent_save_record(struct agent *agent, const char *name, GError **error);
-/* The warden was not even asked for it; fed to the supervisor by agent_work_off_failed_starts. */
-void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
-                      const struct start_failure *failure);
-void agent_work_off_failed_starts(struct agent *agent);
 /* From the disk, before the warden has spoken. */
 bool agent_recall(struct agent *agent, GError **error);
 
-/* agent_start.c */
-void agent_starts_open(struct agent *agent);
-void agent_start(struct agent *agent, const struct supervisor_effect *effect);
-/* Was it still to be started? Then the warden knows nothing of it. */
-bool agent_give_up_start(struct agent *agent, const struct supervisor_effect *effect);
 /* Finds out more about what the warden says, and then tells it. */
 void agent_not_started(struct agent *agent, const struct warden_not_started *message);
 
-/* agent_handoff.c: over the child's channel. What comes of it is fed to the supervisor later. */
+/* handoff.c: over the child's channel. What comes of it is fed to the supervisor later. */
 void agent_handoff_open(struct agent *agent);
 void agent_handoff_look(void *agent); /* at what has waited */
 void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect);
@@ -96,7 +82,7 @@ void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *eff
 void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect);
 void agent_handoff_close(struct agent *agent);
 
-/* agent_warden.c: what the warden says. */
+/* warden_events.c: what the warden says. */
 extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set */
 /* `missing`: what its program lacks, as interpreter_missing says it; or NULL. */
 void agent_tell_not_started(struct agent *agent, const struct warden_not_started *message,
@@ -104,11 +90,7 @@ void agent_tell_not_started(struct agent *agent, const struct warden_not_started
 /* After the warden's death: nothing that it left may live on. True when that is so. */
 bool agent_empty_leftovers(struct agent *agent);
 
-/* agent_leave.c */
-void agent_leave(struct agent *agent);
 void agent_leave_await(struct agent *agent, int64_t limit_ms); /* a child that is stopping */
 void agent_leave_check(struct agent *agent);                   /* something has ended */
-void agent_left(bool told, void *data);
-void agent_finish(struct agent *agent);
 
 #endif

@@ -1,7 +1,12 @@
+/* effects.c — the shell around decide/supervisor.c: feeds it events and carries out its effects.
+ * Whatever may block (a name service, a file server) runs in another thread. */
 #include "agent/agent_internal.h"
+#include "agent/decide/assignment_events.h"
 #include "agent/log.h"
+#include "agent/start_diagnosis.h"
 #include "base/clock.h"
 #include "model/json.h"
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -15,6 +20,8 @@ struct failed_start {
     uint32_t incarnation;
     struct start_failure failure;
 };
+
+static void agent_work_off_failed_starts(struct agent *agent);
 
 static void failed_start_free(void *data)
 {
@@ -32,15 +39,16 @@ static struct warden_identity identity_of(const struct supervisor_effect *effect
 
 /* ---------------------------------------------------------------- effects */
 
-bool agent_save_record(struct agent *agent, const char *name, GError **error)
+static bool agent_save_record(struct agent *agent, const char *name, GError **error)
 {
     size_t size = 0;
     g_autofree uint8_t *bytes = supervisor_pack_record(agent->supervisor, name, &size);
     return bytes == NULL || store_save(agent->store, name, bytes, size, error);
 }
 
-void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
-                      const struct start_failure *failure)
+/* The warden was not even asked for it; fed to the supervisor by agent_work_off_failed_starts. */
+static void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
+                             const struct start_failure *failure)
 {
     log_warning("not started name=%s why=%s", effect->name, failure->reason);
     struct failed_start *failed = g_new(struct failed_start, 1);
@@ -48,6 +56,209 @@ void agent_fail_start(struct agent *agent, const struct supervisor_effect *effec
         (struct failed_start){g_strdup(effect->name), effect->epoch, effect->incarnation, *failure};
     g_ptr_array_add(agent->failed_starts, failed);
     g_hash_table_add(agent->not_started, failed->name);
+}
+
+/* ---------------------------------------------------------------- starting */
+
+/* A start whose user is being looked up. */
+struct awaited_start {
+    struct agent *agent;
+    struct account_lookup *lookup; /* NULL: of the agent's own user */
+    struct supervisor_effect effect;
+    char *name;
+};
+
+static void awaited_start_free(void *data)
+{
+    struct awaited_start *awaited = data;
+    g_free(awaited->name);
+    g_free(awaited);
+}
+
+static void agent_starts_open(struct agent *agent)
+{
+    agent->awaited = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, awaited_start_free);
+}
+
+/* Everything from the choice of ports to the warden; false with the reason. */
+static bool try_start(struct agent *agent, const struct supervisor_effect *effect,
+                      const struct account *account, struct start_failure *failure)
+{
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
+    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
+    size_t port_count = 0;
+    Brood__PortEntry **ports =
+        launch_choose_ports(agent->launch, assignment->spec, status, &port_count, failure);
+    if (ports == NULL) return false;
+    supervisor_set_ports(agent->supervisor, effect->name, ports, port_count);
+    launch_free_ports(ports, port_count);
+
+    const Brood__ChildStatus__Failure other = BROOD__CHILD_STATUS__FAILURE__START_FAILED;
+    struct launch_order order;
+    g_autoptr(GError) error = NULL;
+    /* Before the child's directory is made, on the same disk: this does not wait for it for long.
+     */
+    if (!agent_save_record(agent, effect->name, &error)) {
+        *failure = start_failure_of(other, true, "its record cannot be kept: %s", error->message);
+        return false;
+    }
+    if (!launch_prepare(agent->launch, assignment, status, account, &order, failure)) return false;
+    bool started = warden_link_start(agent->link, &order, &error);
+    if (!started) *failure = start_failure_of(other, false, "%s", error->message);
+    launch_order_clear(&order);
+    return started;
+}
+
+/* `account`: NULL when the spec names no user. */
+static void start_as(struct agent *agent, const struct supervisor_effect *effect,
+                     const struct account *account)
+{
+    struct start_failure failure = {.retry = false};
+    if (try_start(agent, effect, account, &failure)) {
+        log_info("start name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
+                 effect->incarnation);
+    } else {
+        agent_fail_start(agent, effect, &failure);
+    }
+}
+
+static void on_account(const struct account *account, const struct start_failure *failure,
+                       void *data)
+{
+    struct awaited_start *awaited = data;
+    struct agent *agent = awaited->agent;
+    g_hash_table_steal(agent->awaited, awaited->name);
+    if (agent->warden_lost) {
+        /* its successor starts it */
+    } else if (account != NULL) {
+        start_as(agent, &awaited->effect, account);
+    } else {
+        agent_fail_start(agent, &awaited->effect, failure);
+    }
+    awaited_start_free(awaited);
+    if (!agent->warden_lost) agent_work_off_failed_starts(agent);
+}
+
+/* ---------------------------------------------------------------- the agent's own user */
+
+struct own_lookup {
+    uv_work_t work;
+    struct agent *agent;
+};
+
+static void look_up_own(uv_work_t *work)
+{
+    const struct own_lookup *lookup = work->data;
+    launch_look_up_own(lookup->agent->launch);
+}
+
+static gboolean start_as_own(gpointer name, gpointer value, gpointer data)
+{
+    struct awaited_start *awaited = value;
+    (void)name;
+    if (awaited->lookup != NULL) return FALSE;
+    start_as(data, &awaited->effect, NULL);
+    return TRUE;
+}
+
+static void on_own(uv_work_t *work, int status)
+{
+    struct own_lookup *lookup = work->data;
+    struct agent *agent = lookup->agent;
+    (void)status;
+    g_free(lookup);
+    agent->seeks_own = false;
+    if (agent->warden_lost || agent->link == NULL) return; /* it ends */
+    g_hash_table_foreach_remove(agent->awaited, start_as_own, agent);
+    agent_work_off_failed_starts(agent);
+}
+
+static void begin_own_lookup(struct agent *agent)
+{
+    if (agent->seeks_own) return;
+    agent->seeks_own = true;
+    struct own_lookup *lookup = g_new0(struct own_lookup, 1);
+    lookup->agent = agent;
+    lookup->work.data = lookup;
+    uv_queue_work(&agent->loop, &lookup->work, look_up_own, on_own);
+}
+
+/* ---------------------------------------------------------------- starts */
+
+static void agent_start(struct agent *agent, const struct supervisor_effect *effect)
+{
+    const char *user = supervisor_assignment(agent->supervisor, effect->name)->spec->user;
+    if (user == NULL && launch_knows_own(agent->launch)) {
+        start_as(agent, effect, NULL);
+        return;
+    }
+    struct awaited_start *awaited = g_new0(struct awaited_start, 1);
+    awaited->agent = agent;
+    awaited->name = g_strdup(effect->name);
+    awaited->effect = *effect;
+    awaited->effect.name = awaited->name;
+    g_hash_table_replace(agent->awaited, awaited->name, awaited);
+    if (user != NULL)
+        awaited->lookup = account_lookup_begin(agent->accounts, user, on_account, awaited);
+    else begin_own_lookup(agent);
+}
+
+/* Was it still to be started? Then the warden knows nothing of it. */
+static bool agent_give_up_start(struct agent *agent, const struct supervisor_effect *effect)
+{
+    struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, effect->name);
+    if (awaited == NULL) return false;
+    struct start_failure failure =
+        start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
+                         "it was stopped before its user was found");
+    if (awaited->lookup != NULL) account_lookup_cancel(awaited->lookup);
+    agent_fail_start(agent, &awaited->effect, &failure);
+    g_hash_table_remove(agent->awaited, effect->name);
+    return true;
+}
+
+/* ---------------------------------------------------------------- a program that is not found */
+
+/* Its file is opened to see what it names in its turn; it may lie on a file server. */
+struct search {
+    uv_work_t work;
+    struct agent *agent;
+    struct warden_not_started message;
+    char *command, *missing;
+};
+
+static void search_interpreter(uv_work_t *work)
+{
+    struct search *search = work->data;
+    search->missing = interpreter_missing(search->command);
+}
+
+static void on_searched(uv_work_t *work, int status)
+{
+    struct search *search = work->data;
+    (void)status;
+    if (search->agent->link != NULL)
+        agent_tell_not_started(search->agent, &search->message, search->missing);
+    g_free(search->command);
+    g_free(search->missing);
+    g_free(search);
+}
+
+void agent_not_started(struct agent *agent, const struct warden_not_started *message)
+{
+    const Brood__Assignment *assignment =
+        supervisor_assignment(agent->supervisor, message->identity.name);
+    if (message->step != WARDEN_STEP_EXEC || message->error != ENOENT || assignment == NULL ||
+        assignment->spec->n_command == 0) {
+        agent_tell_not_started(agent, message, NULL);
+        return;
+    }
+    struct search *search = g_new0(struct search, 1);
+    search->agent = agent;
+    search->message = *message;
+    search->command = g_strdup(assignment->spec->command[0]);
+    search->work.data = search;
+    uv_queue_work(&agent->loop, &search->work, search_interpreter, on_searched);
 }
 
 static void carry_out_stop(struct agent *agent, const struct supervisor_effect *effect)
@@ -163,7 +374,9 @@ static void carry_out_report(struct agent *agent, const char *name)
     session_report(agent->session, passing ? STARTING_REPORT_MS : 0);
 }
 
-void agent_report_dead(struct agent *agent, const char *name, uint64_t epoch)
+/* Nothing lives of it, and it will not be started again here. After a recovery from an older copy
+ * the name is not started elsewhere before that is known. */
+static void agent_report_dead(struct agent *agent, const char *name, uint64_t epoch)
 {
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     status.name = (char *)name;
@@ -232,7 +445,7 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event)
     agent_work_off_failed_starts(agent);
 }
 
-void agent_work_off_failed_starts(struct agent *agent)
+static void agent_work_off_failed_starts(struct agent *agent)
 {
     feed_failed_starts(agent);
     uint64_t due_ms = supervisor_deadline_ms(agent->supervisor);
@@ -289,4 +502,39 @@ bool agent_recall(struct agent *agent, GError **error)
     log_info("recalled children=%zu same_boot=%d", supervisor_count(agent->supervisor),
              store_identity(agent->store)->same_boot);
     return true;
+}
+
+/* ---------------------------------------------------------------- answers of the servers */
+
+static void feed_all(struct agent *agent, const struct assignment_events *batch)
+{
+    for (guint i = 0; i < batch->events->len; i++)
+        agent_feed(agent, &g_array_index(batch->events, struct supervisor_event, i));
+}
+
+void agent_on_registered(const Brood__AgentRegistered *answer, void *data)
+{
+    struct agent *agent = data;
+    struct assignment_events batch;
+    assignment_events_open(&batch);
+    assignment_events_from_registration(&batch, answer);
+    feed_all(agent, &batch);
+    assignment_events_close(&batch);
+    agent_report_all(agent);
+    for (size_t i = 0; i < answer->n_kill; i++) {
+        const Brood__LiveChild *killed = answer->kill[i];
+        if (killed->name != NULL &&
+            !supervisor_is_alive(agent->supervisor, killed->name, killed->epoch))
+            agent_report_dead(agent, killed->name, killed->epoch); /* it was, a moment ago */
+    }
+}
+
+void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *data)
+{
+    struct agent *agent = data;
+    struct assignment_events batch;
+    assignment_events_open(&batch);
+    assignment_events_from_assignments(&batch, agent->supervisor, answer, whole);
+    feed_all(agent, &batch);
+    assignment_events_close(&batch);
 }

@@ -2,21 +2,17 @@
 noinst_LIBRARIES += agent/libagent.a
 agent_libagent_a_SOURCES = \
 	agent/account.c agent/account.h \
-	agent/account_lookup.c agent/account_lookup.h \
 	agent/agent.c agent/agent.h \
-	agent/agent_describe.c \
-	agent/agent_handoff.c \
+	agent/handoff.c \
 	agent/agent_http.c agent/agent_http.h \
 	agent/agent_internal.h \
-	agent/agent_leave.c \
-	agent/agent_start.c \
-	agent/agent_warden.c \
+	agent/warden_events.c \
 	agent/channel.c agent/channel.h \
 	agent/disk_thread.c agent/disk_thread.h \
 	agent/effects.c \
 	agent/exchange.c agent/exchange.h \
 	agent/identity.c agent/identity.h \
-	agent/interpreter.c agent/interpreter.h \
+	agent/start_diagnosis.c agent/start_diagnosis.h \
 	agent/launch.c agent/launch.h \
 	agent/log.c agent/log.h \
 	agent/loop_thread.c agent/loop_thread.h \
@@ -24,7 +20,6 @@ agent_libagent_a_SOURCES = \
 	agent/port_owner.c agent/port_owner.h \
 	agent/process_owner.c agent/process_owner.h \
 	agent/record_file.c agent/record_file.h \
-	agent/refused_limit.c agent/refused_limit.h \
 	agent/renewer.c agent/renewer.h \
 	agent/session.c agent/session.h \
 	agent/stop_signal.c agent/stop_signal.h \

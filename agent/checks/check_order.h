@@ -4,7 +4,7 @@
 #ifndef BROOD_AGENT_CHECKS_CHECK_ORDER_H
 #define BROOD_AGENT_CHECKS_CHECK_ORDER_H
 
-#include "agent/account_lookup.h"
+#include "agent/account.h"
 #include "agent/launch.h"
 #include <uv.h>
 

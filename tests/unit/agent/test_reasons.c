@@ -2,9 +2,8 @@
 #include "agent/decide/exit_reason.h"
 #include "agent/decide/http_answer.h"
 #include "agent/decide/limits_in_force.h"
-#include "agent/interpreter.h"
 #include "agent/port_owner.h"
-#include "agent/refused_limit.h"
+#include "agent/start_diagnosis.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
 #include <glib/gstdio.h>

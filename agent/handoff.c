@@ -1,4 +1,4 @@
-/* agent_handoff.c — asks a child for its state, and gives one its state, over its channel. */
+/* handoff.c — asks a child for its state, and gives one its state, over its channel. */
 #include "agent/agent_internal.h"
 #include "agent/log.h"
 #include "base/clock.h"

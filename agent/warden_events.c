@@ -1,6 +1,6 @@
 #include "agent/agent_internal.h"
 #include "agent/log.h"
-#include "agent/refused_limit.h"
+#include "agent/start_diagnosis.h"
 #include "base/clock.h"
 #include <errno.h>
 #include <fcntl.h>
