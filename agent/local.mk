@@ -43,22 +43,18 @@ agent_libagent_a_SOURCES = \
 	agent/decide/http_answer.c agent/decide/http_answer.h \
 	agent/decide/last_words.c agent/decide/last_words.h \
 	agent/decide/lease.c agent/decide/lease.h \
-	agent/decide/limits_in_force.c agent/decide/limits_in_force.h \
 	agent/decide/log_line.c agent/decide/log_line.h \
 	agent/decide/notify_message.c agent/decide/notify_message.h \
 	agent/decide/pulse.c agent/decide/pulse.h \
 	agent/decide/reports.c agent/decide/reports.h \
 	agent/decide/restart_policy.c agent/decide/restart_policy.h \
 	agent/decide/start_failure.c agent/decide/start_failure.h \
-	agent/decide/stop_reason.c agent/decide/stop_reason.h \
 	agent/decide/supervisor.c agent/decide/supervisor.h \
 	agent/decide/supervisor_child.c agent/decide/supervisor_child.h \
-	agent/decide/supervisor_enter.c \
 	agent/decide/supervisor_handoff.c \
 	agent/decide/supervisor_internal.h \
 	agent/decide/supervisor_life.c agent/decide/supervisor_life.h \
 	agent/decide/supervisor_questions.c \
-	agent/decide/supervisor_wanted.c \
 	agent/logs/log_file.c agent/logs/log_file.h \
 	agent/logs/log_reader.c agent/logs/log_reader.h \
 	agent/logs/log_request.c agent/logs/log_request.h \

@@ -10,4 +10,11 @@
 char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
                   Brood__ChildStatus__Failure *failure);
 
+/* That it, or what it had left, did not end in time after it was asked to. For g_free; NULL: all
+ * ended as asked. */
+char *stop_reason_of_kill(const struct child_exit *exit);
+/* That a program nobody had asked to end has gone into the background, which is the end of it here.
+ * For g_free; NULL: it has not. */
+char *stop_reason_of_background(const struct child_exit *exit);
+
 #endif

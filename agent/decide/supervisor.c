@@ -1,6 +1,8 @@
-#include "agent/decide/limits_in_force.h"
+#include "agent/decide/supervisor_child.h"
 #include "agent/decide/supervisor_internal.h"
 #include "base/compare.h"
+#include "model/spec.h"
+#include <signal.h>
 #include <string.h>
 
 G_DEFINE_QUARK(brood - supervisor, supervisor_error)
@@ -60,6 +62,368 @@ bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *
     return true;
 }
 
+/* ---------------------------------------------------------------- transitions */
+
+#define ENDED_EPOCHS_MAX 16384u
+#define UNHEALTHY_STOP_MS 30000
+
+static void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
+                                    uint64_t deadline_ms)
+{
+    if (child->deadline_ms == deadline_ms) return;
+    if (child->deadline_ms != NO_DEADLINE) g_tree_remove(supervisor->deadlines, child);
+    child->deadline_ms = deadline_ms;
+    if (deadline_ms != NO_DEADLINE) g_tree_insert(supervisor->deadlines, child, child);
+}
+
+void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
+                           enum supervisor_effect_kind kind, int signal, int64_t kill_after_ms)
+{
+    struct supervisor_effect effect = {
+        .kind = kind,
+        .name = child->name,
+        .epoch = child->live_epoch,
+        .incarnation = child->live_incarnation,
+        .signal = signal,
+        .kill_after_ms = kill_after_ms,
+    };
+    g_array_append_val(supervisor->effects->items, effect);
+}
+
+/* Is there a limit of the control plane's? */
+static bool supervisor_stop_is_limited(const Brood__Assignment *assignment)
+{
+    return assignment->has_stop_within_ms && assignment->stop_within_ms >= 0;
+}
+
+/* The spec's patience with a stop, or the control plane's when that is shorter; -1: for ever. */
+static int64_t supervisor_stop_limit_ms(const Brood__Assignment *assignment)
+{
+    int64_t limit_ms = assignment->spec->shutdown_ms;
+    if (!supervisor_stop_is_limited(assignment)) return limit_ms;
+    return limit_ms < 0 ? assignment->stop_within_ms : MIN(limit_ms, assignment->stop_within_ms);
+}
+
+/* Its core shows where it hangs, as under systemd; and who hangs may not hear anything else. */
+static bool has_failed_its_watchdog(const struct child *child)
+{
+    const Brood__Health *health = child->assignment->spec->health;
+    return child->state == CHILD_UNHEALTHY &&
+           child->failing == BROOD__CHILD_STATUS__FAILURE__HEALTH && health != NULL &&
+           health->type == BROOD__HEALTH__TYPE__NOTIFY;
+}
+
+static void add_stop(struct supervisor *supervisor, const struct child *child)
+{
+    int64_t limit_ms = supervisor_stop_limit_ms(child->assignment);
+    int signal = signal_from_name(child->assignment->spec->stop_signal);
+    if (signal == 0) signal = SIGTERM; /* specs are checked before they get here */
+    if (has_failed_its_watchdog(child)) signal = SIGABRT;
+    /* What is broken would stay so for as long as its spec has patience with a stop. */
+    if (child->state == CHILD_UNHEALTHY && limit_ms < 0) limit_ms = UNHEALTHY_STOP_MS;
+    supervisor_add_effect(supervisor, child, EFFECT_STOP, limit_ms == 0 ? 0 : signal, limit_ms);
+}
+
+void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child)
+{
+    struct ended_epoch *ended_epoch = g_hash_table_lookup(supervisor->ended_epochs, child->name);
+    uint32_t resume_after = child->unrecorded ? child->live_incarnation : 0;
+    if (ended_epoch != NULL) {
+        if (child->live_epoch >= ended_epoch->epoch)
+            *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
+        return;
+    }
+    /* The control plane's growing index already keeps old epochs out; this is a second line, so
+     * that it may forget. */
+    if (g_hash_table_size(supervisor->ended_epochs) >= ENDED_EPOCHS_MAX)
+        g_hash_table_remove_all(supervisor->ended_epochs);
+    ended_epoch = g_new(struct ended_epoch, 1);
+    *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
+    g_hash_table_insert(supervisor->ended_epochs, g_strdup(child->name), ended_epoch);
+}
+
+static void act(struct supervisor *supervisor, struct child *child, unsigned actions)
+{
+    if ((actions & ACTION_START) != 0) child_begin(child, supervisor->now_ms);
+    child_show(child, supervisor->now_ms, supervisor->wall_ms);
+    if ((actions & ACTION_SAVE) != 0) supervisor_add_effect(supervisor, child, EFFECT_SAVE, 0, 0);
+    if ((actions & ACTION_FORGET) != 0)
+        supervisor_add_effect(supervisor, child, EFFECT_FORGET, 0, 0);
+    if ((actions & ACTION_START) != 0) supervisor_add_effect(supervisor, child, EFFECT_START, 0, 0);
+    if ((actions & ACTION_STOP) != 0) add_stop(supervisor, child);
+    if ((actions & ACTION_KILL) != 0) supervisor_add_effect(supervisor, child, EFFECT_STOP, 0, 0);
+    if ((actions & ACTION_REPORT) != 0)
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+}
+
+static void bury(struct supervisor *supervisor, struct child *child)
+{
+    supervisor_note_ended_epoch(supervisor, child);
+    g_tree_steal(supervisor->children, child->name);
+    g_ptr_array_add(supervisor->gone, child);
+}
+
+static void supervisor_enter(struct supervisor *supervisor, struct child *child,
+                             enum life_event event)
+{
+    const struct life_rule *rule = life_rule(child->state, event);
+    if (!rule->possible) {
+        g_error("child '%s' is %s: '%s' cannot happen", child->name, child_state_name(child->state),
+                life_event_name(event));
+    }
+    bool was_alive = child_state_is_alive(child->state);
+    if (was_alive) supervisor->alive -= 1;
+    if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
+    child->state = rule->next;
+    if (child_state_is_alive(child->state)) supervisor->alive += 1;
+    if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
+    if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
+    else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
+        supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+    act(supervisor, child, rule->actions);
+    bool lives = was_alive || child_state_is_alive(child->state);
+    bool checked = child_is_checked(child);
+    if (lives && (checked || child->watched))
+        supervisor_add_effect(supervisor, child, EFFECT_CHECK, 0, 0);
+    child->watched = checked;
+    supervisor_follow_handoff(supervisor, child);
+    if (child->state == CHILD_GONE) bury(supervisor, child);
+}
+
+static uint64_t stable_ms(const struct child *child)
+{
+    const Brood__Ready *ready = child->assignment != NULL ? child->assignment->spec->ready : NULL;
+    return ready != NULL && ready->stable_ms > 0 ? (uint64_t)ready->stable_ms : 0;
+}
+
+/* When one that was started, and is not ready yet, will be by the time alone. */
+static void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
+{
+    bool checked = child_checks_readiness(child);
+    if (child->state != CHILD_STARTING || !child->executed) return;
+    uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
+    bool waits = checked && child->passed_ms == 0;
+    supervisor_set_deadline(supervisor, child, waits ? NO_DEADLINE : since_ms + stable_ms(child));
+}
+
+static struct child *supervisor_add_child(struct supervisor *supervisor, const char *name)
+{
+    struct child *child = child_new(name);
+    g_tree_insert(supervisor->children, child->name, child);
+    return child;
+}
+
+bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
+                       const char *why)
+{
+    g_set_error(error, SUPERVISOR_ERROR, (gint)code, "child '%s': %s", name, why);
+    return false;
+}
+
+/* ---------------------------------------------------------------- assignments */
+
+/* The first event of an epoch of which nothing lives yet. */
+static void begin_epoch(struct supervisor *supervisor, struct child *child,
+                        const Brood__Assignment *assignment)
+{
+    const struct ended_epoch *ended_epoch =
+        g_hash_table_lookup(supervisor->ended_epochs, child->name);
+    bool resumed = ended_epoch != NULL && ended_epoch->epoch == assignment->epoch &&
+                   ended_epoch->resume_after > 0;
+    uint32_t incarnation = MAX(assignment->incarnation, resumed ? ended_epoch->resume_after : 0);
+    supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+    if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
+    child->state = CHILD_NEW;
+    child_take_assignment(child, assignment_copy(assignment), incarnation);
+    if (!child_wants_up(child)) {
+        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    } else if (ended_epoch != NULL && !resumed && assignment->epoch <= ended_epoch->epoch) {
+        child_set_why(child,
+                      "epoch %" G_GUINT64_FORMAT
+                      " is over on this node, which has seen %" G_GUINT64_FORMAT,
+                      assignment->epoch, ended_epoch->epoch);
+        supervisor_enter(supervisor, child, LIFE_REFUSED);
+    } else if (incarnation > 0 && supervisor_is_temporary(assignment)) {
+        child_set_why(child, "its record was lost, and it is temporary");
+        supervisor_enter(supervisor, child, LIFE_REFUSED);
+    } else {
+        supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
+    }
+}
+
+/* Another epoch while something of the one before may live: that goes first. */
+static void replace_epoch(struct supervisor *supervisor, struct child *child,
+                          const Brood__Assignment *assignment)
+{
+    if (!child_state_is_alive(child->state)) {
+        supervisor_note_ended_epoch(supervisor, child);
+        begin_epoch(supervisor, child, assignment);
+        return;
+    }
+    if (child->state != CHILD_DISOWNED) supervisor_enter(supervisor, child, LIFE_DISOWNED);
+    assignment_free(child->next);
+    child->next = assignment_copy(assignment);
+    bool same = child->live_epoch == assignment->epoch;
+    child->next_incarnation = MAX(assignment->incarnation, same ? child->live_incarnation : 0);
+}
+
+/* A signal that came with an assignment, once, when a program is there to take it. */
+static void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child)
+{
+    const Brood__Assignment *assignment = child->assignment;
+    if (assignment->signal_index <= child->signal_seen) return;
+    if (child->state == CHILD_STARTING && !child->executed) return; /* once its program runs */
+    child->signal_seen = assignment->signal_index;
+    /* Also one that is being stopped: to see where it hangs, or to end the wait. */
+    bool alive =
+        child->executed && child_state_is_alive(child->state) && child->state != CHILD_DISOWNED;
+    int signal = assignment->signal != NULL ? signal_from_name(assignment->signal) : 0;
+    if (alive && signal != 0) supervisor_add_effect(supervisor, child, EFFECT_SIGNAL, signal, 0);
+}
+
+/* News of the epoch that is known. */
+static void change_epoch(struct supervisor *supervisor, struct child *child,
+                         const Brood__Assignment *assignment)
+{
+    Brood__Assignment *before = child->assignment;
+    Brood__Assignment *now = assignment_copy(assignment);
+    bool was_up = before->want == BROOD__ASSIGNMENT__WANT__UP;
+    int64_t limit_ms = supervisor_stop_limit_ms(before), patience_ms = before->spec->shutdown_ms;
+    bool other_signal = g_strcmp0(before->spec->stop_signal, now->spec->stop_signal) != 0;
+    if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop is not taken back */
+    child->assignment = now;
+    assignment_free(before);
+    int64_t tighter_ms = supervisor_stop_limit_ms(now);
+    bool sooner = tighter_ms >= 0 && (limit_ms < 0 || tighter_ms < limit_ms);
+    bool later = patience_ms >= 0 && !supervisor_stop_is_limited(now) &&
+                 (now->spec->shutdown_ms < 0 || now->spec->shutdown_ms > patience_ms);
+    if (!child_wants_up(child) &&
+        (was_up || sooner || other_signal || child_state_is_final(child->state))) {
+        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    } else {
+        supervisor_enter(supervisor, child, LIFE_CHANGED);
+        supervisor_await_ready(supervisor, child); /* as its spec says now */
+    }
+    if (later && child->state == CHILD_STOPPING && !was_up)
+        supervisor_add_effect(supervisor, child, EFFECT_EXTEND, 0, tighter_ms);
+    supervisor_deliver_signal(supervisor, child);
+}
+
+static bool check_assignment(const Brood__Assignment *assignment, GError **error)
+{
+    const Brood__ChildSpec *spec = assignment->spec;
+    if (spec == NULL || spec->name == NULL || !name_is_valid(spec->name))
+        return supervisor_refuse(error, SUPERVISOR_ERROR_INVALID, "?",
+                                 "an assignment without a name");
+    if (assignment->epoch == 0)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_INVALID, spec->name,
+                                 "an assignment without epoch");
+    if (spec->n_command == 0 && assignment->want == BROOD__ASSIGNMENT__WANT__UP)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_INVALID, spec->name,
+                                 "a spec without command");
+    return true;
+}
+
+static bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
+                                 GError **error)
+{
+    if (!check_assignment(assignment, error)) return false;
+    const char *name = assignment->spec->name;
+    if (!supervisor->listed || supervisor->leaving)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name,
+                                 "not a time for new assignments");
+    struct child *child = g_tree_lookup(supervisor->children, name);
+    if (child == NULL) {
+        begin_epoch(supervisor, supervisor_add_child(supervisor, name), assignment);
+        return true;
+    }
+    if (child->state == CHILD_DISOWNED && child->unrecorded && child->next == NULL &&
+        assignment->epoch == child->live_epoch) {
+        replace_epoch(supervisor, child, assignment);
+        return true;
+    }
+    const Brood__Assignment *known = child->next != NULL ? child->next : child->assignment;
+    uint64_t epoch = known != NULL ? known->epoch : child->live_epoch;
+    if (assignment->epoch < epoch)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name,
+                                 "an epoch lower than one seen");
+    if (assignment->epoch > epoch) {
+        replace_epoch(supervisor, child, assignment);
+        return true;
+    }
+    if (known != NULL && assignment->index < known->index)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name,
+                                 "an index lower than one seen");
+    if (known != NULL && assignment->index == known->index && assignment->want == known->want)
+        return true;
+    if (child->state != CHILD_DISOWNED) change_epoch(supervisor, child, assignment);
+    else if (child->next != NULL) replace_epoch(supervisor, child, assignment);
+    return true;
+}
+
+static bool supervisor_step_disown(struct supervisor *supervisor,
+                                   const struct supervisor_event *event, GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child == NULL)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "not known");
+    if (child->next != NULL && event->epoch == child->next->epoch) {
+        g_clear_pointer(&child->next, assignment_free);
+        return true;
+    }
+    if (event->epoch != child->live_epoch)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name,
+                                 "another epoch is known");
+    child->unwanted = true;
+    supervisor_enter(supervisor, child, LIFE_DISOWNED);
+    return true;
+}
+
+static bool supervisor_step_acknowledged(struct supervisor *supervisor,
+                                         const struct supervisor_event *event, GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child != NULL && child->conflict && child_has_told_conflict(child) &&
+        child->live_epoch == event->epoch && !child_state_is_final(child->state)) {
+        supervisor_enter(supervisor, child, LIFE_DISOWNED); /* its state is kept: it may go */
+        return true;
+    }
+    if (child == NULL || !child_state_is_final(child->state) || child->live_epoch != event->epoch)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "has not ended");
+    supervisor_enter(supervisor, child, LIFE_ACKNOWLEDGED);
+    return true;
+}
+
+static gboolean leave_one(gpointer key, gpointer value, gpointer data)
+{
+    struct supervisor *supervisor = data;
+    struct child *child = value;
+    (void)key;
+    if (child_state_is_final(child->state)) return FALSE;
+    if (child->state == CHILD_DISOWNED) {
+        g_clear_pointer(&child->next, assignment_free);
+        return FALSE;
+    }
+    Brood__Assignment *assignment = child->assignment;
+    assignment->has_want = TRUE;
+    assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
+    int64_t limit_ms = supervisor_stop_limit_ms(assignment);
+    if (limit_ms < 0 || limit_ms > supervisor->leave_limit_ms) {
+        assignment->has_stop_within_ms = TRUE;
+        assignment->stop_within_ms = supervisor->leave_limit_ms;
+    }
+    supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    return FALSE;
+}
+
+static void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms)
+{
+    supervisor->leaving = true;
+    supervisor->leave_limit_ms = limit_ms;
+    supervisor->leave_end_ms = supervisor->now_ms + (uint64_t)limit_ms;
+    g_tree_foreach(supervisor->children, leave_one, supervisor);
+}
+
 /* ---------------------------------------------------------------- processes */
 
 /* The child whose living process the event is about; NULL with an error when there is none. */
@@ -73,21 +437,6 @@ static struct child *find_process(struct supervisor *supervisor,
         return NULL;
     }
     return child;
-}
-
-static uint64_t stable_ms(const struct child *child)
-{
-    const Brood__Ready *ready = child->assignment != NULL ? child->assignment->spec->ready : NULL;
-    return ready != NULL && ready->stable_ms > 0 ? (uint64_t)ready->stable_ms : 0;
-}
-
-void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
-{
-    bool checked = child_checks_readiness(child);
-    if (child->state != CHILD_STARTING || !child->executed) return;
-    uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
-    bool waits = checked && child->passed_ms == 0;
-    supervisor_set_deadline(supervisor, child, waits ? NO_DEADLINE : since_ms + stable_ms(child));
 }
 
 static void note_started(struct child *child, int32_t pid, uint64_t started_ms, uint64_t started_at)

@@ -6,6 +6,7 @@
 #include "agent/decide/restart_policy.h"
 #include "agent/decide/start_failure.h"
 #include "agent/decide/supervisor_life.h"
+#include "agent/warden/protocol.h"
 #include "model/brood.pb-c.h"
 
 #define NO_DEADLINE UINT64_MAX
@@ -91,5 +92,9 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms);
 uint8_t *child_pack_record(const struct child *child, size_t *size);
 /* NULL when the record makes no sense. */
 struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot);
+
+/* Replaces status->limits_in_force: "memory:cgroup1" …, one for each limit that was asked for. */
+void limits_in_force_set(Brood__ChildStatus *status, const uint8_t limits[WARDEN_RESOURCES]);
+void limits_in_force_clear(Brood__ChildStatus *status);
 
 #endif

@@ -28,21 +28,10 @@ struct supervisor {
     struct supervisor_effects *effects;
 };
 
-/* supervisor_enter.c: the only place where a child's state changes. The event must be possible. */
-void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
-void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
-                             uint64_t deadline_ms);
 void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
                            enum supervisor_effect_kind kind, int signal, int64_t kill_after_ms);
 /* Remembers that the child's epoch is over on this node. */
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
-/* When one that was started, and is not ready yet, will be by the time alone. */
-void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
-struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);
-/* The spec's patience with a stop, or the control plane's when that is shorter; -1: for ever. */
-int64_t supervisor_stop_limit_ms(const Brood__Assignment *assignment);
-/* Is there a limit of the control plane's? */
-bool supervisor_stop_is_limited(const Brood__Assignment *assignment);
 bool supervisor_is_temporary(const Brood__Assignment *assignment);
 bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
                        const char *why);
@@ -66,16 +55,5 @@ bool supervisor_step_conflict_answered(struct supervisor *supervisor,
                                        const struct supervisor_event *event, GError **error);
 bool supervisor_step_handoff_given(struct supervisor *supervisor,
                                    const struct supervisor_event *event, GError **error);
-
-/* supervisor_wanted.c: what the control plane says. */
-bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
-                          GError **error);
-bool supervisor_step_disown(struct supervisor *supervisor, const struct supervisor_event *event,
-                            GError **error);
-bool supervisor_step_acknowledged(struct supervisor *supervisor,
-                                  const struct supervisor_event *event, GError **error);
-void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms);
-/* A signal that came with an assignment, once, when a program is there to take it. */
-void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child);
 
 #endif

@@ -1,7 +1,7 @@
 /* What is said of an end: its class, and words that help. */
 #include "agent/decide/exit_reason.h"
 #include "agent/decide/http_answer.h"
-#include "agent/decide/limits_in_force.h"
+#include "agent/decide/supervisor_child.h"
 #include "agent/port_owner.h"
 #include "agent/start_diagnosis.h"
 #include "tests/unit/agent/suites.h"
