@@ -62,7 +62,7 @@ agent_libagent_a_SOURCES = \
 	agent/logs/log_writer.c agent/logs/log_writer.h \
 	agent/logs/logs.c agent/logs/logs.h
 # A health command starts as its child does.
-agent_libagent_a_SOURCES += agent/warden/become.c agent/warden/exec.c
+agent_libagent_a_SOURCES += agent/warden/become.c
 AGENT_LIBS = agent/libagent.a $(MODEL_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)
 
 include $(top_srcdir)/agent/warden/local.mk

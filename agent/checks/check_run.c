@@ -1,6 +1,5 @@
 #include "agent/checks/check_run.h"
 #include "agent/warden/become.h"
-#include "agent/warden/exec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,8 +1,7 @@
 #include "agent/warden/cgroup.h"
-#include "agent/warden/launch.h"
-#include "agent/warden/lines.h"
+#include "agent/warden/kernel_files.h"
 #include "agent/warden/log.h"
-#include "agent/warden/tree.h"
+#include "agent/warden/spawn.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -1,9 +1,8 @@
 #include "agent/warden/limits.h"
 #include "agent/warden/cgroup.h"
 #include "agent/warden/files.h"
-#include "agent/warden/lines.h"
+#include "agent/warden/kernel_files.h"
 #include "agent/warden/log.h"
-#include "agent/warden/tree.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

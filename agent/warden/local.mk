@@ -5,20 +5,16 @@ WARDEN_SOURCES = libbrood/notify.c libbrood/brood.h \
 	agent/warden/become.c agent/warden/become.h \
 	agent/warden/cgroup.c agent/warden/cgroup.h \
 	agent/warden/dispatch.c agent/warden/dispatch.h \
-	agent/warden/exec.c agent/warden/exec.h \
 	agent/warden/files.c agent/warden/files.h \
 	agent/warden/guardian.c agent/warden/guardian.h \
-	agent/warden/launch.c agent/warden/launch.h \
+	agent/warden/spawn.c agent/warden/spawn.h \
 	agent/warden/lease_clock.c agent/warden/lease_clock.h \
-	agent/warden/lease_link.c agent/warden/lease_link.h \
 	agent/warden/limits.c agent/warden/limits.h \
-	agent/warden/lines.c agent/warden/lines.h \
 	agent/warden/link.c agent/warden/link.h \
 	agent/warden/log.c agent/warden/log.h \
 	agent/warden/loop.c agent/warden/loop.h \
 	agent/warden/members.c agent/warden/members.h \
 	agent/warden/memory.c agent/warden/memory.h \
-	agent/warden/notify.c agent/warden/notify.h \
 	agent/warden/output.c agent/warden/output.h \
 	agent/warden/process.c agent/warden/process.h \
 	agent/warden/protocol.h \
@@ -26,7 +22,7 @@ WARDEN_SOURCES = libbrood/notify.c libbrood/brood.h \
 	agent/warden/start.c agent/warden/start.h \
 	agent/warden/stop.c agent/warden/stop.h \
 	agent/warden/table.c agent/warden/table.h \
-	agent/warden/tree.c agent/warden/tree.h \
+	agent/warden/kernel_files.c agent/warden/kernel_files.h \
 	agent/warden/warden.c \
 	agent/warden/watchdog.c agent/warden/watchdog.h \
 	agent/warden/worker.c agent/warden/worker.h

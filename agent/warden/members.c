@@ -1,7 +1,6 @@
 #include "agent/warden/members.h"
 #include "agent/warden/cgroup.h"
-#include "agent/warden/lines.h"
-#include "agent/warden/tree.h"
+#include "agent/warden/kernel_files.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,16 +1,18 @@
 #include "agent/warden/start.h"
 #include "agent/warden/cgroup.h"
-#include "agent/warden/launch.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
-#include "agent/warden/notify.h"
 #include "agent/warden/process.h"
+#include "agent/warden/spawn.h"
 #include "agent/warden/stop.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <stddef.h>
+#include <string.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 static int null_input = -1;
@@ -66,6 +68,41 @@ static struct process *admit(const struct warden_start *start)
     struct process *process = table_add(identity, process_close);
     if (process == NULL) refuse(identity, WARDEN_STEP_TABLE, ENOSPC);
     return process;
+}
+
+#define VARIABLE "NOTIFY_SOCKET=@"
+
+static const char *find_name(char *const *variables)
+{
+    for (; *variables != NULL; variables++)
+        if (strncmp(*variables, VARIABLE, sizeof VARIABLE - 1) == 0)
+            return *variables + sizeof VARIABLE - 1;
+    return "";
+}
+
+/* Makes the abstract socket that NOTIFY_SOCKET=@… among `variables` names; what is received from it
+ * comes with its sender's credentials. -1 with errno, EINVAL when no such variable is there. */
+static int notify_open(char *const *variables)
+{
+    const char *name = find_name(variables);
+    struct sockaddr_un address = {.sun_family = AF_UNIX}; /* its path begins with a zero */
+    size_t size = strlen(name);
+    if (size == 0 || size >= sizeof address.sun_path) {
+        errno = EINVAL;
+        return -1;
+    }
+    memcpy(address.sun_path + 1, name, size);
+    int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (descriptor < 0) return -1;
+    socklen_t length = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + size);
+    if (setsockopt(descriptor, SOL_SOCKET, SO_PASSCRED, &(int){1}, sizeof(int)) != 0 ||
+        bind(descriptor, (struct sockaddr *)&address, length) != 0) {
+        int saved = errno;
+        close(descriptor);
+        errno = saved;
+        return -1;
+    }
+    return descriptor;
 }
 
 static void close_pair(int pair[2])

@@ -24,7 +24,6 @@
 #include "agent/warden/files.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/lease_clock.h"
-#include "agent/warden/lease_link.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
@@ -246,7 +245,7 @@ static void heed(const struct epoll_event *event)
         break;
     }
     case SOURCE_AGENT: on_agent(event->events); break;
-    case SOURCE_LEASE: lease_link_receive(); break;
+    case SOURCE_LEASE: worker_receive_lease(); break;
     case SOURCE_OUTCOME:
         if (process != NULL) start_on_outcome(process, false);
         break;

@@ -1,8 +1,8 @@
 #include "agent/warden/worker.h"
-#include "agent/warden/lease_link.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
+#include "agent/warden/request.h"
 #include "agent/warden/stop.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -25,6 +25,51 @@ static struct {
     bool retired;
 } worker;
 
+/* ---------------------------------------------------------------- the lease socket */
+
+static int lease_socket = -1;
+
+/* Takes `descriptor` over: a new agent is there. */
+static void open_lease_socket(int descriptor)
+{
+    lease_socket = descriptor;
+    if (!loop_add(descriptor, EPOLLIN, SOURCE_LEASE, 0)) log_line("listen for the lease");
+}
+
+static void close_lease_socket(void)
+{
+    if (lease_socket < 0) return;
+    close(lease_socket);
+    lease_socket = -1;
+}
+
+void worker_receive_lease(void)
+{
+    struct warden_lease message;
+    while (lease_socket >= 0) {
+        ssize_t size = recv(lease_socket, &message, sizeof message, MSG_DONTWAIT | MSG_TRUNC);
+        if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
+        if (size <= 0) {
+            close_lease_socket();
+            return;
+        }
+        const char *fault = (size_t)size > sizeof message
+                                ? "it is too long"
+                                : request_check(&message, (size_t)size, NULL);
+        if (fault == NULL && message.header.kind == WARDEN_LEASE) {
+            stop_take_lease(&message);
+        } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
+            log_line("the agent hangs: it is killed, and another one started");
+            worker_signal(SIGKILL);
+        } else {
+            log_line("a message about the lease is refused: %s",
+                     fault != NULL ? fault : "its kind");
+        }
+    }
+}
+
+/* ---------------------------------------------------------------- the process */
+
 void worker_open(char *const *arguments)
 {
     worker.arguments = arguments;
@@ -34,12 +79,12 @@ void worker_open(char *const *arguments)
 
 /* A session of its own, so that ctrl-C reaches the warden alone, which then tells the agent. It
  * must outlive the warden (it empties the leftover cgroups), so there is no death signal. */
-static _Noreturn void run(int socket, int lease_socket)
+static _Noreturn void run(int socket, int lease)
 {
     setsid();
     /* Either may be in the other's place. */
     int moved = fcntl(socket, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
-    int lease_moved = fcntl(lease_socket, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
+    int lease_moved = fcntl(lease, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
     dup2(moved, WARDEN_SOCKET_FD);
     dup2(lease_moved, WARDEN_LEASE_FD);
     syscall(SYS_close_range, WARDEN_LEASE_FD + 1, ~0U, 0);
@@ -95,7 +140,7 @@ void worker_start(void)
     worker.pid = pid;
     worker.started_ms = loop_now_ms();
     log_line("the agent is started, pid %d", pid);
-    lease_link_open(lease_pair[0]);
+    open_lease_socket(lease_pair[0]);
     link_open(pair[0], worker.starts++, stop_lease_end_ms());
 }
 
@@ -107,8 +152,8 @@ bool worker_is(pid_t pid)
 void worker_on_end(int code, int signal)
 {
     worker.pid = 0;
-    lease_link_receive(); /* what it was granted last counts */
-    lease_link_close();
+    worker_receive_lease(); /* what it was granted last counts */
+    close_lease_socket();
     link_close();
     log_line("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
              signal != 0 ? signal : code);

@@ -11,6 +11,9 @@ void worker_open(char *const *arguments);
 /* Starts it with a new socket, which becomes the link's. When that fails it is tried again later.
  */
 void worker_start(void);
+/* Reads WARDEN_LEASE_FD. Renewals have their own socket so that they never queue behind slow starts
+ * or unread messages. */
+void worker_receive_lease(void);
 bool worker_is(pid_t pid);
 /* It was reaped: its next start is set for a little later. */
 void worker_on_end(int code, int signal);

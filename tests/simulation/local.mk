@@ -7,7 +7,7 @@ check_DATA = $(SIMULATION)
 CLEANFILES += $(SIMULATION)
 tests_simulation_warden_core_so_SOURCES = tests/simulation/warden_core.c tests/simulation/warden_kernel.h \
 	tests/simulation/warden_syscalls.h \
-	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/notify.c agent/warden/request.c \
+	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/request.c \
 	agent/warden/start.c agent/warden/stop.c agent/warden/table.c
 tests_simulation_warden_core_so_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tests/simulation/warden_syscalls.h
 tests_simulation_warden_core_so_CFLAGS = $(AM_CFLAGS) -fPIC

@@ -2,7 +2,6 @@
  * loop, of cgroup.c, launch.c, limits.c, loop.c, log.c and output.c. */
 #include "agent/warden/cgroup.h"
 #include "agent/warden/guardian.h"
-#include "agent/warden/launch.h"
 #include "agent/warden/lease_clock.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
@@ -12,6 +11,7 @@
 #include "agent/warden/output.h"
 #include "agent/warden/process.h"
 #include "agent/warden/request.h"
+#include "agent/warden/spawn.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
 #include <stdarg.h>

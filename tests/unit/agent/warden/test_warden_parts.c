@@ -1,9 +1,9 @@
 /* The warden's arithmetic, its table, and its checks of what an agent sends. */
-#include "agent/warden/launch.h"
 #include "agent/warden/lease_clock.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/request.h"
+#include "agent/warden/spawn.h"
 #include "agent/warden/table.h"
 #include <check.h>
 #include <signal.h>

@@ -1,6 +1,6 @@
-/* launch.h — what happens between clone and exec, in the new process. */
-#ifndef BROOD_AGENT_WARDEN_LAUNCH_H
-#define BROOD_AGENT_WARDEN_LAUNCH_H
+/* spawn.h — what happens between clone and exec, in the new process. */
+#ifndef BROOD_AGENT_WARDEN_SPAWN_H
+#define BROOD_AGENT_WARDEN_SPAWN_H
 
 #include "agent/warden/request.h"
 #include <sys/types.h>

@@ -1,6 +1,5 @@
-#include "agent/warden/launch.h"
+#include "agent/warden/spawn.h"
 #include "agent/warden/become.h"
-#include "agent/warden/exec.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/loop.h"
 #include <errno.h>

@@ -1,0 +1,28 @@
+/* kernel_files.h — directories of cgroups: removed with all below them, and written to. */
+#ifndef BROOD_AGENT_WARDEN_KERNEL_FILES_H
+#define BROOD_AGENT_WARDEN_KERNEL_FILES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* Removes the directory `top` and all directories below it. False with errno: one of them is not
+ * empty of processes. One that is not there is well. */
+bool tree_remove(int at, const char *top);
+/* Visits each directory in the open directory `at`, until `visit` says false. */
+void tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data), void *data);
+/* Writes `text` into an existing file in one go. False with errno. */
+bool tree_write(int at, const char *path, const char *text);
+
+struct lines {
+    int file; /* -1: it could not be opened */
+    size_t at, size;
+    char buffer[4096];
+};
+
+/* False: it cannot be opened (errno), and need not be closed. */
+bool lines_open(struct lines *lines, int at, const char *path);
+/* The next line without its newline, cut to `size`; false at the end. */
+bool lines_next(struct lines *lines, char *line, size_t size);
+void lines_close(struct lines *lines);
+
+#endif
