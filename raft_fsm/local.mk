@@ -24,12 +24,11 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/state_children.c \
 	raft_fsm/state_internal.h \
 	raft_fsm/state_servers.c \
-	raft_fsm/strays.c \
 	raft_fsm/commands/apply.c raft_fsm/commands/apply.h \
 	raft_fsm/commands/apply_internal.h \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/children.c \
-	raft_fsm/commands/entry.c \
+	raft_fsm/commands/cluster.c \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handoff.c \
@@ -40,7 +39,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/overlap.c \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/restarts.c \
-	raft_fsm/commands/servers.c \
 	raft_fsm/commands/sibling_restart.c \
 	raft_fsm/commands/spec_change.c \
 	raft_fsm/commands/start_elsewhere.c \

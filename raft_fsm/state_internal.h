@@ -62,7 +62,7 @@ uint64_t external_names_refreshed_index(const struct external_names *names, cons
 struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
 const char *external_names_check(const struct state *state);
 
-/* raft_fsm/strays.c: processes that the state does not have where they run. */
+/* raft_fsm/era.c: processes that the state does not have where they run. */
 struct stray {
     char *name, *node;
     uint64_t epoch;

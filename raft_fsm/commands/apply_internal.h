@@ -199,7 +199,11 @@ bool child_may_start_later(const struct child_record *next);
  */
 char *child_tried_reason(const struct child_record *child, const char *reason);
 
-/* ---- commands/servers.c */
+/* ---- commands/cluster.c */
+bool check_put_cluster(const struct state *state, const Brood__PutCluster *command,
+                       struct apply_result *result);
+void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
+                       struct apply_result *result);
 bool check_add_server(const struct state *state, const Brood__AddServer *command,
                       struct apply_result *result);
 bool check_put_server_release(const struct state *state, const Brood__PutServerRelease *command,

@@ -1,5 +1,5 @@
-/* servers.c — who is a server of the cluster. What Raft makes of it is the leader's matter.
- */
+/* cluster.c — the cluster's servers and settings. The leader makes Raft's configuration follow the
+ * list of servers: see controlplane/decide/membership.h. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 
@@ -160,5 +160,52 @@ void apply_remove_server(struct state *state, const Brood__RemoveServer *command
     } else {
         return;
     }
+    result->changed = true;
+}
+
+/* ---------------------------------------------------------------- settings */
+
+/* There is no way back from a format, and none to one that a server would make something else of.
+ */
+bool check_put_cluster(const struct state *state, const Brood__PutCluster *command,
+                       struct apply_result *result)
+{
+    if (!command->has_format || command->format == state->format) return true;
+    if (command->format < state->format) {
+        return fault_set(&result->fault, FAULT_CONFLICT, "/format",
+                         "format %u is in use: there is no way back to an older one",
+                         state->format);
+    }
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (server->format >= command->format) continue;
+        return fault_set(&result->fault, FAULT_CONFLICT, "/format",
+                         "server %" G_GUINT64_FORMAT " runs brood %s, which does not understand "
+                         "format %u: upgrade it first",
+                         server->id, server->version != NULL ? server->version : "of before 0.1",
+                         command->format);
+    }
+    return true;
+}
+
+void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
+                       struct apply_result *result)
+{
+    if (!check_put_cluster(state, command, result)) return;
+    if (command->has_format && command->format != state->format) {
+        state->format = command->format;
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "format", -1, -1, NULL);
+    }
+    if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
+        string_set(&state->cluster_id, command->cluster_id);
+    if (command->has_lease_ms) state->lease_ms = command->lease_ms;
+    if (command->has_kill_budget_ms) state->kill_budget_ms = command->kill_budget_ms;
+    if (command->has_rebalance && command->rebalance != state->rebalance) {
+        state->rebalance = command->rebalance;
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "rebalance", -1, -1, NULL);
+    }
+    for (size_t i = 0; i < command->n_servers; i++)
+        state_put_server(state, command->servers[i], NULL);
+    state->cluster_index = state->revision;
     result->changed = true;
 }
