@@ -16,10 +16,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/restart_window.c \
 	raft_fsm/snapshot.c raft_fsm/snapshot.h \
 	raft_fsm/snapshot_file.c raft_fsm/snapshot_file.h \
-	raft_fsm/snapshot_internal.h \
-	raft_fsm/snapshot_names.c \
 	raft_fsm/snapshot_restore.c \
-	raft_fsm/snapshot_write.c \
 	raft_fsm/state.c raft_fsm/state.h \
 	raft_fsm/state_children.c \
 	raft_fsm/state_internal.h \

@@ -1,6 +1,30 @@
-#include "raft_fsm/snapshot_internal.h"
+#include "raft_fsm/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
+
+struct kept_name {
+    struct name_record *record;
+    uint64_t refreshed_index;
+};
+
+struct kept_node {
+    struct node_record *record;
+    uint64_t wanted_index, report_sequence;
+    struct penalties *penalties;
+};
+
+struct snapshot {
+    Brood__SnapshotHeader header;
+    Brood__SnapshotDescription description; /* in the header of one that is to be kept */
+    Brood__SnapshotEra era;                 /* in the header, but for the first one */
+    GPtrArray *strays;                      /* Brood__Stray *, of the era */
+    struct child_index *children;
+    GPtrArray *servers, *supervisors, *events;
+    GArray *nodes; /* kept_node */
+    GArray *proposers;
+    GPtrArray *idempotency; /* Brood__SnapshotIdempotency * */
+    GArray *names;          /* struct kept_name */
+};
 
 /* ------------------------------------------------------------------ taking */
 
@@ -56,6 +80,26 @@ static gboolean keep_stray(gpointer key, gpointer value, gpointer data)
     copy->epoch = stray->epoch;
     g_ptr_array_add(data, copy);
     return FALSE;
+}
+
+static void clear_kept_name(void *data)
+{
+    name_unref(((struct kept_name *)data)->record);
+}
+
+static bool keep_name(const struct name_record *record, uint64_t refreshed_index, void *data)
+{
+    struct kept_name kept = {.record = name_ref(record), .refreshed_index = refreshed_index};
+    g_array_append_val((GArray *)data, kept);
+    return true;
+}
+
+static GArray *keep_names(const struct state *state)
+{
+    GArray *names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
+    g_array_set_clear_func(names, clear_kept_name);
+    state_each_refreshed(state, 0, keep_name, names);
+    return names;
 }
 
 /* The first era has nothing to say. */
@@ -126,7 +170,7 @@ struct snapshot *snapshot_take(const struct state *state)
     keep_servers(snapshot, state);
     keep_header(snapshot, state);
     keep_idempotency(snapshot, state);
-    snapshot->names = snapshot_keep_names(state);
+    snapshot->names = keep_names(state);
     state_each_supervisor(state, NULL, keep_supervisor, snapshot);
     for (GTreeNode *at = g_tree_node_first(state->nodes); at != NULL; at = g_tree_node_next(at)) {
         const struct node_slot *slot = g_tree_node_value(at);
@@ -178,7 +222,7 @@ void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record)
     brood__snapshot_record__pack(record, bytes->data + at + 4);
 }
 
-void snapshot_append_supervisor(GByteArray *bytes, const struct supervisor_record *record)
+static void append_supervisor(GByteArray *bytes, const struct supervisor_record *record)
 {
     Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotSupervisor message = BROOD__SNAPSHOT_SUPERVISOR__INIT;
@@ -214,7 +258,7 @@ void snapshot_append_supervisor(GByteArray *bytes, const struct supervisor_recor
     snapshot_append(bytes, &whole);
 }
 
-void snapshot_append_node(GByteArray *bytes, const struct kept_node *kept)
+static void append_node(GByteArray *bytes, const struct kept_node *kept)
 {
     const struct node_record *node = kept->record;
     Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
@@ -368,7 +412,7 @@ static void fill_supervision(const struct child_record *child, Brood__SnapshotSu
     message->place = child->place;
 }
 
-void snapshot_append_child(GByteArray *bytes, const struct child_record *child)
+static void append_child(GByteArray *bytes, const struct child_record *child)
 {
     Brood__SnapshotSupervision supervision;
     Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
@@ -404,4 +448,167 @@ void snapshot_append_child(GByteArray *bytes, const struct child_record *child)
     whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_CHILD;
     whole.child = &message;
     snapshot_append(bytes, &whole);
+}
+
+static void append_name(GByteArray *bytes, const GArray *names, guint i)
+{
+    const struct kept_name *kept = &g_array_index(names, struct kept_name, i);
+    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
+    Brood__SnapshotName message = BROOD__SNAPSHOT_NAME__INIT;
+    message.name = kept->record->name;
+    message.spec = kept->record->spec;
+    message.has_create_index = message.has_modify_index = message.has_refreshed_index = true;
+    message.create_index = kept->record->create_index;
+    message.modify_index = kept->record->modify_index;
+    message.refreshed_index = kept->refreshed_index;
+    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_NAME;
+    whole.name = &message;
+    snapshot_append(bytes, &whole);
+}
+
+/* ---------------------------------------------------- the order of records */
+
+enum part {
+    PART_HEADER,
+    PART_SUPERVISORS,
+    PART_NODES,
+    PART_CHILDREN,
+    PART_NAMES,
+    PART_EVENTS,
+    PART_PROPOSERS,
+    PART_IDEMPOTENCY,
+    PARTS
+};
+
+static size_t part_count(const struct snapshot *snapshot, unsigned part)
+{
+    switch ((enum part)part) {
+    case PART_HEADER: return 1;
+    case PART_SUPERVISORS: return snapshot->supervisors->len;
+    case PART_NODES: return snapshot->nodes->len;
+    case PART_CHILDREN: return child_index_count(snapshot->children);
+    case PART_NAMES: return snapshot->names->len;
+    case PART_EVENTS: return snapshot->events->len;
+    case PART_PROPOSERS: return snapshot->proposers->len;
+    case PART_IDEMPOTENCY: return snapshot->idempotency->len;
+    case PARTS: break;
+    }
+    return 0;
+}
+
+static void append_event(GByteArray *bytes, const struct event *event)
+{
+    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
+    Brood__Event message;
+    event_to_message(event, &message);
+    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_EVENT;
+    whole.event = &message;
+    snapshot_append(bytes, &whole);
+}
+
+static void append_proposer(GByteArray *bytes, const struct proposer *proposer)
+{
+    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
+    Brood__SnapshotProposer message = BROOD__SNAPSHOT_PROPOSER__INIT;
+    message.has_session = message.has_sequence = message.has_revision = true;
+    message.session = proposer->session;
+    message.sequence = proposer->sequence;
+    message.revision = proposer->revision;
+    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_PROPOSER;
+    whole.proposer = &message;
+    snapshot_append(bytes, &whole);
+}
+
+struct run {
+    struct snapshot_place *place;
+    GByteArray *bytes;
+    size_t enough;
+};
+
+static bool visit_child(const struct child_record *child, void *data)
+{
+    struct run *run = data;
+    append_child(run->bytes, child);
+    run->place->child = child->name;
+    run->place->record += 1;
+    return run->bytes->len < run->enough;
+}
+
+/* One record, or as many children as are wanted. */
+static void append_next(const struct snapshot *snapshot, struct run *run)
+{
+    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
+    guint at = (guint)run->place->record;
+    switch ((enum part)run->place->part) {
+    case PART_HEADER:
+        whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_HEADER;
+        whole.header = (Brood__SnapshotHeader *)&snapshot->header;
+        snapshot_append(run->bytes, &whole);
+        break;
+    case PART_SUPERVISORS:
+        append_supervisor(run->bytes, g_ptr_array_index(snapshot->supervisors, at));
+        break;
+    case PART_NODES:
+        append_node(run->bytes, &g_array_index(snapshot->nodes, struct kept_node, at));
+        break;
+    case PART_CHILDREN:
+        child_index_each(snapshot->children, run->place->child, visit_child, run);
+        return; /* it has counted them */
+    case PART_NAMES: append_name(run->bytes, snapshot->names, at); break;
+    case PART_EVENTS: append_event(run->bytes, g_ptr_array_index(snapshot->events, at)); break;
+    case PART_PROPOSERS:
+        append_proposer(run->bytes, &g_array_index(snapshot->proposers, struct proposer, at));
+        break;
+    case PART_IDEMPOTENCY:
+        whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY;
+        whole.idempotency = g_ptr_array_index(snapshot->idempotency, at);
+        snapshot_append(run->bytes, &whole);
+        break;
+    case PARTS: g_assert_not_reached();
+    }
+    run->place->record += 1;
+}
+
+bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
+                    GByteArray *bytes, size_t enough)
+{
+    struct run run = {.place = place, .bytes = bytes, .enough = enough};
+    while (place->part < PARTS) {
+        if (place->record == part_count(snapshot, place->part)) {
+            place->part += 1;
+            place->record = 0;
+        } else if (bytes->len >= enough) {
+            return true;
+        } else {
+            append_next(snapshot, &run);
+        }
+    }
+    return false;
+}
+
+GByteArray *snapshot_serialise(const struct snapshot *snapshot)
+{
+    GByteArray *bytes =
+        g_byte_array_sized_new((guint)(4096 + child_index_count(snapshot->children) * 512));
+    struct snapshot_place place = {0};
+    snapshot_write(snapshot, &place, bytes, SIZE_MAX);
+    return bytes;
+}
+
+void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin)
+{
+    Brood__SnapshotDescription *saved = &snapshot->description;
+    brood__snapshot_description__init(saved);
+    saved->version = (char *)origin->version;
+    saved->has_saved_at = saved->has_server_id = saved->has_revision = true;
+    saved->saved_at = origin->at_ms;
+    saved->server_id = origin->server_id;
+    saved->cluster_id = snapshot->header.cluster_id;
+    saved->revision = snapshot->header.revision;
+    saved->has_children = saved->has_supervisors = saved->has_nodes = saved->has_names = true;
+    saved->children = child_index_count(snapshot->children);
+    saved->supervisors = snapshot->supervisors->len;
+    saved->nodes = snapshot->nodes->len;
+    saved->names = snapshot->names->len;
+    snapshot->header.saved = saved;
 }

@@ -261,6 +261,22 @@ static const char *restore_idempotency(struct state *state,
     return NULL;
 }
 
+static const char *restore_name(struct state *state, const Brood__SnapshotName *message)
+{
+    if (message->name == NULL || message->spec == NULL || message->spec->address == NULL)
+        return "a registered name is not whole";
+    size_t size = brood__name_spec__get_packed_size(message->spec);
+    g_autofree uint8_t *packed = g_malloc(size + 1);
+    brood__name_spec__pack(message->spec, packed);
+    Brood__NameSpec *spec = brood__name_spec__unpack(NULL, size, packed);
+    if (spec == NULL) return "a registered name is not whole";
+    struct name_record *record = name_record_new(message->name, spec);
+    record->create_index = message->create_index;
+    record->modify_index = message->modify_index;
+    external_names_put(state->external, record, message->refreshed_index);
+    return NULL;
+}
+
 static const char *restore_record(struct state *state, const Brood__SnapshotRecord *record)
 {
     switch (record->kind_case) {
@@ -273,7 +289,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_PROPOSER: return restore_proposer(state, record->proposer);
     case BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY:
         return restore_idempotency(state, record->idempotency);
-    case BROOD__SNAPSHOT_RECORD__KIND_NAME: return snapshot_restore_name(state, record->name);
+    case BROOD__SNAPSHOT_RECORD__KIND_NAME: return restore_name(state, record->name);
     default: return "it holds a record of a kind that this version does not know";
     }
 }

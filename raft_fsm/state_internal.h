@@ -77,13 +77,8 @@ bool state_end_stray(struct state *state, const char *node, const char *name, ui
  * lives there at all. */
 void state_end_strays(struct state *state, const char *node, bool held_too);
 
-/* raft_fsm/snapshot.c, snapshot_names.c: what a snapshot holds of them, and how it is written and
- * read. */
+/* snapshot.c: appends the length of the record, then the record. */
 void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record);
-GArray *snapshot_keep_names(const struct state *state);
-void snapshot_append_name(GByteArray *bytes, const GArray *names, guint i);
-/* NULL, or what is wrong with it. */
-const char *snapshot_restore_name(struct state *state, const Brood__SnapshotName *message);
 
 struct proposer {
     uint64_t session, sequence, revision;
