@@ -14,34 +14,6 @@ struct external_names {
     GTree *by_refresh; /* the same slots, by (refreshed_index, name) */
 };
 
-/* ------------------------------------------------------------------ records */
-
-struct name_record *name_record_new(const char *name, Brood__NameSpec *spec)
-{
-    struct name_record *record = g_new0(struct name_record, 1);
-    g_atomic_ref_count_init(&record->references);
-    record->name = g_strdup(name);
-    record->spec = spec;
-    return record;
-}
-
-struct name_record *name_ref(const struct name_record *record)
-{
-    struct name_record *mutable = (struct name_record *)record;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
-void name_unref(struct name_record *record)
-{
-    if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) return;
-    brood__name_spec__free_unpacked(record->spec, NULL);
-    g_free(record->name);
-    g_free(record);
-}
-
-/* ------------------------------------------------------------------ the index */
-
 static int compare_refresh(const void *a, const void *b, void *data)
 {
     const struct slot *left = a, *right = b;

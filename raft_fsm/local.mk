@@ -10,10 +10,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/groups.c \
 	raft_fsm/invariants.c \
 	raft_fsm/missing.c \
-	raft_fsm/node_record.c \
 	raft_fsm/penalties.c raft_fsm/penalties.h \
 	raft_fsm/records.c raft_fsm/records.h \
-	raft_fsm/restart_window.c \
 	raft_fsm/snapshot.c raft_fsm/snapshot.h \
 	raft_fsm/snapshot_file.c raft_fsm/snapshot_file.h \
 	raft_fsm/snapshot_restore.c \

@@ -314,6 +314,48 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
         g_clear_pointer(&child->tried_nodes, g_strfreev);
 }
 
+bool child_has_tried(const struct child_record *child, const char *node)
+{
+    return child->tried_nodes != NULL &&
+           g_strv_contains((const char *const *)child->tried_nodes, node);
+}
+
+#define OVERLAPS_MAX 16 /* of one child: more of its nodes were lost one after the other */
+
+static void remove_overlap(struct child_record *child, size_t at)
+{
+    g_free(child->overlaps[at].node);
+    child->overlap_count -= 1;
+    memmove(child->overlaps + at, child->overlaps + at + 1,
+            (child->overlap_count - at) * sizeof *child->overlaps);
+}
+
+void child_end_overlap(struct child_record *child, const char *node)
+{
+    for (size_t i = 0; i < child->overlap_count; i++) {
+        if (strcmp(child->overlaps[i].node, node) == 0) {
+            remove_overlap(child, i);
+            return;
+        }
+    }
+}
+
+void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch)
+{
+    child_end_overlap(child, node);
+    if (child->overlap_count == OVERLAPS_MAX) remove_overlap(child, 0);
+    child->overlaps = g_renew(struct overlap, child->overlaps, child->overlap_count + 1);
+    child->overlaps[child->overlap_count].node = g_strdup(node);
+    child->overlaps[child->overlap_count++].epoch = epoch;
+}
+
+uint64_t child_overlap_on(const struct child_record *child, const char *node)
+{
+    for (size_t i = 0; i < child->overlap_count; i++)
+        if (strcmp(child->overlaps[i].node, node) == 0) return child->overlaps[i].epoch;
+    return 0;
+}
+
 const char *child_fault(const struct child_record *child)
 {
     if (child->generation == 0) return "a child without a generation";
@@ -393,4 +435,235 @@ void supervisor_unref(struct supervisor_record *supervisor)
     g_free(supervisor->plan_reason);
     restart_window_unref(supervisor->window);
     g_free(supervisor);
+}
+
+/* ------------------------------------------------------------------- nodes */
+
+struct node_record *node_new(const char *name)
+{
+    struct node_record *node = g_new0(struct node_record, 1);
+    g_atomic_ref_count_init(&node->references);
+    node->name = g_strdup(name);
+    node->reason = g_strdup("");
+    node->eligible = true;
+    node->weight = 1;
+    return node;
+}
+
+static void node_clear_labels(struct node_record *node)
+{
+    for (size_t i = 0; i < node->label_count; i++) {
+        g_free(node->labels[i]->key);
+        g_free(node->labels[i]->value);
+        g_free(node->labels[i]);
+    }
+    g_free(node->labels);
+    node->labels = NULL;
+    node->label_count = 0;
+}
+
+static int compare_labels(const void *a, const void *b)
+{
+    return strcmp((*(Brood__StringEntry *const *)a)->key, (*(Brood__StringEntry *const *)b)->key);
+}
+
+void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count)
+{
+    Brood__StringEntry **copies = count > 0 ? g_new0(Brood__StringEntry *, count) : NULL;
+    for (size_t i = 0; i < count; i++) {
+        copies[i] = g_new(Brood__StringEntry, 1);
+        brood__string_entry__init(copies[i]);
+        copies[i]->key = g_strdup(labels[i]->key);
+        copies[i]->value = g_strdup(labels[i]->value);
+    }
+    if (count > 1) qsort(copies, count, sizeof *copies, compare_labels);
+    node_clear_labels(node);
+    node->labels = copies;
+    node->label_count = count;
+}
+
+/* An agent repeats its labels whenever it registers: what somebody has set since is newer. */
+static void take_agent_labels(struct node_record *node, Brood__StringEntry *const *labels,
+                              size_t count)
+{
+    g_autoptr(GString) said = g_string_new(NULL);
+    for (size_t i = 0; i < count; i++)
+        g_string_append_printf(said, "%s=%s\n", labels[i]->key, labels[i]->value);
+    if (g_strcmp0(said->str, node->agent_labels) == 0) return;
+    string_set(&node->agent_labels, said->str);
+    node_set_labels(node, labels, count);
+}
+
+struct node_record *node_copy(const struct node_record *node)
+{
+    struct node_record *copy =
+        record_copy_part(node, offsetof(struct node_record, name), sizeof *node, sizeof *node);
+    g_atomic_ref_count_init(&copy->references);
+    copy->name = g_strdup(node->name);
+    copy->id = g_strdup(node->id);
+    copy->address = g_strdup(node->address);
+    copy->http = g_strdup(node->http);
+    copy->boot_id = g_strdup(node->boot_id);
+    copy->machine = g_strdup(node->machine);
+    copy->instance = g_strdup(node->instance);
+    copy->version = g_strdup(node->version);
+    copy->reason = g_strdup(node->reason);
+    copy->aside_reason = g_strdup(node->aside_reason);
+    copy->agent_labels = g_strdup(node->agent_labels);
+    copy->labels = NULL;
+    copy->label_count = 0;
+    node_set_labels(copy, node->labels, node->label_count);
+    return copy;
+}
+
+void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration)
+{
+    string_set(&node->id, registration->id);
+    string_set(&node->boot_id, registration->boot_id);
+    string_set(&node->machine, registration->machine);
+    string_set(&node->instance, registration->instance);
+    string_set(&node->address, registration->address);
+    string_set(&node->http, registration->http);
+    string_set(&node->version, registration->version);
+    node->containment = registration->containment;
+    node->weight = CLAMP(registration->weight, 1, LIMIT_NODE_WEIGHT);
+    take_agent_labels(node, registration->labels, registration->n_labels);
+}
+
+struct node_record *node_ref(const struct node_record *node)
+{
+    struct node_record *mutable = (struct node_record *)node;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void node_unref(struct node_record *node)
+{
+    if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) return;
+    node_clear_labels(node);
+    g_free(node->name);
+    g_free(node->id);
+    g_free(node->address);
+    g_free(node->http);
+    g_free(node->boot_id);
+    g_free(node->machine);
+    g_free(node->instance);
+    g_free(node->version);
+    g_free(node->aside_reason);
+    g_free(node->agent_labels);
+    g_free(node->reason);
+    g_free(node);
+}
+
+/* -------------------------------------------------------- registered names */
+
+struct name_record *name_record_new(const char *name, Brood__NameSpec *spec)
+{
+    struct name_record *record = g_new0(struct name_record, 1);
+    g_atomic_ref_count_init(&record->references);
+    record->name = g_strdup(name);
+    record->spec = spec;
+    return record;
+}
+
+struct name_record *name_ref(const struct name_record *record)
+{
+    struct name_record *mutable = (struct name_record *)record;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void name_unref(struct name_record *record)
+{
+    if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) return;
+    brood__name_spec__free_unpacked(record->spec, NULL);
+    g_free(record->name);
+    g_free(record);
+}
+
+/* --------------------------------------------------------- restart windows */
+
+struct restart_window *restart_window_ref(const struct restart_window *window)
+{
+    struct restart_window *mutable = (struct restart_window *)window;
+    if (mutable != NULL) g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void restart_window_unref(struct restart_window *window)
+{
+    if (window != NULL && g_atomic_int_dec_and_test(&window->references)) g_free(window);
+}
+
+static struct restart_window *window_alloc(size_t count)
+{
+    struct restart_window *window = g_malloc0(sizeof *window + count * sizeof window->at_ms[0]);
+    g_atomic_ref_count_init(&window->references);
+    window->count = count;
+    return window;
+}
+
+struct restart_window *restart_window_new(const uint64_t *at_ms, size_t count)
+{
+    if (count == 0) return NULL;
+    struct restart_window *window = window_alloc(count);
+    memcpy(window->at_ms, at_ms, count * sizeof *at_ms);
+    return window;
+}
+
+static bool still_counts(uint64_t at_ms, uint64_t now_ms, uint64_t width_ms)
+{
+    return (at_ms > now_ms ? at_ms - now_ms : now_ms - at_ms) < width_ms;
+}
+
+struct restart_window *restart_window_add(const struct restart_window *window, uint32_t added,
+                                          uint64_t now_ms, uint64_t width_ms, size_t keep)
+{
+    size_t before = window != NULL ? window->count : 0, kept = 0;
+    size_t fresh = MIN(added, keep);
+    g_autofree uint64_t *at_ms = g_new(uint64_t, before + fresh + 1);
+    for (size_t i = 0; i < before; i++)
+        if (still_counts(window->at_ms[i], now_ms, width_ms)) at_ms[kept++] = window->at_ms[i];
+    for (size_t i = 0; i < fresh; i++)
+        at_ms[kept++] = now_ms;
+    size_t dropped = kept > keep ? kept - keep : 0;
+    return restart_window_new(at_ms + dropped, kept - dropped);
+}
+
+/* ------------------------------------------------------- handed-over state */
+
+struct handoff_state {
+    gatomicrefcount references;
+    char text[];
+};
+
+struct handoff_state *handoff_state_ref(struct handoff_state *handoff)
+{
+    if (handoff != NULL) g_atomic_int_inc(&handoff->references);
+    return handoff;
+}
+
+void handoff_state_unref(struct handoff_state *handoff)
+{
+    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) g_free(handoff);
+}
+
+const char *handoff_state_text(const struct handoff_state *handoff)
+{
+    return handoff->text;
+}
+
+void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index)
+{
+    struct handoff_state *next = NULL;
+    if (text != NULL) {
+        size_t size = strlen(text) + 1;
+        next = g_malloc(sizeof *next + size);
+        g_atomic_ref_count_init(&next->references);
+        memcpy(next->text, text, size);
+    }
+    handoff_state_unref(child->handoff_state);
+    child->handoff_state = next;
+    child->handoff_state_index = text != NULL ? index : 0;
+    child->handoff_conflict = false;
 }

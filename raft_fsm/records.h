@@ -17,7 +17,7 @@ struct child_record *child_copy(const struct child_record *child); /* without th
  * yet. */
 void child_take_status(struct child_record *child, const Brood__ChildStatus *status);
 /* The state that waits for its next process; NULL: none. Copies `text`. The record must not be
- * stored yet. (commands/handoff.c) */
+ * stored yet.  */
 void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
 /* The record must not be stored yet. Of a node that has one already it is replaced. */
 void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch);
@@ -39,7 +39,10 @@ void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels
 struct supervisor_record *supervisor_record_new(const char *name);
 struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor);
 
-/* restart_window.c. NULL is taken everywhere, and is an empty window. */
+/* Takes the message over. */
+struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
+
+/* NULL is taken everywhere, and is an empty window. */
 struct restart_window *restart_window_ref(const struct restart_window *window);
 void restart_window_unref(struct restart_window *window);
 /* A new one with `added` more restarts at `now_ms`, of which the newest `keep` stay. What is

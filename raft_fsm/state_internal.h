@@ -58,8 +58,7 @@ void external_names_refresh(struct external_names *names, const char *name,
 void external_names_remove(struct external_names *names, const char *name);
 /* 0: there is no such name. */
 uint64_t external_names_refreshed_index(const struct external_names *names, const char *name);
-/* Takes the message over. */
-struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
+
 const char *external_names_check(const struct state *state);
 
 /* raft_fsm/era.c: processes that the state does not have where they run. */

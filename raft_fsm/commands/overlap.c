@@ -5,42 +5,6 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-#define OVERLAPS_MAX 16 /* of one child: more of its nodes were lost one after the other */
-
-static void remove_at(struct child_record *child, size_t at)
-{
-    g_free(child->overlaps[at].node);
-    child->overlap_count -= 1;
-    memmove(child->overlaps + at, child->overlaps + at + 1,
-            (child->overlap_count - at) * sizeof *child->overlaps);
-}
-
-void child_end_overlap(struct child_record *child, const char *node)
-{
-    for (size_t i = 0; i < child->overlap_count; i++) {
-        if (strcmp(child->overlaps[i].node, node) == 0) {
-            remove_at(child, i);
-            return;
-        }
-    }
-}
-
-void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch)
-{
-    child_end_overlap(child, node);
-    if (child->overlap_count == OVERLAPS_MAX) remove_at(child, 0);
-    child->overlaps = g_renew(struct overlap, child->overlaps, child->overlap_count + 1);
-    child->overlaps[child->overlap_count].node = g_strdup(node);
-    child->overlaps[child->overlap_count++].epoch = epoch;
-}
-
-uint64_t child_overlap_on(const struct child_record *child, const char *node)
-{
-    for (size_t i = 0; i < child->overlap_count; i++)
-        if (strcmp(child->overlaps[i].node, node) == 0) return child->overlaps[i].epoch;
-    return 0;
-}
-
 char *overlap_reason(const struct child_record *child)
 {
     if (child->overlap_count > 0) {

@@ -3,12 +3,6 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-bool child_has_tried(const struct child_record *child, const char *node)
-{
-    return child->tried_nodes != NULL &&
-           g_strv_contains((const char *const *)child->tried_nodes, node);
-}
-
 /* What is missing on one node may be there on another. */
 static bool is_of_its_node(Brood__ChildStatus__Failure failure)
 {
