@@ -9,16 +9,15 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/groups.c \
 	raft_fsm/invariants.c \
-	raft_fsm/missing.c \
 	raft_fsm/penalties.c raft_fsm/penalties.h \
 	raft_fsm/records.c raft_fsm/records.h \
 	raft_fsm/snapshot.c raft_fsm/snapshot.h \
 	raft_fsm/snapshot_file.c raft_fsm/snapshot_file.h \
 	raft_fsm/snapshot_restore.c \
 	raft_fsm/state.c raft_fsm/state.h \
-	raft_fsm/state_children.c \
 	raft_fsm/state_internal.h \
 	raft_fsm/state_servers.c \
+	raft_fsm/state_store.c \
 	raft_fsm/commands/apply.c raft_fsm/commands/apply.h \
 	raft_fsm/commands/apply_internal.h \
 	raft_fsm/commands/assignments.c \

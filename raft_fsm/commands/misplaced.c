@@ -16,14 +16,6 @@ char *place_refusal_text(const char *node, const char *unmet, const char *apart_
                                  apart_from);
 }
 
-void place_touch(struct state *state, const char *node, enum place_change change)
-{
-    if (node == NULL) return;
-    gpointer before = g_tree_lookup(state->touched_places, node);
-    g_tree_insert(state->touched_places, g_strdup(node),
-                  GINT_TO_POINTER(MAX(GPOINTER_TO_INT(before), (int)change)));
-}
-
 struct neighbours {
     const struct child_record *child;
     const char *entry;

@@ -1,8 +1,34 @@
-/* state_children.c — how a child's record is stored and goes: the indexes that follow it, and its
- * events. */
+/* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
+#include "base/compare.h"
 #include "raft_fsm/state_internal.h"
 
 #include <string.h>
+
+void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
+                     const char *name, int node_state, int previous_state, const char *reason)
+{
+    struct event *event = g_new0(struct event, 1);
+    g_atomic_ref_count_init(&event->references);
+    event->index = state->revision;
+    event->at_ms = state->at_ms;
+    event->topic = topic;
+    event->type = type;
+    event->name = g_strdup(name);
+    event->reason = reason != NULL && reason[0] != '\0' ? g_strdup(reason) : NULL;
+    event->state = node_state;
+    event->previous_state = previous_state;
+    events_add(state->events, event);
+}
+
+void place_touch(struct state *state, const char *node, enum place_change change)
+{
+    if (node == NULL) return;
+    gpointer before = g_tree_lookup(state->touched_places, node);
+    g_tree_insert(state->touched_places, g_strdup(node),
+                  GINT_TO_POINTER(MAX(GPOINTER_TO_INT(before), (int)change)));
+}
+
+/* ---------------------------------------------------------------- children */
 
 static void count_on_node(struct supervisor_slot *supervisor, const char *node, bool one_more)
 {
@@ -200,4 +226,118 @@ void state_remove_child(struct state *state, const char *name)
     child_unref(old);
     if (slot->record->removing && g_tree_nnodes(slot->children) == 0)
         state_remove_supervisor(state, slot->record->name);
+}
+
+/* --------------------------------------------------- nodes and supervisors */
+
+static int compare_wanted(const void *a, const void *b, void *data)
+{
+    const struct child_record *left = ((const struct child_slot *)a)->record;
+    const struct child_record *right = ((const struct child_slot *)b)->record;
+    (void)data;
+    if (left->wanted_index != right->wanted_index)
+        return left->wanted_index < right->wanted_index ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index)
+{
+    struct node_slot *slot = state_node_slot(state, node->name);
+    if (slot == NULL) {
+        slot = g_new0(struct node_slot, 1);
+        slot->assigned = g_tree_new_full(compare_wanted, NULL, NULL, NULL);
+        slot->penalties = penalties_new();
+        slot->record = node;
+        g_tree_insert(state->nodes, node->name, slot);
+    } else {
+        /* The tree's key belongs to the record, so the slot is put in again under the new one. */
+        struct node_record *old = slot->record;
+        g_tree_steal(state->nodes, old->name);
+        slot->record = node;
+        g_tree_insert(state->nodes, node->name, slot);
+        node_unref(old);
+    }
+    slot->wanted_index = MAX(slot->wanted_index, wanted_index);
+}
+
+/* What a node's event says: draining is a state to those who read, too. */
+static int event_node_state(const struct node_record *node)
+{
+    return node->state == BROOD__NODE_STATE__NODE_READY && node->draining
+               ? (int)BROOD__NODE_STATE__NODE_DRAINING
+               : (int)node->state;
+}
+
+static bool has_labels_of(const struct node_record *a, const struct node_record *b)
+{
+    if (a->label_count != b->label_count) return false;
+    for (size_t i = 0; i < a->label_count; i++) {
+        if (strcmp(a->labels[i]->key, b->labels[i]->key) != 0 ||
+            strcmp(a->labels[i]->value, b->labels[i]->value) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void state_store_node(struct state *state, struct node_record *next, const char *type)
+{
+    const struct node_record *old = state_node(state, next->name);
+    if (old != NULL && !has_labels_of(old, next)) place_touch(state, next->name, PLACE_TERMS);
+    next->modify_index = state->revision;
+    if (type != NULL) {
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),
+                        old != NULL ? event_node_state(old) : -1, next->reason);
+    }
+    state_load_node(state, next, 0);
+}
+
+void state_remove_node(struct state *state, const char *name)
+{
+    const struct node_record *old = state_node(state, name);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
+                    NULL);
+    g_tree_remove(state->nodes, name);
+}
+
+void state_load_supervisor(struct state *state, struct supervisor_record *supervisor)
+{
+    struct supervisor_slot *slot = state_supervisor_slot(state, supervisor->name);
+    if (slot == NULL) {
+        slot = g_new0(struct supervisor_slot, 1);
+        slot->children = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+        slot->by_node = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+        slot->record = supervisor;
+        g_tree_insert(state->supervisors, supervisor->name, slot);
+        return;
+    }
+    struct supervisor_record *old = slot->record;
+    g_tree_steal(state->supervisors, old->name);
+    slot->record = supervisor;
+    g_tree_insert(state->supervisors, supervisor->name, slot);
+    supervisor_unref(old);
+}
+
+void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type)
+{
+    next->modify_index = state->revision;
+    state->specs_index = state->revision;
+    state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, NULL);
+    state_load_supervisor(state, next);
+}
+
+void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
+                             const char *reason)
+{
+    if (type != NULL)
+        state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, reason);
+    if (next->step != PLAN_NONE) g_tree_insert(state->touched, g_strdup(next->name), NULL);
+    state_load_supervisor(state, next);
+}
+
+void state_remove_supervisor(struct state *state, const char *name)
+{
+    state->specs_index = state->revision;
+    state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, "removed", name, -1, -1, NULL);
+    g_tree_remove(state->supervisors, name);
 }
