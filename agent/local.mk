@@ -29,7 +29,6 @@ agent_libagent_a_SOURCES = \
 	agent/warden_link.c agent/warden_link.h \
 	agent/checks/check_command.c agent/checks/check_command.h \
 	agent/checks/check_order.c agent/checks/check_order.h \
-	agent/checks/check_run.c agent/checks/check_run.h \
 	agent/checks/checks.c agent/checks/checks.h \
 	agent/checks/listener.c agent/checks/listener.h \
 	agent/checks/notify.c agent/checks/notify.h \

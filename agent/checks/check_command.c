@@ -1,19 +1,24 @@
 #include "agent/checks/check_command.h"
-#include "agent/checks/check_run.h"
 #include "agent/decide/last_words.h"
 #include "agent/log.h"
+#include "agent/warden/become.h"
 #include "base/deadline.h"
 #include "model/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>
 #include <signal.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define KILLED_MS 1000           /* what was killed has ended by then, or hangs in the kernel */
 #define OWN_CGROUP "brood-check" /* below the child's */
+#define EXIT_NOT_RUN 127         /* as a shell reports it */
 #define READS_MAX 16             /* of what was written before its end; a pipe holds no more */
 
 /* Killed, and not yet ended: pid_t. Nobody waits for them, for that may last for ever. */
@@ -56,7 +61,7 @@ static void close_handles(struct check_command *command)
     uv_close((uv_handle_t *)&command->limit, on_closed);
 }
 
-/* ---------------------------------------------------------------- its end */
+/* ---------------------------------------------------------------- ending */
 
 /* It is not there yet where its first process has only begun, which is killed by itself. */
 static void kill_cgroup(const struct check_command *command)
@@ -85,7 +90,7 @@ static void reap(void)
 }
 
 /* It was killed: it is reaped when the next one begins, or is let go of. */
-static void let_go(struct check_command *command)
+static void reap_later(struct check_command *command)
 {
     if (unreaped == NULL) unreaped = g_array_new(FALSE, FALSE, sizeof(pid_t));
     g_array_append_val(unreaped, command->pid);
@@ -165,41 +170,168 @@ static void on_limit(uv_timer_t *timer)
         break;
     case IN_GRACE:
         command->stage = KILLED;
-        kill_all(command); /* its end is heard as any other, if it comes */
+        kill_all(command); /* its end is on_readable as any other, if it comes */
         uv_timer_start(timer, on_limit, KILLED_MS, 0);
         break;
     case KILLED:
         kill(command->pid, SIGKILL);
-        let_go(command);
+        reap_later(command);
         judge(command, 0);
         break;
     }
 }
 
-/* ---------------------------------------------------------------- its beginning */
+/* ---------------------------------------------------------------- between fork and exec */
+
+/* The agent has threads, so only async-signal-safe calls are allowed here and in the guard. */
+
+static void say(const char *text)
+{
+    ssize_t ignored = write(STDERR_FILENO, text, strlen(text));
+    (void)ignored; /* nobody else is left to be told */
+}
+
+static _Noreturn void give_up(const char *what)
+{
+    const char *why = strerrordesc_np(errno);
+    say(what);
+    say(": ");
+    say(why != NULL ? why : "unknown error");
+    _exit(EXIT_NOT_RUN);
+}
+
+static void set_descriptors(int output)
+{
+    int null = open("/dev/null", O_RDONLY);
+    if (dup2(null, STDIN_FILENO) < 0 || dup2(output, STDOUT_FILENO) < 0 ||
+        dup2(output, STDERR_FILENO) < 0)
+        _exit(EXIT_NOT_RUN);
+    syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
+}
+
+static void enter_cgroup(const char *cgroup)
+{
+    if (mkdir(cgroup, 0755) != 0 && errno != EEXIST) give_up("its cgroup cannot be made");
+    int directory = open(cgroup, O_RDONLY | O_DIRECTORY);
+    int processes = openat(directory, "cgroup.procs", O_WRONLY);
+    if (processes < 0 || write(processes, "0", 1) != 1) give_up("its cgroup cannot be entered");
+    close(processes);
+    close(directory);
+}
+
+static _Noreturn void become_command(const struct launch_order *order, pid_t parent)
+{
+    static const char *const steps[] = {[WARDEN_STEP_USER] = "its user cannot be had",
+                                        [WARDEN_STEP_DIRECTORY] = "its directory cannot be entered",
+                                        [WARDEN_STEP_LIMITS] = "its limits cannot be set",
+                                        [WARDEN_STEP_CLONE] = "it cannot be started"};
+    const struct warden_start *start = &order->message;
+    const char *directory = order->directory != NULL ? order->directory : "/";
+    enum warden_step step;
+    /* Or another user could not open /dev/stderr. */
+    if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
+        give_up("its output cannot be had");
+    if (!process_become(start, directory, parent, &step)) give_up(steps[step]);
+    exec_command(order->arguments, order->variables);
+    give_up("it cannot be run");
+}
+
+/* ---------------------------------------------------------------- the guard */
+
+/* Without cgroups, a guard process is the command's parent and subreaper. It kills the command on
+ * SIGTERM, kills whatever the command leaves behind, and exits as the command did. */
+static volatile pid_t guarded;
+
+static void on_asked(int number)
+{
+    (void)number;
+    kill(guarded, SIGKILL); /* then goes on as at any end */
+}
+
+/* What one of them has started becomes ours by its end: until there is none. */
+static void kill_children(void)
+{
+    char text[4096];
+    ssize_t size;
+    do {
+        int file = open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
+        size = read(file, text, sizeof text);
+        close(file);
+        pid_t pid = 0;
+        for (ssize_t i = 0; i < size; i++) {
+            if (text[i] != ' ') {
+                pid = pid * 10 + (text[i] - '0');
+                continue;
+            }
+            kill(pid, SIGKILL);
+            waitpid(pid, NULL, 0);
+            pid = 0;
+        }
+    } while (size > 0);
+}
+
+static _Noreturn void end_as(int status)
+{
+    if (WIFEXITED(status)) _exit(WEXITSTATUS(status));
+    sigset_t none;
+    sigemptyset(&none);
+    setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+    signal(WTERMSIG(status), SIG_DFL);
+    kill(getpid(), WTERMSIG(status));
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    _exit(EXIT_NOT_RUN);
+}
+
+static _Noreturn void guard(const struct launch_order *order, pid_t agent)
+{
+    pid_t self = getpid(), ended;
+    sigset_t asked;
+    int status = 0;
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 || prctl(PR_SET_PDEATHSIG, SIGTERM) != 0)
+        give_up("it cannot be guarded");
+    if (getppid() != agent) _exit(EXIT_NOT_RUN);
+    guarded = _Fork();
+    if (guarded == 0) become_command(order, self);
+    if (guarded < 0) give_up("it cannot be started");
+    sigemptyset(&asked);
+    sigaddset(&asked, SIGTERM);
+    signal(SIGTERM, on_asked);
+    sigprocmask(SIG_UNBLOCK, &asked, NULL);
+    while ((ended = waitpid(-1, &status, 0)) != guarded && (ended > 0 || errno == EINTR)) {}
+    kill_children();
+    end_as(status);
+}
+
+/* ---------------------------------------------------------------- starting */
 
 static void on_not_run(uv_timer_t *timer)
 {
     finish(timer->data, false, "could not be run");
 }
 
-static bool watch(struct check_command *command, uv_poll_t *poll, int fd, uv_poll_cb heard)
+static bool watch(struct check_command *command, uv_poll_t *poll, int fd, uv_poll_cb on_readable)
 {
     if (fd < 0 || uv_poll_init(command->limit.loop, poll, fd) != 0) return false;
     command->open_handles += 1;
     poll->data = command;
-    uv_poll_start(poll, UV_READABLE, heard);
+    uv_poll_start(poll, UV_READABLE, on_readable);
     return true;
 }
 
-/* No signal may reach a handler of ours in the new process: it would speak for this one. */
-static pid_t fork_quietly(const struct check_run *run)
+/* Signals stay blocked in the new process: a handler that ran there would wake the agent's loop. */
+static pid_t spawn(const struct launch_order *order, const char *cgroup, int output)
 {
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    pid_t pid = fork();
-    if (pid == 0) check_run(run);
+    pid_t agent = getpid(), pid = fork();
+    if (pid == 0) {
+        setsid();
+        set_descriptors(output);
+        if (cgroup == NULL) guard(order, agent);
+        enter_cgroup(cgroup);
+        become_command(order, agent);
+    }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return pid;
 }
@@ -209,17 +341,16 @@ static bool start(struct check_command *command, const struct launch_order *orde
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) return false;
     command->output_fd = ends[0];
-    struct check_run run = {
-        .order = order, .cgroup = command->cgroup, .output = ends[1], .agent = getpid()};
     pid_t pid = -1;
-    if (watch(command, &command->output, ends[0], on_output)) pid = fork_quietly(&run);
+    if (watch(command, &command->output, ends[0], on_output))
+        pid = spawn(order, command->cgroup, ends[1]);
     close(ends[1]);
     if (pid < 0) return false;
     command->pid = pid;
     command->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
     if (watch(command, &command->end, command->pidfd, on_ended)) return true;
     kill_all(command);
-    let_go(command);
+    reap_later(command);
     return false;
 }
 
@@ -251,7 +382,7 @@ void check_command_cancel(struct check_command *command)
     if (command == NULL || command->over) return;
     if (command->pid > 0) {
         kill_all(command);
-        let_go(command);
+        reap_later(command);
     }
     close_handles(command);
 }
