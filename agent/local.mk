@@ -57,7 +57,6 @@ agent_libagent_a_SOURCES = \
 	agent/logs/log_file.c agent/logs/log_file.h \
 	agent/logs/log_reader.c agent/logs/log_reader.h \
 	agent/logs/log_request.c agent/logs/log_request.h \
-	agent/logs/log_tail.c agent/logs/log_tail.h \
 	agent/logs/log_writer.c agent/logs/log_writer.h \
 	agent/logs/logs.c agent/logs/logs.h
 # A health command starts as its child does.

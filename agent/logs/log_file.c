@@ -16,9 +16,10 @@ struct log_file {
     uint64_t size;
 };
 
-static char *numbered_path(const struct log_file *file, unsigned number)
+char *log_file_path(const char *directory, unsigned number)
 {
-    return number == 0 ? g_strdup(file->path) : g_strdup_printf("%s.%u", file->path, number);
+    return number == 0 ? g_strdup_printf("%s/" LOG_FILE_NAME, directory)
+                       : g_strdup_printf("%s/" LOG_FILE_NAME ".%u", directory, number);
 }
 
 static void file_close(struct log_file *file)
@@ -53,7 +54,7 @@ static bool file_open(struct log_file *file)
 }
 
 /* Somebody may have moved, removed or cut it since it was opened. */
-static void look_after(struct log_file *file)
+static void close_if_replaced(struct log_file *file)
 {
     struct stat status;
     if (file->fd < 0) return;
@@ -69,13 +70,13 @@ static void rotate(struct log_file *file, unsigned keep)
 {
     file_close(file);
     for (unsigned number = keep; number > 0; number--) {
-        g_autofree char *from = numbered_path(file, number - 1);
-        g_autofree char *to = numbered_path(file, number);
+        g_autofree char *from = log_file_path(file->directory, number - 1);
+        g_autofree char *to = log_file_path(file->directory, number);
         rename(from, to); /* a gap in the numbers is no harm */
     }
     if (keep == 0) unlink(file->path);
     for (unsigned number = keep + 1;; number++) { /* more of them were kept before */
-        g_autofree char *path = numbered_path(file, number);
+        g_autofree char *path = log_file_path(file->directory, number);
         if (unlink(path) != 0) return;
     }
 }
@@ -107,7 +108,7 @@ size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, 
                       size_t size)
 {
     size_t done = 0;
-    look_after(file);
+    close_if_replaced(file);
     while (done < size) {
         bool is_open = file->fd >= 0 || file_open(file);
         if (is_open && file->size >= max_bytes) {

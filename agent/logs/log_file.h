@@ -12,6 +12,9 @@
 
 #define LOG_FILE_NAME "output.log"
 
+/* The path of the file with that number, 0 being the newest. The caller frees it. */
+char *log_file_path(const char *directory, unsigned number);
+
 struct log_file;
 /* Nothing is made or opened before there is something to write. */
 struct log_file *log_file_new(const char *directory);

@@ -1,6 +1,5 @@
 #include "agent/logs/log_reader.h"
 #include "agent/logs/log_file.h"
-#include "agent/logs/log_tail.h"
 #include "model/json.h"
 #include <fcntl.h>
 #include <string.h>
@@ -9,12 +8,17 @@
 
 #define FILES_MAX 1000u
 #define BLOCK_BYTES (64u * 1024)
-#define READY_BYTES (256u * 1024) /* so much is read ahead of who takes it */
-#define LINE_BYTES                                                                                 \
-    (64u * 1024) /* of a line that is kept together: a longer one is shown as it comes */
-#define FOREIGN_BYTES (1024u * 1024) /* without a newline: this is no file of ours */
+#define READY_BYTES (256u * 1024)     /* so much is read ahead of who takes it */
+#define LINE_BYTES (64u * 1024)       /* a longer line is shown before it has ended */
+#define LOOK_BACK_BYTES (256u * 1024) /* for the first piece of a line */
+#define FOREIGN_BYTES (1024u * 1024)  /* without a newline: this is no file of ours */
 
 enum { NO_STREAM = -1 };
+
+struct log_place {
+    guint file; /* in `files` */
+    uint64_t offset;
+};
 
 /* A line that comes in pieces. */
 struct open_line {
@@ -42,12 +46,18 @@ struct log_reader {
     gint stopped; /* atomic: nobody waits for what is read */
 };
 
+static void close_file(void *fd)
+{
+    close(*(int *)fd);
+}
+
 struct log_reader *log_reader_new(const char *directory, const struct log_reader_options *options)
 {
     struct log_reader *reader = g_new0(struct log_reader, 1);
     reader->directory = g_strdup(directory);
     reader->options = *options;
     reader->files = g_array_new(FALSE, FALSE, sizeof(int));
+    g_array_set_clear_func(reader->files, close_file);
     reader->block = g_string_new(NULL);
     reader->ready = g_string_new(NULL);
     for (size_t i = 0; i < G_N_ELEMENTS(reader->lines); i++)
@@ -58,8 +68,6 @@ struct log_reader *log_reader_new(const char *directory, const struct log_reader
 
 void log_reader_free(struct log_reader *reader)
 {
-    for (guint i = 0; i < reader->files->len; i++)
-        close(g_array_index(reader->files, int, i));
     g_array_free(reader->files, TRUE);
     for (size_t i = 0; i < G_N_ELEMENTS(reader->lines); i++)
         g_string_free(reader->lines[i].text, TRUE);
@@ -163,15 +171,140 @@ static void take_apart(struct log_reader *reader)
     g_string_erase(reader->block, 0, at - reader->block->str);
 }
 
-/* ---------------------------------------------------------------- files */
+/* ---------------------------------------------------------------- the last lines */
 
-static int open_number(const struct log_reader *reader, unsigned number)
+/* Goes from line to line, backwards. A file that is cut meanwhile has less to say. */
+struct scan {
+    const GArray *files;
+    struct log_place at; /* before this place nothing was looked at yet */
+    uint64_t bytes_left; /* to look at */
+    uint64_t begin;      /* of `block`, in the file of `at` */
+    size_t size;
+    char block[BLOCK_BYTES];
+};
+
+/* Where the last newline before `end` is; 0: there is none. */
+static uint64_t newline_before(struct scan *scan, uint64_t end)
 {
-    g_autofree char *path =
-        number == 0 ? g_build_filename(reader->directory, LOG_FILE_NAME, NULL)
-                    : g_strdup_printf("%s/" LOG_FILE_NAME ".%u", reader->directory, number);
-    return open(path, O_RDONLY | O_CLOEXEC);
+    int fd = g_array_index(scan->files, int, scan->at.file);
+    while (end > 0) {
+        if (end <= scan->begin || end > scan->begin + scan->size) {
+            scan->begin = end > BLOCK_BYTES ? end - BLOCK_BYTES : 0;
+            ssize_t size = pread(fd, scan->block, (size_t)(end - scan->begin), (off_t)scan->begin);
+            scan->size = size > 0 ? (size_t)size : 0;
+            if (scan->begin + scan->size < end) end = scan->begin + scan->size;
+        }
+        size_t length = end > scan->begin ? (size_t)(end - scan->begin) : 0;
+        const char *newline = length > 0 ? memrchr(scan->block, '\n', length) : NULL;
+        if (newline != NULL) return scan->begin + (uint64_t)(newline - scan->block) + 1;
+        end = scan->begin;
+    }
+    return 0;
 }
+
+/* To the end of the last whole line of a file. */
+static void enter(struct scan *scan, guint file)
+{
+    struct stat status;
+    scan->at.file = file;
+    scan->size = 0;
+    int fd = g_array_index(scan->files, int, file);
+    uint64_t size = fstat(fd, &status) == 0 ? (uint64_t)status.st_size : 0;
+    scan->at.offset = newline_before(scan, size);
+}
+
+static bool read_line(const struct scan *scan, struct log_line *line)
+{
+    char mark[LOG_LINE_MARK_MAX];
+    uint64_t behind = scan->begin + scan->size;
+    if (scan->at.offset >= scan->begin && scan->at.offset + sizeof mark <= behind)
+        return log_line_read(scan->block + (scan->at.offset - scan->begin), sizeof mark, line) > 0;
+    int fd = g_array_index(scan->files, int, scan->at.file);
+    ssize_t size = pread(fd, mark, sizeof mark, (off_t)scan->at.offset);
+    return size > 0 && log_line_read(mark, (size_t)size, line) > 0;
+}
+
+/* To the line before that passes the filter; false when there is none, or it has looked at enough.
+ */
+static bool step_back(struct scan *scan, const struct log_filter *filter, struct log_line *line)
+{
+    for (;;) {
+        while (scan->at.offset == 0) {
+            if (scan->at.file == 0) return false;
+            enter(scan, scan->at.file - 1);
+        }
+        uint64_t behind = scan->at.offset;
+        scan->at.offset = newline_before(scan, behind - 1);
+        if (scan->bytes_left < behind - scan->at.offset) return false;
+        scan->bytes_left -= behind - scan->at.offset;
+        if (read_line(scan, line) && log_filter_passes(filter, line)) return true;
+    }
+}
+
+/* Of each stream, the line that comes next. */
+struct next {
+    bool known;
+    struct log_line line;
+};
+
+/* Is this the end of what a reader takes for one line? */
+static bool is_end(const struct log_line *line, const struct next next[static 2])
+{
+    if (line->stream == LOG_BROOD || !line->continued) return true;
+    const struct next *after = &next[line->stream];
+    return !after->known || after->line.epoch != line->epoch ||
+           after->line.incarnation != line->incarnation;
+}
+
+static void remember(const struct log_line *line, struct next next[static 2])
+{
+    if (line->stream == LOG_BROOD) /* what was not at its end before it will never be */
+        next[LOG_STDOUT].known = next[LOG_STDERR].known = false;
+    else next[line->stream] = (struct next){true, *line};
+}
+
+/* A line that ends behind `from` may have begun long before it, with those of the other stream in
+ * between. */
+static struct log_place find_beginning(struct scan *scan, struct log_place from,
+                                       const struct log_filter *filter, struct next next[static 2])
+{
+    struct log_place read = from;
+    struct log_line line;
+    bool open[] = {filter->standard_output, filter->standard_error};
+    scan->at = from;
+    scan->size = 0;
+    scan->bytes_left = LOOK_BACK_BYTES;
+    while ((open[0] || open[1]) && step_back(scan, filter, &line) && line.stream != LOG_BROOD) {
+        if (!open[line.stream]) continue;
+        open[line.stream] = line.continued && (!next[line.stream].known || !is_end(&line, next));
+        if (open[line.stream]) read = scan->at;
+        remember(&line, next);
+    }
+    return read;
+}
+
+/* Sets `from` and `end` around the last `lines` lines; returns where reading must begin. */
+static struct log_place find_tail(struct log_reader *reader, uint64_t lines)
+{
+    const struct log_filter *filter = &reader->options.filter;
+    g_autofree struct scan *scan = g_new0(struct scan, 1);
+    scan->files = reader->files;
+    scan->bytes_left = UINT64_MAX;
+    enter(scan, reader->files->len - 1);
+    reader->end = scan->at.offset;
+    struct next next[2] = {{.known = false}};
+    struct log_line line;
+    for (struct log_place from = scan->at; step_back(scan, filter, &line); from = scan->at) {
+        if (is_end(&line, next) && lines-- == 0) {
+            reader->from = from;
+            return find_beginning(scan, from, filter, next);
+        }
+        remember(&line, next);
+    }
+    return (struct log_place){0, 0};
+}
+
+/* ---------------------------------------------------------------- files */
 
 static bool is_same_file(int fd, int other)
 {
@@ -180,25 +313,36 @@ static bool is_same_file(int fd, int other)
            one.st_ino == two.st_ino;
 }
 
-bool log_reader_open(struct log_reader *reader, uint64_t lines)
+/* Opens the files that are newer than `current` (-1: all) and appends them to `files`, oldest
+ * first. False if `current` is no longer among the child's files. */
+static bool open_newer(struct log_reader *reader, int current)
 {
+    guint end = reader->files->len;
     for (unsigned number = 0; number < FILES_MAX; number++) {
-        int fd = open_number(reader, number);
+        g_autofree char *path = log_file_path(reader->directory, number);
+        int fd = open(path, O_RDONLY | O_CLOEXEC);
         if (fd < 0 && number > 0) break;
         if (fd < 0) continue;
-        /* It was rotated between the two looks. */
-        if (reader->files->len > 0 && is_same_file(fd, g_array_index(reader->files, int, 0)))
-            close(fd);
-        else g_array_prepend_val(reader->files, fd);
+        bool is_current = current >= 0 && is_same_file(fd, current);
+        /* A rotation during this loop shows one file under two numbers. */
+        bool is_open =
+            reader->files->len > end && is_same_file(fd, g_array_index(reader->files, int, end));
+        if (is_current || is_open) close(fd);
+        else g_array_insert_val(reader->files, end, fd);
+        if (is_current) return true;
     }
+    return false;
+}
+
+bool log_reader_open(struct log_reader *reader, uint64_t lines)
+{
+    g_assert(reader->files->len == 0);
+    open_newer(reader, -1);
     if (reader->files->len == 0) return false;
-    struct log_tail tail = log_tail_find(reader->files, &reader->options.filter, lines);
-    for (guint older = 0; older < tail.read.file; older++)
-        close(g_array_index(reader->files, int, older));
-    if (tail.read.file > 0) g_array_remove_range(reader->files, 0, tail.read.file);
-    reader->offset = tail.read.offset;
-    reader->end = tail.end;
-    reader->from = (struct log_place){tail.from.file - tail.read.file, tail.from.offset};
+    struct log_place first = find_tail(reader, lines);
+    g_array_remove_range(reader->files, 0, first.file);
+    reader->offset = first.offset;
+    reader->from.file -= first.file;
     return true;
 }
 
@@ -240,55 +384,24 @@ static bool is_older(const struct log_reader *reader, int fd)
            first.at_ms < reader->last_ms;
 }
 
-/* -1: there is none. */
-static int open_oldest_unread(const struct log_reader *reader)
+/* For a follower at the end of its last file. False if no file has come after it. */
+static bool open_unread(struct log_reader *reader)
 {
-    int oldest = -1;
-    for (unsigned number = 0; number < FILES_MAX; number++) {
-        int fd = open_number(reader, number);
-        if (fd < 0 && number > 0) break;
-        if (fd < 0) continue;
-        if (is_older(reader, fd)) {
-            close(fd);
-            break;
-        }
-        if (oldest >= 0) close(oldest);
-        oldest = fd;
+    GArray *files = reader->files;
+    guint count = files->len;
+    if (!open_newer(reader, count > 0 ? g_array_index(files, int, 0) : -1)) {
+        /* Ours was rotated away or moved: the times tell which of the others are new. */
+        while (files->len > count && is_older(reader, g_array_index(files, int, count)))
+            g_array_remove_index(files, count);
     }
-    return oldest;
+    return files->len > count;
 }
 
-/* At the end of the newest file that is open: which one came after it? -1: none has. */
-static int open_newer(const struct log_reader *reader, int current)
-{
-    int newer = -1;
-    for (unsigned number = 0; number < FILES_MAX; number++) {
-        int fd = open_number(reader, number);
-        if (fd < 0 && number > 0) break;
-        if (fd < 0) continue;
-        if (is_same_file(fd, current)) {
-            close(fd);
-            return newer;
-        }
-        if (newer >= 0) close(newer);
-        newer = fd;
-    }
-    if (newer >= 0) close(newer);
-    return open_oldest_unread(reader); /* it was rotated away, or somebody has moved it */
-}
-
-/* Goes on to the next file; false when there is none. */
+/* False if there is nothing more to read. A follower that finds newer files reads the current one
+ * once more first: it may have grown just before it was rotated. */
 static bool next_file(struct log_reader *reader)
 {
-    if (reader->files->len < 2) {
-        int current = reader->files->len > 0 ? g_array_index(reader->files, int, 0) : -1;
-        if (!reader->options.follow) return false;
-        int newer = current < 0 ? open_oldest_unread(reader) : open_newer(reader, current);
-        if (newer < 0) return false;
-        g_array_append_val(reader->files, newer);
-        if (current < 0) return true;
-    }
-    close(g_array_index(reader->files, int, 0));
+    if (reader->files->len < 2) return reader->options.follow && open_unread(reader);
     g_array_remove_index(reader->files, 0);
     reader->offset = 0;
     if (reader->from.file > 0) reader->from.file -= 1;

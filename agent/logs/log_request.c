@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 
 #define BLOCK_BYTES (32u * 1024)
+#define NUMBER_MAX UINT64_C(999999999999999999)
 #define TAIL_DEFAULT 100u
 #define READING_MAX 2u /* of libuv's four threads: the others are for what needs no disk */
 
@@ -36,14 +37,6 @@ static struct {
     unsigned reading;
 } turns;
 
-static bool parse_number(const char *text, uint64_t *number)
-{
-    size_t length = strlen(text);
-    if (length == 0 || length > 18 || strspn(text, "0123456789") != length) return false;
-    *number = g_ascii_strtoull(text, NULL, 10);
-    return true;
-}
-
 static const char *argument(struct MHD_Connection *connection, const char *name)
 {
     return MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, name);
@@ -63,27 +56,27 @@ bool log_request_parse(struct MHD_Connection *connection, struct log_request_que
                        const char **fault, const char **field)
 {
     const char *stream = argument(connection, "stream");
-    const char *tail = argument(connection, "tail");
-    const char *epoch = argument(connection, "epoch");
-    const char *since = argument(connection, "since");
-    const char *until = argument(connection, "until");
-    const char *from = argument(connection, "from_ms");
     struct log_filter *filter = &query->options.filter;
     bool both = stream == NULL || strcmp(stream, "both") == 0;
     *query = (struct log_request_query){.tail = TAIL_DEFAULT};
     filter->standard_output = both || strcmp(stream, "stdout") == 0;
     filter->standard_error = both || strcmp(stream, "stderr") == 0;
+    const struct {
+        const char *field;
+        uint64_t *value;
+    } numbers[] = {{"/tail", &query->tail},
+                   {"/epoch", &filter->epoch},
+                   {"/since", &filter->since},
+                   {"/until", &filter->until},
+                   {"/from_ms", &query->options.from_ms}};
     *fault = "must be a number that is not negative";
-    *field = "/tail";
-    if (tail != NULL && !parse_number(tail, &query->tail)) return false;
-    *field = "/epoch";
-    if (epoch != NULL && !parse_number(epoch, &filter->epoch)) return false;
-    *field = "/since";
-    if (since != NULL && !parse_number(since, &filter->since)) return false;
-    *field = "/until";
-    if (until != NULL && !parse_number(until, &filter->until)) return false;
-    *field = "/from_ms";
-    if (from != NULL && !parse_number(from, &query->options.from_ms)) return false;
+    for (size_t i = 0; i < G_N_ELEMENTS(numbers); i++) {
+        *field = numbers[i].field;
+        const char *text = argument(connection, *field + 1);
+        if (text != NULL &&
+            !g_ascii_string_to_unsigned(text, 10, 0, NUMBER_MAX, numbers[i].value, NULL))
+            return false;
+    }
     *fault = "must be stdout, stderr or both";
     *field = "/stream";
     if (!filter->standard_output && !filter->standard_error) return false;
