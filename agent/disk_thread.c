@@ -7,43 +7,28 @@
 
 struct disk_thread {
     GThread *thread;
-    GMutex mutex; /* of what follows; never held while anything but `changed` is waited for */
-    GCond changed;
-    struct disk_call *call; /* under way, or done and not fetched yet */
+    GMutex mutex;
+    GCond changed; /* signalled after unlocking, or the woken thread blocks again at once */
+    void (*job)(void *data); /* NULL: idle */
+    void *data;
     bool closed;
 };
-
-static void disk_thread_free(struct disk_thread *thread)
-{
-    g_mutex_clear(&thread->mutex);
-    g_cond_clear(&thread->changed);
-    g_free(thread);
-}
 
 static void *work(void *data)
 {
     struct disk_thread *thread = data;
-    g_mutex_lock(&thread->mutex);
     for (;;) {
-        struct disk_call *call = thread->call;
-        if (call != NULL && !call->has_run) {
-            g_mutex_unlock(&thread->mutex);
-            call->run(call);
-            g_mutex_lock(&thread->mutex);
-            call->has_run = true;
-            if (call->is_unwanted) {
-                thread->call = NULL;
-                call->free(call);
-            }
-            g_cond_broadcast(&thread->changed);
-        } else if (thread->closed) {
-            break;
-        } else {
+        g_mutex_lock(&thread->mutex);
+        while (thread->job == NULL && !thread->closed)
             g_cond_wait(&thread->changed, &thread->mutex);
-        }
+        g_mutex_unlock(&thread->mutex);
+        if (thread->job == NULL) return NULL;
+        thread->job(thread->data);
+        g_mutex_lock(&thread->mutex);
+        thread->job = NULL;
+        g_mutex_unlock(&thread->mutex);
+        g_cond_signal(&thread->changed);
     }
-    g_mutex_unlock(&thread->mutex);
-    return NULL;
 }
 
 struct disk_thread *disk_thread_new(void)
@@ -58,31 +43,39 @@ struct disk_thread *disk_thread_new(void)
 bool disk_thread_close(struct disk_thread *thread)
 {
     if (thread == NULL) return true;
+    if (disk_thread_is_busy(thread)) return false;
     g_mutex_lock(&thread->mutex);
-    bool is_idle = thread->call == NULL;
     thread->closed = true;
-    g_cond_broadcast(&thread->changed);
     g_mutex_unlock(&thread->mutex);
-    if (!is_idle) return false; /* the process is about to end, and this with it */
+    g_cond_signal(&thread->changed);
     g_thread_join(thread->thread);
-    disk_thread_free(thread);
+    g_mutex_clear(&thread->mutex);
+    g_cond_clear(&thread->changed);
+    g_free(thread);
     return true;
 }
 
-bool disk_thread_run(struct disk_thread *thread, struct disk_call *call)
+static bool await_idle(struct disk_thread *thread, gint64 end_us)
 {
-    gint64 end_us = g_get_monotonic_time() + PATIENCE_US;
     g_mutex_lock(&thread->mutex);
-    bool is_free = thread->call == NULL;
-    if (is_free) {
-        thread->call = call;
-        g_cond_broadcast(&thread->changed);
-        while (!call->has_run && g_cond_wait_until(&thread->changed, &thread->mutex, end_us)) {}
-    }
-    bool has_run = is_free && call->has_run;
-    if (has_run) thread->call = NULL;
-    else if (is_free) call->is_unwanted = true;
+    while (thread->job != NULL && g_cond_wait_until(&thread->changed, &thread->mutex, end_us)) {}
+    bool is_idle = thread->job == NULL;
     g_mutex_unlock(&thread->mutex);
-    if (!is_free) call->free(call);
-    return has_run;
+    return is_idle;
+}
+
+bool disk_thread_is_busy(struct disk_thread *thread)
+{
+    return !await_idle(thread, 0);
+}
+
+bool disk_thread_run(struct disk_thread *thread, void (*job)(void *data), void *data)
+{
+    g_mutex_lock(&thread->mutex);
+    g_assert(thread->job == NULL);
+    thread->job = job;
+    thread->data = data;
+    g_mutex_unlock(&thread->mutex);
+    g_cond_signal(&thread->changed);
+    return await_idle(thread, g_get_monotonic_time() + PATIENCE_US);
 }

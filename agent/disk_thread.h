@@ -6,20 +6,15 @@
 
 #include <stdbool.h>
 
-struct disk_call {
-    void (*run)(struct disk_call *call);  /* in the thread */
-    void (*free)(struct disk_call *call); /* with all that it holds */
-    bool has_run, is_unwanted;            /* the thread's */
-};
-
 struct disk_thread;
 struct disk_thread *disk_thread_new(void);
-/* Waits for no call: one that is under way is left to itself, and may still use what it was given
- * (then false). NULL is taken. */
+/* Frees it, unless it is busy: then false, and the job's data must stay until the process exits.
+ * Takes NULL. */
 bool disk_thread_close(struct disk_thread *thread);
 
-/* True: it has run, and is the caller's again. False: it takes longer than a second, or another one
- * does, and then it is not begun; the thread frees it. */
-bool disk_thread_run(struct disk_thread *thread, struct disk_call *call);
+/* Runs `job` in the thread, which must not be busy. False if it takes more than a second: the job
+ * then goes on, and `data` is its own for as long as the thread is busy. */
+bool disk_thread_run(struct disk_thread *thread, void (*job)(void *data), void *data);
+bool disk_thread_is_busy(struct disk_thread *thread);
 
 #endif

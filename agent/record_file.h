@@ -19,21 +19,23 @@ void record_file_close(struct record_file *file);
 bool record_file_append(struct record_file *file, const char *name, const uint8_t *bytes,
                         size_t size, GError **error);
 
-/* Both change the newest record of `name` where it stands, which needs no room (on file systems
- * that never overwrite it may, and fails like any write). Without a record they do nothing. */
-/* Says `mark` of it, until another one is appended; not UINT32_MAX. */
+/* Sets the mark of the newest record of `name`, if there is one; RECORD_GONE deletes the record. It
+ * overwrites four bytes, so it works on a full disk, except on copy-on-write file systems. */
+#define RECORD_GONE UINT32_MAX
 bool record_file_mark(struct record_file *file, const char *name, uint32_t mark, GError **error);
-/* There is none of that name any more. */
-bool record_file_forget(struct record_file *file, const char *name, GError **error);
 
-/* The newest record of a name, for g_free; NULL without an error when there is none. */
-uint8_t *record_file_read(struct record_file *file, const char *name, size_t *size, GError **error);
-
-/* `mark` is 0 when nothing was said of the record. */
-typedef void record_file_visit(const char *name, const uint8_t *bytes, size_t size, uint32_t mark,
-                               void *data);
-/* The newest record of each name, in the order of names. `visit` must not append. False, with
- * nothing visited: the file could not be read. */
+struct record {
+    const char *name;
+    const uint8_t *bytes;
+    size_t size;
+    uint32_t mark; /* 0: none was set */
+};
+/* Borrows `record`, and must not change the file. Not called at all if there is an error. */
+typedef void record_file_visit(const struct record *record, void *data);
+/* Visits the newest record of `name`, if there is one. */
+bool record_file_find(struct record_file *file, const char *name, record_file_visit *visit,
+                      void *data, GError **error);
+/* Visits the newest record of each name, sorted by name. */
 bool record_file_each(struct record_file *file, record_file_visit *visit, void *data,
                       GError **error);
 

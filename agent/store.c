@@ -3,6 +3,7 @@
 #include "agent/disk_thread.h"
 #include "agent/record_file.h"
 #include "agent/waits.h"
+#include "base/message.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -12,11 +13,27 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* One change on the disk. */
+struct write {
+    enum { WRITE_FILE, WRITE_RECORD, WRITE_END, WRITE_GONE } kind;
+    const char *name; /* of the file or the record */
+    const void *bytes;
+    size_t size;
+    uint64_t epoch; /* WRITE_END: which one has ended, and how */
+    uint32_t mark;
+};
+
 struct store {
     char *directory;
     struct disk_thread *disk; /* all writes */
     struct record_file *records;
     struct identity identity;
+    /* The disk thread's while it is busy. A write may outlast its caller, so it points to copies.
+     */
+    struct write write;
+    char *name;
+    void *bytes;
+    GError *error;
 };
 
 static bool fail(GError **error, const char *what, const char *path)
@@ -27,34 +44,17 @@ static bool fail(GError **error, const char *what, const char *path)
     return false;
 }
 
-static bool write_all(int fd, const void *bytes, size_t size)
-{
-    for (size_t done = 0; done < size;) {
-        ssize_t written = write(fd, (const char *)bytes + done, size - done);
-        if (written < 0 && errno == EINTR) continue;
-        if (written < 0) return false;
-        done += (size_t)written;
-    }
-    return true;
-}
-
 bool store_write_file(const char *path, const void *bytes, size_t size, GError **error)
 {
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0) return fail(error, "create", new_path);
-    bool written = write_all(fd, bytes, size);
-    if (!written) fail(error, "write", new_path);
+    errno = ENOSPC; /* what a short write means */
+    bool written = write(fd, bytes, size) == (ssize_t)size || fail(error, "write", new_path);
     if (close(fd) != 0 && written) written = fail(error, "write", new_path);
     if (written && rename(new_path, path) != 0) written = fail(error, "rename to", path);
     if (!written) unlink(new_path); /* on a full disk each byte counts */
     return written;
-}
-
-static bool make_directory(const char *path, mode_t mode, GError **error)
-{
-    if (g_mkdir_with_parents(path, (gint)mode) != 0) return fail(error, "make directory", path);
-    return true;
 }
 
 /* The trimmed text of a small file, or NULL. */
@@ -86,10 +86,14 @@ static bool open_identity(struct store *store, GError **error)
 
 struct store *store_open(const char *directory, GError **error)
 {
+    if (g_mkdir_with_parents(directory, 0711) != 0) {
+        fail(error, "make directory", directory);
+        return NULL;
+    }
     struct store *store = g_new0(struct store, 1);
     store->directory = g_strdup(directory);
     g_autofree char *records = g_build_filename(directory, "children.records", NULL);
-    if (make_directory(directory, 0711, error) && open_identity(store, error) &&
+    if (open_identity(store, error) &&
         (store->records = record_file_open(records, error)) != NULL) {
         store->disk = disk_thread_new();
         return store;
@@ -98,9 +102,17 @@ struct store *store_open(const char *directory, GError **error)
     return NULL;
 }
 
+static void clear_write(struct store *store)
+{
+    g_clear_pointer(&store->name, g_free);
+    g_clear_pointer(&store->bytes, g_free);
+    g_clear_error(&store->error);
+}
+
 void store_close(struct store *store)
 {
     if (store == NULL || !disk_thread_close(store->disk)) return;
+    clear_write(store);
     g_free(store->directory);
     record_file_close(store->records);
     identity_close(&store->identity);
@@ -114,129 +126,94 @@ const struct identity *store_identity(const struct store *store)
 
 /* ---------------------------------------------------------------- writing */
 
-/* One change of what is kept. */
-struct write {
-    struct disk_call call;
-    struct store *store;
-    bool (*make)(struct write *write, GError **error);
-    char *name; /* of the record, or the file's path */
-    uint8_t *bytes;
-    size_t size;
-    uint64_t epoch;
-    uint32_t mark;
-    bool is_made;
-    GError *error;
-};
-
-static void write_free(struct disk_call *call)
+static void read_epoch(const struct record *stored, void *epoch)
 {
-    struct write *write = (struct write *)call;
-    g_free(write->name);
-    g_free(write->bytes);
-    g_clear_error(&write->error);
-    g_free(write);
+    message_autofree Brood__AgentRecord *record =
+        brood__agent_record__unpack(NULL, stored->size, stored->bytes);
+    if (record != NULL && record->status != NULL) *(uint64_t *)epoch = record->status->epoch;
 }
 
-static void write_run(struct disk_call *call)
+static void write_end(struct record_file *records, const struct write *write, GError **error)
 {
-    struct write *write = (struct write *)call;
-    unsigned wait = waits_begin("writing to '%s'", write->store->directory);
-    write->is_made = write->make(write, &write->error);
+    uint64_t epoch = 0;
+    if (!record_file_find(records, write->name, read_epoch, &epoch, error)) return;
+    uint32_t mark = epoch == write->epoch ? write->mark : RECORD_GONE;
+    record_file_mark(records, write->name, mark, error);
+}
+
+static void write_in_thread(void *data)
+{
+    struct store *store = data;
+    const struct write *write = &store->write;
+    GError **error = &store->error;
+    unsigned wait = waits_begin("writing to '%s'", store->directory);
+    switch (write->kind) {
+    case WRITE_FILE: store_write_file(write->name, write->bytes, write->size, error); break;
+    case WRITE_RECORD:
+        record_file_append(store->records, write->name, write->bytes, write->size, error);
+        break;
+    case WRITE_END: write_end(store->records, write, error); break;
+    case WRITE_GONE: record_file_mark(store->records, write->name, RECORD_GONE, error); break;
+    }
     waits_end(wait);
 }
 
-/* What comes too late is no success, though it may still be written: it is then tried again, and
- * the newest counts. */
-static bool make_write(struct store *store, struct write given, GError **error)
+/* A write that times out may still happen. Writes never overtake each other, so the caller can
+ * simply try again. */
+static bool submit(struct store *store, struct write write, GError **error)
 {
-    struct write *write = g_memdup2(&given, sizeof given);
-    write->call = (struct disk_call){.run = write_run, .free = write_free};
-    write->store = store;
-    if (!disk_thread_run(store->disk, &write->call)) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN, "write to '%s': it stands still",
-                    store->directory);
-        return false;
+    if (!disk_thread_is_busy(store->disk)) {
+        clear_write(store);
+        write.name = store->name = g_strdup(write.name);
+        write.bytes = store->bytes = g_memdup2(write.bytes, write.size);
+        store->write = write;
+        if (disk_thread_run(store->disk, write_in_thread, store)) {
+            if (store->error == NULL) return true;
+            g_propagate_error(error, g_steal_pointer(&store->error));
+            return false;
+        }
     }
-    bool is_made = write->is_made;
-    if (!is_made) g_propagate_error(error, g_steal_pointer(&write->error));
-    write_free(&write->call);
-    return is_made;
-}
-
-static bool save(struct write *write, GError **error)
-{
-    return record_file_append(write->store->records, write->name, write->bytes, write->size, error);
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN, "write to '%s': it stands still",
+                store->directory);
+    return false;
 }
 
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
                 GError **error)
 {
-    struct write write = {
-        .make = save, .name = g_strdup(name), .bytes = g_memdup2(bytes, size), .size = size};
-    return make_write(store, write, error);
-}
-
-static bool forget(struct write *write, GError **error)
-{
-    return record_file_forget(write->store->records, write->name, error);
+    return submit(store, (struct write){WRITE_RECORD, name, bytes, .size = size}, error);
 }
 
 bool store_forget(struct store *store, const char *name, GError **error)
 {
-    return make_write(store, (struct write){.make = forget, .name = g_strdup(name)}, error);
-}
-
-static bool note_end(struct write *write, GError **error)
-{
-    size_t size = 0;
-    GError *unread = NULL;
-    struct record_file *records = write->store->records;
-    g_autofree uint8_t *bytes = record_file_read(records, write->name, &size, &unread);
-    if (unread != NULL) {
-        g_propagate_error(error, unread);
-        return false;
-    }
-    if (bytes == NULL) return true;
-    Brood__AgentRecord *record = brood__agent_record__unpack(NULL, size, bytes);
-    bool same = record != NULL && record->status != NULL && record->status->epoch == write->epoch;
-    if (record != NULL) brood__agent_record__free_unpacked(record, NULL);
-    return same ? record_file_mark(records, write->name, write->mark, error) : forget(write, error);
+    return submit(store, (struct write){WRITE_GONE, .name = name}, error);
 }
 
 bool store_note_end(struct store *store, const Brood__ChildStatus *status, GError **error)
 {
-    struct write write = {.make = note_end,
-                          .name = g_strdup(status->name),
-                          .epoch = status->epoch,
-                          .mark = end_mark_of(status)};
-    return make_write(store, write, error);
+    struct write end = {WRITE_END, status->name, .epoch = status->epoch,
+                        .mark = end_mark_of(status)};
+    return submit(store, end, error);
 }
 
-static bool write_file(struct write *write, GError **error)
+static bool save_text(struct store *store, const char *name, const char *text, GError **error)
 {
-    return store_write_file(write->name, write->bytes, write->size, error);
+    g_autofree char *path = g_build_filename(store->directory, name, NULL);
+    return submit(store, (struct write){WRITE_FILE, path, text, .size = strlen(text)}, error);
 }
 
 bool store_save_lease(struct store *store, const struct store_lease *lease, GError **error)
 {
-    char *text =
+    g_autofree char *text =
         g_strdup_printf("%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", store->identity.boot_id,
                         lease->end_ms, lease->lease_ms, lease->kill_budget_ms);
-    struct write write = {.make = write_file,
-                          .name = g_build_filename(store->directory, "lease", NULL),
-                          .bytes = (uint8_t *)text,
-                          .size = strlen(text)};
-    return make_write(store, write, error);
+    return save_text(store, "lease", text, error);
 }
 
 bool store_save_servers(struct store *store, const char *given, const char *servers, GError **error)
 {
-    char *text = g_strdup_printf("%s\n%s\n", given, servers);
-    struct write write = {.make = write_file,
-                          .name = g_build_filename(store->directory, "servers", NULL),
-                          .bytes = (uint8_t *)text,
-                          .size = strlen(text)};
-    return make_write(store, write, error);
+    g_autofree char *text = g_strdup_printf("%s\n%s\n", given, servers);
+    return save_text(store, "servers", text, error);
 }
 
 /* ---------------------------------------------------------------- reading */
@@ -246,22 +223,22 @@ struct reader {
     void *data;
 };
 
-static void read_record(const char *name, const uint8_t *bytes, size_t size, uint32_t mark,
-                        void *data)
+static void read_record(const struct record *stored, void *data)
 {
     const struct reader *reader = data;
-    Brood__AgentRecord *record = brood__agent_record__unpack(NULL, size, bytes);
-    if (record == NULL) return;
-    if (record->status != NULL && g_strcmp0(record->status->name, name) == 0) {
-        end_mark_apply(record->status, mark);
-        reader->found(record, reader->data);
-    }
-    brood__agent_record__free_unpacked(record, NULL);
+    message_autofree Brood__AgentRecord *record =
+        brood__agent_record__unpack(NULL, stored->size, stored->bytes);
+    if (record == NULL || record->status == NULL ||
+        g_strcmp0(record->status->name, stored->name) != 0)
+        return;
+    end_mark_apply(record->status, stored->mark);
+    reader->found(record, reader->data);
 }
 
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
                 void *data, GError **error)
 {
+    g_assert(!disk_thread_is_busy(store->disk));
     struct reader reader = {found, data};
     return record_file_each(store->records, read_record, &reader, error);
 }

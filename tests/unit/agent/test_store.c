@@ -3,10 +3,12 @@
 #include "model/limits.h"
 #include "tests/unit/agent/scenario.h"
 #include "tests/unit/agent/suites.h"
+#include <fcntl.h>
 #include <glib/gstdio.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static char *directory;
@@ -394,57 +396,43 @@ START_TEST(a_directory_that_cannot_be_made_is_an_error)
 }
 END_TEST
 
-/* A write that lasts until somebody writes into the pipe. */
-struct held_call {
-    struct disk_call call;
-    int ends[2];
-    unsigned *freed;
-};
-
-static void hold(struct disk_call *call)
+static void read_a_byte(void *fd)
 {
     char byte;
-    ck_assert_int_eq(read(((struct held_call *)call)->ends[0], &byte, 1), 1);
-}
-
-static void pass(struct disk_call *call)
-{
-    (void)call;
-}
-
-static void count_freed(struct disk_call *call)
-{
-    struct held_call *held = (struct held_call *)call;
-    g_atomic_int_inc((int *)held->freed);
-    g_free(held);
-}
-
-static struct held_call *held_call_new(void (*run)(struct disk_call *call), unsigned *freed)
-{
-    struct held_call *held = g_new0(struct held_call, 1);
-    held->call = (struct disk_call){.run = run, .free = count_freed};
-    held->freed = freed;
-    ck_assert_int_eq(pipe(held->ends), 0);
-    return held;
+    g_assert(read(*(int *)fd, &byte, 1) == 1);
 }
 
 START_TEST(a_disk_that_stands_still_is_not_waited_for)
 {
     struct disk_thread *thread = disk_thread_new();
-    unsigned freed = 0;
-    struct held_call *held = held_call_new(hold, &freed);
-    int end = held->ends[1];
-    ck_assert(!disk_thread_run(thread, &held->call));
-    ck_assert(!disk_thread_run(thread, &held_call_new(pass, &freed)->call));
-    ck_assert_int_eq(g_atomic_int_get((int *)&freed), 1); /* the one that was not begun */
-    ck_assert_int_eq(write(end, "", 1), 1);
-    while (g_atomic_int_get((int *)&freed) < 2)
+    int ends[2];
+    ck_assert_int_eq(pipe(ends), 0);
+    ck_assert(!disk_thread_run(thread, read_a_byte, &ends[0]));
+    ck_assert(disk_thread_is_busy(thread));
+    ck_assert(!disk_thread_close(thread));
+    ck_assert_int_eq(write(ends[1], "12", 2), 2);
+    while (disk_thread_is_busy(thread))
         g_usleep(1000);
-    struct held_call *good = held_call_new(pass, &freed);
-    while (!disk_thread_run(thread, &good->call)) /* it may not have seen yet that it is free */
-        good = held_call_new(pass, &freed);
-    count_freed(&good->call);
+    ck_assert(disk_thread_run(thread, read_a_byte, &ends[0]));
     ck_assert(disk_thread_close(thread));
+}
+END_TEST
+
+/* Opening a FIFO blocks until it has a reader. */
+START_TEST(no_write_begins_while_another_one_hangs)
+{
+    g_autofree char *path = g_build_filename(directory, "servers.new", NULL);
+    g_autoptr(GError) error = NULL;
+    save("web epoch=5");
+    ck_assert_int_eq(mkfifo(path, 0600), 0);
+    ck_assert(!store_save_servers(store, "a:1", "b:1", NULL));
+    ck_assert(!store_forget(store, "web", &error));
+    ck_assert_int_eq(error->code, G_FILE_ERROR_AGAIN);
+    int reader = open(path, O_RDONLY | O_CLOEXEC);
+    while (!store_forget(store, "other", NULL))
+        g_usleep(1000);
+    expect_records("web:5 ");
+    close(reader);
 }
 END_TEST
 
@@ -470,6 +458,7 @@ Suite *suite_store(void)
     tcase_add_test(records, a_lease_is_kept_within_one_boot);
     tcase_add_test(records, a_directory_that_cannot_be_made_is_an_error);
     tcase_add_test(records, a_disk_that_stands_still_is_not_waited_for);
+    tcase_add_test(records, no_write_begins_while_another_one_hangs);
     suite_add_tcase(suite, records);
     return suite;
 }
