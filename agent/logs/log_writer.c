@@ -113,32 +113,25 @@ static void prune(struct log_writer *writer)
     g_mutex_lock(&writer->lock);
 }
 
-/* One thing; false when there is nothing to do. */
-static bool take_turn(struct log_writer *writer)
-{
-    struct log_queue *queue = g_queue_pop_head(&writer->queues);
-    if (queue != NULL) {
-        write_waiting(writer, queue);
-    } else if ((queue = g_queue_pop_head(&writer->released)) != NULL) {
-        g_mutex_unlock(&writer->lock);
-        queue_free(queue);
-        g_mutex_lock(&writer->lock);
-    } else if (writer->known != NULL) {
-        prune(writer);
-    } else {
-        return false;
-    }
-    return true;
-}
-
 static void *run(void *data)
 {
     struct log_writer *writer = data;
     g_mutex_lock(&writer->lock);
     for (;;) {
-        if (take_turn(writer)) continue;
-        if (writer->closing) break;
-        g_cond_wait(&writer->work, &writer->lock);
+        struct log_queue *queue = g_queue_pop_head(&writer->queues);
+        if (queue != NULL) {
+            write_waiting(writer, queue);
+        } else if ((queue = g_queue_pop_head(&writer->released)) != NULL) {
+            g_mutex_unlock(&writer->lock);
+            queue_free(queue);
+            g_mutex_lock(&writer->lock);
+        } else if (writer->known != NULL) {
+            prune(writer);
+        } else if (writer->closing) {
+            break;
+        } else {
+            g_cond_wait(&writer->work, &writer->lock);
+        }
     }
     writer->ended = true;
     g_cond_broadcast(&writer->progress);
@@ -154,6 +147,10 @@ static void release_if_unused(struct log_queue *queue)
     struct log_writer *writer = queue->writer;
     if (queue->users > 0 || queue->pending > 0 || queue->told) return;
     g_hash_table_remove(writer->by_name, queue->name);
+    if (queue->last == 0) {
+        queue_free(queue); /* it never opened a file */
+        return;
+    }
     g_queue_push_tail(&writer->released, queue);
     g_cond_signal(&writer->work);
 }
@@ -162,21 +159,17 @@ static void on_tell(uv_async_t *tell)
 {
     struct log_writer *writer = tell->data;
     g_mutex_lock(&writer->lock);
-    GQueue done = writer->done;
-    g_queue_init(&writer->done);
-    for (GList *link = done.head; link != NULL; link = link->next) {
-        struct log_queue *queue = link->data;
+    for (guint count = writer->done.length; count > 0; count--) {
+        struct log_queue *queue = g_queue_pop_head(&writer->done);
+        int error = queue->error;
         queue->told = false;
         queue->users += 1;
-    }
-    g_mutex_unlock(&writer->lock);
-    for (struct log_queue *queue; (queue = g_queue_pop_head(&done)) != NULL;) {
-        g_mutex_lock(&writer->lock);
-        int error = queue->error;
         g_mutex_unlock(&writer->lock);
         writer->written(queue, error, writer->data);
         log_queue_release(queue);
+        g_mutex_lock(&writer->lock);
     }
+    g_mutex_unlock(&writer->lock);
 }
 
 struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory,
@@ -248,6 +241,7 @@ void log_queue_release(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
     g_mutex_lock(&writer->lock);
+    g_assert(queue->users > 0);
     queue->users -= 1;
     release_if_unused(queue);
     g_mutex_unlock(&writer->lock);
