@@ -230,6 +230,7 @@ struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)
         queue->writer = writer;
         queue->name = g_strdup(name);
         queue->file = log_file_new(directory);
+        queue->max_bytes = UINT64_MAX; /* no rotation until the limits are known */
         g_hash_table_insert(writer->by_name, queue->name, queue);
     }
     queue->users += 1;

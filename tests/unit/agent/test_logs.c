@@ -299,6 +299,20 @@ START_TEST(nobody_waits_for_a_disk_that_stands_still)
 }
 END_TEST
 
+START_TEST(a_loss_that_is_reported_after_the_end_removes_no_output)
+{
+    say(out_fd, "kept\n");
+    logs_close(logs);
+    logs = logs_open(&loop, directory, NULL); /* the next agent, which finds the process ended */
+    logs_tell_lost(logs, "web", 5, 1, 42);
+    while (!logs_settle(logs, "web")) {}
+    struct log_reader *reader = open_reader(following, 10);
+    g_autoptr(GString) text = read_text(reader);
+    ck_assert_msg(g_pattern_match_simple("kept\n*42 bytes*", text->str), "%s", text->str);
+    log_reader_free(reader);
+}
+END_TEST
+
 START_TEST(files_are_rotated_and_read_as_one)
 {
     limits.max_bytes = 60, limits.keep = 2;
@@ -455,6 +469,7 @@ Suite *suite_logs(void)
     tcase_add_test(files, a_file_that_was_cut_has_less_to_say);
     tcase_add_test(files, what_the_disk_refuses_is_counted_where_it_is_missing);
     tcase_add_test(files, nobody_waits_for_a_disk_that_stands_still);
+    tcase_add_test(files, a_loss_that_is_reported_after_the_end_removes_no_output);
     tcase_add_test(files, files_are_rotated_and_read_as_one);
     tcase_add_test(files, a_follower_reads_on_over_rotations);
     tcase_add_test(files, an_epoch_can_be_asked_for);
