@@ -1,8 +1,7 @@
 #include "agent/disk_thread.h"
 #include <glib.h>
 
-/* Writes into memory take less than a millisecond. On a busy disk the kernel slows who writes much
- * down by some tenths of a second. */
+/* A buffered write takes under a millisecond; the kernel's throttling adds tenths of a second. */
 #define PATIENCE_US (1 * G_TIME_SPAN_SECOND)
 
 struct disk_thread {

@@ -1,6 +1,5 @@
-/* disk_thread.h — makes calls that may wait for a disk, one after the other, in a thread of its
- * own. Its owner waits for each, but not for long: a disk that stands still must not halt a loop.
- */
+/* disk_thread.h — file I/O with a timeout. A job runs in a thread of its own while the caller
+ * waits, but only for a second: a stalled disk must not stall the loop. One caller at a time. */
 #ifndef BROOD_AGENT_DISK_THREAD_H
 #define BROOD_AGENT_DISK_THREAD_H
 

@@ -8,17 +8,17 @@
 #include <unistd.h>
 
 #define MAGIC 0x32526462u           /* "bdR2" */
-#define RECORD_BYTES_MAX (1u << 22) /* of one */
-#define OLD_BYTES_MAX (1u << 20)    /* rewrite when so much, and most of the file, is old */
+#define RECORD_BYTES_MAX (1u << 22) /* of one record */
+#define OLD_BYTES_MAX (1u << 20)    /* compact when this much, and most of the file, is obsolete */
 #define NAME_SIZE_MAX 256u          /* with its zero */
 #define ALIGNMENT 8u                /* of each record: a mark never crosses a page */
 
 struct record_file {
     char *path;
     int fd;
-    size_t size;    /* up to where it can be read; what follows is overwritten */
-    size_t live;    /* of the newest records in it */
-    size_t old_max; /* it is rewritten once more than this is old */
+    size_t size;    /* the end of the last intact record */
+    size_t live;    /* bytes in the newest records */
+    size_t old_max; /* obsolete bytes that trigger the next compaction */
     GTree *places;  /* name → struct place, of those that have a record */
 };
 

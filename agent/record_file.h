@@ -1,7 +1,6 @@
-/* record_file.h — named records in one file that is appended to; the newest of a name counts.
- * Written anew, without what is old, when that is most of it: beside the old file, which is
- * replaced once the new one is whole, so that no failure loses a record. Nothing is fsynced (see
- * agent/store.h). One thread at a time. */
+/* record_file.h — an append-only file of named, checksummed records; the newest of a name counts.
+ * It is compacted into a new file, which replaces it by rename, so no failure loses a record.
+ * Nothing is fsynced. One thread at a time. Why it exists: docs/decisions/0013-record-file.md. */
 #ifndef BROOD_AGENT_RECORD_FILE_H
 #define BROOD_AGENT_RECORD_FILE_H
 
@@ -11,11 +10,11 @@
 #include <stdint.h>
 
 struct record_file;
-/* Makes the file when there is none; cuts off what cannot be read at its end. */
+/* Creates the file if needed, and truncates it after its last intact record. */
 struct record_file *record_file_open(const char *path, GError **error);
 void record_file_close(struct record_file *file);
 
-/* Appends in one write, 1 byte to 4 MiB. An error leaves what was before. */
+/* Appends 1 byte to 4 MiB in one write. After an error the previous record still counts. */
 bool record_file_append(struct record_file *file, const char *name, const uint8_t *bytes,
                         size_t size, GError **error);
 

@@ -65,7 +65,7 @@ static char *read_text(const char *path)
     return g_strstrip(text);
 }
 
-/* What another agent has left here is not ours: neither its children, nor the rest of its lease. */
+/* The children and the lease of another agent must not be adopted. */
 static bool remove_foreign(const char *directory, GError **error)
 {
     static const char *const names[] = {"children.records", "lease"};

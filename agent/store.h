@@ -1,13 +1,11 @@
-/* store.h — what an agent keeps in its data directory: who it is, and a record of each child.
+/* store.h — what an agent keeps in its data directory: its identity, a record of each child, the
+ * lease and the servers' addresses. Loop thread only.
  *
- * Records are appended to one file, the newest of a name counts: a start costs one write. No record
- * goes before what replaces it is there, nor before its epoch is over: it is what keeps the agent's
- * successor from starting an incarnation twice. The file is written anew when most of it is old.
- * Small files are written by rename. Nothing is fsynced: after a crash of the machine no child
- * lives any more, and the control plane says what is to run; what such a crash has cut is noticed
- * by a checksum.
+ * A record keeps the next agent from starting an incarnation twice, so it stays until it is
+ * replaced or its epoch is over. Nothing is fsynced: no child survives a crash of the machine, and
+ * the servers then say what is to run.
  *
- * No write waits for more than a second: on a disk that stands still it fails as on a full one. */
+ * No write waits for more than a second: on a stalled disk it fails as on a full one. */
 #ifndef BROOD_AGENT_STORE_H
 #define BROOD_AGENT_STORE_H
 
@@ -19,22 +17,22 @@
 #include <stdint.h>
 
 struct store;
-/* Opens (and makes) the directory; reads or makes the agent's identity. */
+/* Creates the directory and the agent's identity if needed. */
 struct store *store_open(const char *directory, GError **error);
 void store_close(struct store *store);
-/* Whose directory it is. Of a copied one all that the first agent kept was removed. */
+/* A copied directory gets a new identity, and loses the records and the lease. */
 const struct identity *store_identity(const struct store *store);
 
 /* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
                 GError **error);
-/* Both need no room: a full disk does not keep them from happening. */
+/* Deletes the record of `name`. Works on a full disk. */
 bool store_forget(struct store *store, const char *name, GError **error);
-/* Says in the record of `status`'s name that its epoch has ended as `status` says, without the
- * details; the record's incarnation stays. One of another epoch goes. */
+/* Marks the child's record as ended (end_mark.h), or deletes it if it is of another epoch. Works on
+ * a full disk. */
 bool store_note_end(struct store *store, const Brood__ChildStatus *status, GError **error);
-/* Calls `found` with the newest record of each name, in the order of names. False: they could not
- * be read, and `found` was not called. */
+/* Calls `found` with the newest record of each name, sorted by name; not at all on an error. It
+ * reads in the calling thread, so it is for the agent's start. */
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
                 void *data, GError **error);
 
@@ -46,14 +44,14 @@ bool store_save_lease(struct store *store, const struct store_lease *lease, GErr
 /* False when there is none, or it is of another boot. */
 bool store_read_lease(struct store *store, struct store_lease *lease);
 
-/* The servers that the cluster had last, "host:port,host:port": those that the agent is started
- * with, `given`, may be gone by now. NULL: it has never said, or others were given then, which may
- * be of another cluster. For g_free. */
+/* The cluster's latest servers, "host:port,host:port", since those on the command line, `given`,
+ * may be gone. Reading returns a string for g_free, or NULL if none were saved with the same
+ * `given`: they might belong to another cluster. */
 bool store_save_servers(struct store *store, const char *given, const char *servers,
                         GError **error);
 char *store_read_servers(const struct store *store, const char *given);
 
-/* Writes a whole file by rename. */
+/* Replaces a file by rename, without the fsync of g_file_set_contents. Blocks; any thread. */
 bool store_write_file(const char *path, const void *bytes, size_t size, GError **error);
 
 #endif

@@ -16,12 +16,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define KILLED_MS 1000           /* what was killed has ended by then, or hangs in the kernel */
+#define KILLED_MS 1000           /* a killed process has ended by then, or hangs in the kernel */
 #define OWN_CGROUP "brood-check" /* below the child's */
 #define EXIT_NOT_RUN 127         /* as a shell reports it */
-#define READS_MAX 16             /* of what was written before its end; a pipe holds no more */
+#define READS_MAX 16             /* enough to drain a pipe */
 
-/* Killed, and not yet ended: pid_t. Nobody waits for them, for that may last for ever. */
+/* The pid_t of killed commands. Waiting for one could block for ever. */
 static GArray *unreaped;
 
 enum stage { RUNNING, IN_GRACE, KILLED };
@@ -32,7 +32,7 @@ struct check_command {
     uv_timer_t limit;
     unsigned open_handles;
     enum stage stage;
-    pid_t pid; /* 0: it has ended, or was let go of */
+    pid_t pid; /* 0: reaped, or among `unreaped` */
     int pidfd, output_fd;
     uint64_t limit_ms, end_ms;
     bool over;
@@ -63,7 +63,7 @@ static void close_handles(struct check_command *command)
 
 /* ---------------------------------------------------------------- ending */
 
-/* It is not there yet where its first process has only begun, which is killed by itself. */
+/* The cgroup does not exist yet if the command has only just been forked. */
 static void kill_cgroup(const struct check_command *command)
 {
     if (command->cgroup == NULL) return;
@@ -75,7 +75,7 @@ static void kill_cgroup(const struct check_command *command)
     close(file);
 }
 
-/* A guard ends the command, and what that has left, before itself. */
+/* Without cgroups, SIGTERM makes the guard kill everything. */
 static void kill_all(const struct check_command *command)
 {
     kill_cgroup(command);
@@ -89,7 +89,7 @@ static void reap(void)
             g_array_remove_index_fast(unreaped, i - 1);
 }
 
-/* It was killed: it is reaped when the next one begins, or is let go of. */
+/* For a killed command: a later check reaps it. */
 static void reap_later(struct check_command *command)
 {
     if (unreaped == NULL) unreaped = g_array_new(FALSE, FALSE, sizeof(pid_t));
@@ -98,7 +98,7 @@ static void reap_later(struct check_command *command)
     reap();
 }
 
-/* False: there is nothing more, for now or for ever. */
+/* False if the pipe is empty or closed. */
 static bool read_output(struct check_command *command)
 {
     static char buffer[65536];
@@ -147,13 +147,12 @@ static void on_ended(uv_poll_t *poll, int failed, int events)
     (void)events;
     if (command->over) return;
     if (waitpid(command->pid, &status, WNOHANG) != command->pid) {
-        uv_poll_stop(poll); /* somebody traces it, who gets its end first: the limit stands */
+        uv_poll_stop(poll); /* a tracer gets its status first; the time limit still applies */
         return;
     }
     command->pid = 0;
     kill_cgroup(command);
-    /* What was killed may need a moment to go; then the next check removes it, or the child's end.
-     */
+    /* If it is not empty yet, the next check or the child's end removes it. */
     if (command->cgroup != NULL) rmdir(command->cgroup);
     for (unsigned i = 0; i < READS_MAX && read_output(command); i++) {}
     judge(command, status);
@@ -170,7 +169,7 @@ static void on_limit(uv_timer_t *timer)
         break;
     case IN_GRACE:
         command->stage = KILLED;
-        kill_all(command); /* its end is on_readable as any other, if it comes */
+        kill_all(command); /* on_ended follows, unless it hangs */
         uv_timer_start(timer, on_limit, KILLED_MS, 0);
         break;
     case KILLED:
@@ -188,7 +187,7 @@ static void on_limit(uv_timer_t *timer)
 static void say(const char *text)
 {
     ssize_t ignored = write(STDERR_FILENO, text, strlen(text));
-    (void)ignored; /* nobody else is left to be told */
+    (void)ignored; /* there is nowhere to report it */
 }
 
 static _Noreturn void give_up(const char *what)
@@ -228,7 +227,7 @@ static _Noreturn void become_command(const struct launch_order *order, pid_t par
     const struct warden_start *start = &order->message;
     const char *directory = order->directory != NULL ? order->directory : "/";
     enum warden_step step;
-    /* Or another user could not open /dev/stderr. */
+    /* Otherwise that user could not open /dev/stderr. */
     if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
         give_up("its output cannot be had");
     if (!process_become(start, directory, parent, &step)) give_up(steps[step]);
@@ -245,10 +244,10 @@ static volatile pid_t guarded;
 static void on_asked(int number)
 {
     (void)number;
-    kill(guarded, SIGKILL); /* then goes on as at any end */
+    kill(guarded, SIGKILL); /* guard() sees its end */
 }
 
-/* What one of them has started becomes ours by its end: until there is none. */
+/* Repeats, because the children of each killed process are reparented to the guard. */
 static void kill_children(void)
 {
     char text[4096];

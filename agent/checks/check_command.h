@@ -1,6 +1,5 @@
-/* check_command.h — runs a command that checks a child as the child itself would: its environment,
- * user, directory and limits, for a limited time. What it has started ends with it. Loop thread
- * only. */
+/* check_command.h — runs a check's command, for a limited time, with the child's environment, user,
+ * directory and limits. All that the command starts ends with it. Loop thread only. */
 #ifndef BROOD_AGENT_CHECKS_CHECK_COMMAND_H
 #define BROOD_AGENT_CHECKS_CHECK_COMMAND_H
 

@@ -6,7 +6,7 @@ struct check_order {
     uv_work_t work;
     struct launch *launch;
     struct account_lookup *lookup; /* NULL: none is under way */
-    struct account account;        /* without a name: the child is nobody else */
+    struct account account;        /* no name: the agent's own user */
     Brood__Assignment *assignment; /* the order borrows from it */
     Brood__ChildStatus *status;
     struct launch_order order;

@@ -1,6 +1,6 @@
-/* check_order.h — what the commands that check a process are run with. It is found out in a thread:
- * a name service that does not answer, or a disk that stands still, delays this child's checks
- * alone. Then it is kept, so that nobody is asked again at each check. Loop thread only. */
+/* check_order.h — prepares and caches the launch order for the check commands of one process.
+ * Worker threads do it, so a stalled name service or disk delays only the checks. Loop thread only.
+ */
 #ifndef BROOD_AGENT_CHECKS_CHECK_ORDER_H
 #define BROOD_AGENT_CHECKS_CHECK_ORDER_H
 
@@ -9,10 +9,9 @@
 #include <uv.h>
 
 struct check_order;
-/* As the child itself, with `command` in place of its own, and without the sockets that are the
- * child's alone. All that is given is copied, but for `launch` and
- * `accounts`. `found` is called once, from the
- * loop: `order` belongs to the check_order; NULL: it could not be had, because of `failure`. */
+/* The order is the child's, with `command` instead of its own and without its sockets. Borrows
+ * `launch` and `accounts`, copies the rest. The loop calls `found` once, with an order that the
+ * check_order owns, or with NULL and the reason. */
 struct check_order *
 check_order_begin(uv_loop_t *loop, struct launch *launch, struct account_lookups *accounts,
                   const Brood__Assignment *assignment, const Brood__ChildStatus *status,

@@ -13,16 +13,16 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Then renewals and all else have their turn. Commands take milliseconds each to be started: where
- * more are due than can be, each is run less often, and nothing else waits. */
+/* The most time for checks in one turn of the loop. Forking a command takes milliseconds; under
+ * overload checks run less often, instead of delaying everything else. */
 #define TURN_MS 20
-/* A timer that is due at once libuv runs again before it looks at any socket. */
+/* libuv would run a timer that is due at once before it polls any socket. */
 #define PAUSE_MS 2
 
 struct child_checks {
     uv_loop_t *loop;
     struct launch *launch;
-    struct account_lookups *accounts; /* its own: starts do not wait for those of checks */
+    struct account_lookups *accounts; /* separate, so that checks never delay a start */
     struct child_checks_hooks hooks;
     struct deadline timer;
     GHashTable *subjects; /* name → struct subject, owned */
@@ -35,8 +35,7 @@ struct child_checks {
 /* One process of a child. */
 struct subject {
     struct child_checks *checks;
-    uint64_t epoch;
-    uint32_t incarnation;
+    struct warden_identity identity;
     uint64_t deadline_ms; /* UINT64_MAX: none */
     struct check policy;
     struct notify *notify;
@@ -44,9 +43,8 @@ struct subject {
     struct check_command *command;
     struct check_order *order; /* NULL: no command was run yet */
     bool order_is_old;         /* its spec may have another command now */
-    bool owns_port;            /* it was seen that the child itself answers */
+    bool owns_port;            /* the child itself is known to listen there */
     struct process_owner process_owner;
-    char name[WARDEN_NAME_SIZE];
 };
 
 static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
@@ -55,7 +53,7 @@ static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
     (void)data;
     if (one->deadline_ms != other->deadline_ms)
         return one->deadline_ms < other->deadline_ms ? -1 : 1;
-    return strcmp(one->name, other->name);
+    return strcmp(one->identity.name, other->identity.name);
 }
 
 static void set_deadline(struct subject *subject, uint64_t deadline_ms)
@@ -67,7 +65,7 @@ static void set_deadline(struct subject *subject, uint64_t deadline_ms)
     if (deadline_ms != UINT64_MAX) g_tree_insert(checks->due, subject, subject);
 }
 
-static void rest(struct child_checks *checks)
+static void arm_timer(struct child_checks *checks)
 {
     GTreeNode *first = g_tree_node_first(checks->due);
     const struct subject *next = first != NULL ? g_tree_node_value(first) : NULL;
@@ -99,22 +97,14 @@ static void subject_free(void *data)
 
 /* ---------------------------------------------------------------- what was found out */
 
-/* Feeding may end this very subject: nobody uses it afterwards without having found it again. */
+/* Feeding an event may free the subject, so it must be looked up again afterwards. */
 static struct subject *find_again(struct child_checks *checks,
                                   const struct warden_identity *identity)
 {
     struct subject *subject = g_hash_table_lookup(checks->subjects, identity->name);
-    bool same = subject != NULL && subject->epoch == identity->epoch &&
-                subject->incarnation == identity->incarnation;
+    bool same = subject != NULL && subject->identity.epoch == identity->epoch &&
+                subject->identity.incarnation == identity->incarnation;
     return same ? subject : NULL;
-}
-
-static struct warden_identity identity_of(const struct subject *subject)
-{
-    struct warden_identity identity = {.epoch = subject->epoch,
-                                       .incarnation = subject->incarnation};
-    g_strlcpy(identity.name, subject->name, sizeof identity.name);
-    return identity;
 }
 
 static void feed(struct child_checks *checks, const struct warden_identity *identity,
@@ -132,7 +122,7 @@ static void begin_probe(struct subject *subject);
 static void carry_out(struct subject *subject, const struct check_decision *decision)
 {
     struct child_checks *checks = subject->checks;
-    struct warden_identity identity = identity_of(subject);
+    struct warden_identity identity = subject->identity;
     char text[NOTIFY_TEXT_SIZE + 1];
     switch (decision->verdict) {
     case CHECK_WAIT: break;
@@ -159,8 +149,8 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
     }
 }
 
-/* Does what is due of one process, and sees when to look again. */
-static void settle(struct child_checks *checks, const struct warden_identity *identity)
+/* Carries out all that is due for one process, and sets its next deadline. */
+static void run_due(struct child_checks *checks, const struct warden_identity *identity)
 {
     struct subject *subject = find_again(checks, identity);
     while (subject != NULL) {
@@ -172,15 +162,15 @@ static void settle(struct child_checks *checks, const struct warden_identity *id
         carry_out(subject, &decision);
         subject = find_again(checks, identity);
     }
-    rest(checks);
+    arm_timer(checks);
 }
 
-static void take(struct subject *subject, const struct check_decision *decision)
+static void apply_decision(struct subject *subject, const struct check_decision *decision)
 {
     struct child_checks *checks = subject->checks;
-    struct warden_identity identity = identity_of(subject);
+    struct warden_identity identity = subject->identity;
     carry_out(subject, decision);
-    settle(checks, &identity);
+    run_due(checks, &identity);
 }
 
 static void on_answered(bool good, const char *why, void *data)
@@ -190,20 +180,20 @@ static void on_answered(bool good, const char *why, void *data)
     subject->command = NULL;
     subject->owns_port = good;
     struct check_decision decision = check_answered(&subject->policy, good, why, clock_boot_ms());
-    take(subject, &decision);
+    apply_decision(subject, &decision);
 }
 
-static void on_said(const struct notify_message *message, void *data)
+static void on_notice(const struct notify_message *message, void *data)
 {
     struct subject *subject = data;
     if (message->extend_ms > 0 && subject->policy.phase == CHECK_QUIET) {
-        struct warden_identity identity = identity_of(subject);
+        struct warden_identity identity = subject->identity;
         feed(subject->checks, &identity,
              (struct supervisor_event){.kind = EVENT_EXTEND,
                                        .limit_ms = (int64_t)message->extend_ms});
     }
     struct check_decision decision = check_noticed(&subject->policy, message, clock_boot_ms());
-    take(subject, &decision);
+    apply_decision(subject, &decision);
 }
 
 static void on_deadline(void *data)
@@ -214,14 +204,14 @@ static void on_deadline(void *data)
         GTreeNode *first = g_tree_node_first(checks->due);
         struct subject *subject = first != NULL ? g_tree_node_value(first) : NULL;
         if (subject == NULL || subject->deadline_ms > clock_boot_ms()) break;
-        struct warden_identity identity = identity_of(subject);
+        struct warden_identity identity = subject->identity;
         set_deadline(subject, UINT64_MAX);
-        /* What was said in time but not heard yet counts. */
+        /* A notice that was sent in time counts, even if it is still in the socket. */
         if (subject->notify != NULL) notify_drain(subject->notify);
-        settle(checks, &identity);
+        run_due(checks, &identity);
     }
     uint64_t now_ms = clock_boot_ms();
-    if (now_ms < end_ms) rest(checks);
+    if (now_ms < end_ms) arm_timer(checks);
     else deadline_set(&checks->timer, now_ms + PAUSE_MS);
 }
 
@@ -233,9 +223,9 @@ static struct process_owner process_owner_of(const struct subject *subject,
     const Brood__ChildSpec *spec = watched->assignment->spec;
     return (struct process_owner){
         .cgroup = subject->checks->cgroup,
-        .name = subject->name,
-        .epoch = subject->epoch,
-        .incarnation = subject->incarnation,
+        .name = subject->identity.name,
+        .epoch = subject->identity.epoch,
+        .incarnation = subject->identity.incarnation,
         .fenced = spec->partition == BROOD__PARTITION_POLICY__FENCE,
         .pid = watched->status->pid,
     };
@@ -254,7 +244,7 @@ static void run_command(const struct launch_order *order, const char *failure, v
     struct subject *subject = data;
     if (order == NULL) {
         g_autofree char *why = g_strdup(failure);
-        forget_order(subject); /* it may be had the next time */
+        forget_order(subject); /* the next check tries again */
         on_answered(false, why, subject);
         return;
     }
@@ -280,8 +270,10 @@ static void begin_command(struct subject *subject, const struct supervisor_watch
 static void begin_probe(struct subject *subject)
 {
     struct child_checks *checks = subject->checks;
-    struct supervisor_watched watched = checks->hooks.watched(subject->name, checks->hooks.data);
-    if (watched.watch == WATCH_NOTHING || watched.incarnation != subject->incarnation) return;
+    struct supervisor_watched watched =
+        checks->hooks.watched(subject->identity.name, checks->hooks.data);
+    if (watched.watch == WATCH_NOTHING || watched.incarnation != subject->identity.incarnation)
+        return;
     cancel_probe(subject);
     subject->process_owner = process_owner_of(subject, &watched);
     const Brood__Ready *ready = watched.assignment->spec->ready;
@@ -307,17 +299,17 @@ static void begin_probe(struct subject *subject)
 
 /* ---------------------------------------------------------------- who is looked after */
 
-static struct subject *meet(struct child_checks *checks, const char *name,
-                            const struct supervisor_watched *watched)
+static struct subject *add_subject(struct child_checks *checks, const char *name,
+                                   const struct supervisor_watched *watched)
 {
     struct subject *subject = g_new0(struct subject, 1);
     subject->checks = checks;
-    subject->epoch = watched->epoch;
-    subject->incarnation = watched->incarnation;
+    subject->identity.epoch = watched->epoch;
+    subject->identity.incarnation = watched->incarnation;
     subject->deadline_ms = UINT64_MAX;
-    g_strlcpy(subject->name, name, sizeof subject->name);
+    g_strlcpy(subject->identity.name, name, sizeof subject->identity.name);
     check_open(&subject->policy, watched->status->status_text);
-    g_hash_table_insert(checks->subjects, subject->name, subject);
+    g_hash_table_insert(checks->subjects, subject->identity.name, subject);
     return subject;
 }
 
@@ -336,14 +328,14 @@ void child_checks_look(struct child_checks *checks, const char *name)
 {
     struct supervisor_watched watched = checks->hooks.watched(name, checks->hooks.data);
     struct subject *subject = g_hash_table_lookup(checks->subjects, name);
-    bool same = subject != NULL && subject->epoch == watched.epoch &&
-                subject->incarnation == watched.incarnation;
+    bool same = subject != NULL && subject->identity.epoch == watched.epoch &&
+                subject->identity.incarnation == watched.incarnation;
     if (subject != NULL && (watched.watch == WATCH_NOTHING || !same)) {
         g_hash_table_remove(checks->subjects, name);
         subject = NULL;
     }
     if (watched.watch != WATCH_NOTHING) {
-        if (subject == NULL) subject = meet(checks, name, &watched);
+        if (subject == NULL) subject = add_subject(checks, name, &watched);
         uint64_t seed = restart_seed(name, watched.epoch, watched.incarnation);
         check_enter(&subject->policy, phase_of(watched.watch), watched.assignment->spec,
                     watched.started_ms, seed, clock_boot_ms());
@@ -352,7 +344,7 @@ void child_checks_look(struct child_checks *checks, const char *name)
         subject->order_is_old = true;
         set_deadline(subject, check_deadline_ms(&subject->policy));
     }
-    rest(checks);
+    arm_timer(checks);
 }
 
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
@@ -365,7 +357,7 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
         return;
     }
     struct process_owner process_owner = process_owner_of(subject, &watched);
-    subject->notify = notify_open(checks->loop, socket, &process_owner, on_said, subject);
+    subject->notify = notify_open(checks->loop, socket, &process_owner, on_notice, subject);
 }
 
 void child_checks_set_address(struct child_checks *checks, const char *address)

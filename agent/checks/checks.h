@@ -1,5 +1,5 @@
-/* checks.h — looks after the readiness and the health of the children that have something to be
- * checked: carries out what check_policy.h says. Loop thread only. */
+/* checks.h — runs the readiness and health checks that check_policy.h asks for. Loop thread only.
+ */
 #ifndef BROOD_AGENT_CHECKS_CHECKS_H
 #define BROOD_AGENT_CHECKS_CHECKS_H
 
@@ -15,19 +15,19 @@ struct child_checks_hooks {
 };
 
 struct child_checks;
-/* `launch` says what a command of the child is run with; it must live longer. */
+/* Borrows `launch`, which prepares the commands of checks. Copies `hooks`. */
 struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
                                        const struct child_checks_hooks *hooks);
 /* Freed by the loop's next turn. NULL is taken. */
 void child_checks_close(struct child_checks *checks);
 
-/* The node's own, as others reach its children. */
+/* The address at which others reach the node's children. */
 void child_checks_set_address(struct child_checks *checks, const char *address);
 /* Where the children's cgroups are; NULL: there are none. */
 void child_checks_set_cgroup(struct child_checks *checks, const char *path);
 /* EFFECT_CHECK: what is to be checked of this child has changed. */
 void child_checks_look(struct child_checks *checks, const char *name);
-/* The socket of its notices, which is taken over. */
+/* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);
 

@@ -12,7 +12,6 @@
 #define ANSWER_BYTES 32768
 
 struct socket {
-    bool is_ip4;
     struct in6_addr address; /* of IPv4: ::ffff:127.0.0.1 */
     unsigned long inode;
 };
@@ -41,7 +40,7 @@ static bool ask(int diag, int family, unsigned port)
     return send(diag, &request, sizeof request, 0) == sizeof request;
 }
 
-/* False: that was all. */
+/* False after the last part of the answer. */
 static bool take_answer(int diag, GArray *sockets)
 {
     _Alignas(struct nlmsghdr) char bytes[ANSWER_BYTES];
@@ -51,17 +50,16 @@ static bool take_answer(int diag, GArray *sockets)
          header = NLMSG_NEXT(header, left)) {
         if (header->nlmsg_type != SOCK_DIAG_BY_FAMILY) return false;
         const struct inet_diag_msg *found = NLMSG_DATA(header);
-        struct socket socket = {.is_ip4 = found->idiag_family == AF_INET,
-                                .inode = found->idiag_inode};
-        if (socket.is_ip4) socket.address = map_ip4(found->id.idiag_src);
+        struct socket socket = {.inode = found->idiag_inode};
+        if (found->idiag_family == AF_INET) socket.address = map_ip4(found->id.idiag_src);
         else memcpy(&socket.address, found->id.idiag_src, sizeof socket.address);
         g_array_append_val(sockets, socket);
     }
     return got > 0;
 }
 
-/* All that listen at the port. The kernel is asked for these alone: /proc/net/tcp, which has every
- * connection as well, takes milliseconds. */
+/* The sockets that listen at the port. By sock_diag(7): /proc/net/tcp lists every connection too,
+ * and takes milliseconds. */
 static GArray *find_sockets(unsigned port)
 {
     static const int families[] = {AF_INET, AF_INET6};
@@ -82,8 +80,7 @@ unsigned long listener_socket(unsigned port)
     return sockets->len > 0 ? g_array_index(sockets, struct socket, 0).inode : 0;
 }
 
-/* Those that may take a connection to the address: one that has it for itself comes before those of
- * all addresses. */
+/* The sockets that would accept a connection to the address: an exact match beats a wildcard. */
 static GArray *find_inodes(const struct sockaddr_storage *address)
 {
     const struct sockaddr_in *four = (const struct sockaddr_in *)address;
@@ -111,7 +108,7 @@ static bool has_inode(const GArray *inodes, unsigned long inode)
     return false;
 }
 
-static enum listener look_at(pid_t pid, const GArray *inodes)
+static enum listener search_descriptors(pid_t pid, const GArray *inodes)
 {
     g_autofree char *path = g_strdup_printf("/proc/%d/fd", (int)pid);
     errno = 0;
@@ -141,7 +138,7 @@ enum listener listener_of(const struct sockaddr_storage *address,
     g_autoptr(GArray) pids = process_owner_pids(process_owner);
     enum listener found = LISTENER_FOREIGN;
     for (guint i = 0; i < pids->len && found != LISTENER_OWN; i++) {
-        enum listener one = look_at(g_array_index(pids, pid_t, i), inodes);
+        enum listener one = search_descriptors(g_array_index(pids, pid_t, i), inodes);
         if (one != LISTENER_FOREIGN) found = one;
     }
     return found;

@@ -1,5 +1,5 @@
-/* listener.h — whose server it is that takes the connections to an address: the child's own, or
- * that of another program, such as a forgotten one that still has the port? */
+/* listener.h — finds out whether a listening socket belongs to a child, or to another program such
+ * as a forgotten server that still has the port. */
 #ifndef BROOD_AGENT_CHECKS_LISTENER_H
 #define BROOD_AGENT_CHECKS_LISTENER_H
 
@@ -8,9 +8,8 @@
 
 enum listener {
     LISTENER_OWN,     /* a process of the child listens there */
-    LISTENER_FOREIGN, /* somebody does, and no process of the child */
-    LISTENER_UNKNOWN, /* nobody that can be seen: it is redirected, or a process hides what it has
-                       */
+    LISTENER_FOREIGN, /* only other processes do */
+    LISTENER_UNKNOWN, /* the port is redirected, or /proc hides the descriptors */
 };
 
 /* The inode of a socket that listens at the port, at whatever address; 0: none does. */

@@ -6,14 +6,14 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define DATAGRAMS_PER_TURN 16 /* one that talks without end delays no other child */
+#define DATAGRAMS_PER_TURN 16 /* so that a flood delays no other child */
 
 struct notify {
     uv_poll_t poll;
     int socket;
     struct process_owner process_owner;
-    bool closing, stranger_told;
-    void (*said)(const struct notify_message *message, void *data);
+    bool closing, has_warned;
+    void (*on_notice)(const struct notify_message *message, void *data);
     void *data;
 };
 
@@ -50,7 +50,7 @@ static void drop(const struct notify *notify)
 }
 
 /* False: nothing waits. */
-static bool hear_one(struct notify *notify)
+static bool receive_one(struct notify *notify)
 {
     char bytes[NOTIFY_MESSAGE_SIZE_MAX];
     pid_t sender;
@@ -59,9 +59,9 @@ static bool hear_one(struct notify *notify)
     if (process_owner_has(&notify->process_owner, sender)) {
         struct notify_message message;
         notify_message_parse(&message, bytes, (size_t)size);
-        notify->said(&message, notify->data);
-    } else if (!notify->stranger_told) {
-        notify->stranger_told = true;
+        notify->on_notice(&message, notify->data);
+    } else if (!notify->has_warned) {
+        notify->has_warned = true;
         log_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
                     "one of this child's",
                     notify->process_owner.name, (int)sender);
@@ -72,7 +72,7 @@ static bool hear_one(struct notify *notify)
 
 void notify_drain(struct notify *notify)
 {
-    for (unsigned i = 0; i < DATAGRAMS_PER_TURN && hear_one(notify); i++) {}
+    for (unsigned i = 0; i < DATAGRAMS_PER_TURN && receive_one(notify); i++) {}
 }
 
 static void on_readable(uv_poll_t *poll, int status, int events)
@@ -88,13 +88,13 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 }
 
 struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
-                           void (*said)(const struct notify_message *message, void *data),
+                           void (*on_notice)(const struct notify_message *message, void *data),
                            void *data)
 {
     struct notify *notify = g_new0(struct notify, 1);
     notify->socket = socket;
     notify->process_owner = *process_owner;
-    notify->said = said;
+    notify->on_notice = on_notice;
     notify->data = data;
     notify->poll.data = notify;
     int status = uv_poll_init(loop, &notify->poll, socket);

@@ -1,6 +1,6 @@
-/* notify.h — hears what one child says on its NOTIFY_SOCKET, and believes its own processes alone.
- * Loop thread only. A datagram is taken out of the socket only after it was dealt with: should the
- * agent die in between, its successor hears it again. */
+/* notify.h — receives a child's sd_notify(3) messages, and ignores those of other processes. A
+ * datagram is removed from the socket only after it was handled, so that the next agent gets it if
+ * this one dies in between. Loop thread only. */
 #ifndef BROOD_AGENT_CHECKS_NOTIFY_H
 #define BROOD_AGENT_CHECKS_NOTIFY_H
 
@@ -9,12 +9,12 @@
 #include <uv.h>
 
 struct notify;
-/* Takes `socket` over, also when it fails (NULL). `belonging` is copied, but for the name and the
- * cgroup's path, which stay the caller's. `said` may close it. */
+/* Takes ownership of `socket`, also on failure (NULL). Copies `process_owner` but borrows its
+ * strings. `on_notice` may call notify_close. */
 struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
-                           void (*said)(const struct notify_message *message, void *data),
+                           void (*on_notice)(const struct notify_message *message, void *data),
                            void *data);
-/* Hears what waits already. */
+/* Handles the messages that are already in the socket. */
 void notify_drain(struct notify *notify);
 /* Freed by the loop's next turn. NULL is taken. */
 void notify_close(struct notify *notify);

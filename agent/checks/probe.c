@@ -4,8 +4,8 @@
 #include "base/deadline.h"
 #include <string.h>
 
-#define WORDS_MS 200 /* that the page of a bad answer may come after its status */
-/* Who is hung up on before all of an answer was taken complains of it, at each check. */
+#define WORDS_MS 200 /* to wait for the body of an error */
+/* The rest of an answer is read within these limits: many servers log each client that hangs up. */
 #define REST_MS 1000
 #define REST_BYTES (256u * 1024)
 
@@ -24,7 +24,7 @@ struct probe {
     size_t size;           /* of all that has come */
     int refusal;           /* of the first address */
     unsigned long foreign; /* the socket of another program that took the connection; 0: none did */
-    bool connected, lenient;
+    bool connected, in_grace;
     bool told; /* `answered` was called, or is not to be; the rest may still be read */
     bool over; /* the handles are being closed */
     bool checks_owner;
@@ -82,7 +82,7 @@ static void fail(struct probe *probe, const char *how)
     if (!probe->told) tell(probe, false, "%s", how);
 }
 
-/* Its status is known. What follows is read, and thrown away. */
+/* Reports the result once the status is known. The rest of the answer is discarded. */
 static void judge(struct probe *probe)
 {
     g_autofree char *words = http_answer_words(&probe->answer);
@@ -100,8 +100,8 @@ static void on_limit(uv_timer_t *timer)
         close_handles(probe);
     } else if (probe->status != 0) {
         judge(probe);
-    } else if (!probe->lenient) {
-        probe->lenient = true;
+    } else if (!probe->in_grace) {
+        probe->in_grace = true;
         uv_timer_start(timer, on_limit, more_ms, 0);
     } else {
         close_handles(probe);
@@ -110,7 +110,7 @@ static void on_limit(uv_timer_t *timer)
     }
 }
 
-static void on_room(uv_handle_t *handle, size_t size, uv_buf_t *buffer)
+static void on_allocate(uv_handle_t *handle, size_t size, uv_buf_t *buffer)
 {
     static char bytes[65536];
     (void)handle;
@@ -170,11 +170,11 @@ static void ask(struct probe *probe)
     uv_buf_t request = uv_buf_init(probe->request, (unsigned)strlen(probe->request));
     uv_stream_t *stream = (uv_stream_t *)&probe->tcp;
     int failed = uv_write(&probe->write, stream, &request, 1, on_written);
-    if (failed == 0) failed = uv_read_start(stream, on_room, on_read);
+    if (failed == 0) failed = uv_read_start(stream, on_allocate, on_read);
     if (failed != 0) fail(probe, uv_strerror(failed));
 }
 
-/* What the first address says is what is told: that is where the child should be. */
+/* Only the error of the first address is reported: that is where the child should listen. */
 static void fail_attempt(struct probe *probe, int failed)
 {
     if (probe->attempt == 0) probe->refusal = failed;

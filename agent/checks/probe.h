@@ -1,6 +1,5 @@
-/* probe.h — one question to a child's port: does it take a connection, does it answer a GET? Loop
- * thread only. It asks 127.0.0.1, and where the child does not listen there ::1 (the "localhost" of
- * some), and then the node's own address. */
+/* probe.h — one TCP or HTTP check of a child's port. It tries 127.0.0.1, then ::1, then the node's
+ * own address. Loop thread only. */
 #ifndef BROOD_AGENT_CHECKS_PROBE_H
 #define BROOD_AGENT_CHECKS_PROBE_H
 
@@ -11,12 +10,12 @@
 #include <uv.h>
 
 struct probe_question {
-    const char *address; /* the node's, NULL or no number: it has none */
+    const char *address; /* the node's; skipped if NULL or not numeric */
     uint32_t port;
-    const char *path; /* of a GET, which 2xx and 3xx answer well; NULL: a connection is enough */
-    const char *host; /* that is said with it; NULL: localhost */
-    /* Another program's answers do not count; NULL: who answers is known. What it points at
-     * outlives the probe, and so does `owners`. */
+    const char *path; /* GET it and expect 2xx or 3xx; NULL: a connection is enough */
+    const char *host; /* the Host header; NULL: localhost */
+    /* Only this child's answer counts; NULL: anyone's. Its strings and `owners` must outlive the
+     * probe. */
     const struct process_owner *child;
     struct port_owners *owners;
     uint64_t limit_ms;

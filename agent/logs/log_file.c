@@ -28,8 +28,7 @@ static void file_close(struct log_file *file)
     file->fd = -1;
 }
 
-/* What a full disk, or the end of an agent, has cut in the middle of a line: what comes now must
- * not go on in it. */
+/* A full disk or a killed agent may have left half a line, which the next one must not join. */
 static bool end_last_line(const struct log_file *file)
 {
     char last = '\n';
@@ -53,7 +52,7 @@ static bool file_open(struct log_file *file)
     return end_last_line(file);
 }
 
-/* Somebody may have moved, removed or cut it since it was opened. */
+/* Another program may have moved, removed or truncated the file. */
 static void close_if_replaced(struct log_file *file)
 {
     struct stat status;
@@ -75,7 +74,7 @@ static void rotate(struct log_file *file, unsigned keep)
         rename(from, to); /* a gap in the numbers is no harm */
     }
     if (keep == 0) unlink(file->path);
-    for (unsigned number = keep + 1;; number++) { /* more of them were kept before */
+    for (unsigned number = keep + 1;; number++) { /* `keep` may have been larger */
         g_autofree char *path = log_file_path(file->directory, number);
         if (unlink(path) != 0) return;
     }
@@ -94,7 +93,7 @@ static bool write_all(struct log_file *file, const char *text, size_t size)
     return true;
 }
 
-/* As much as makes the file full, and then to the end of that line. */
+/* How much of `text` fills the file, rounded up to the end of a line. */
 static size_t part_of(const struct log_file *file, uint64_t max_bytes, const char *text,
                       size_t size)
 {

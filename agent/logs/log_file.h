@@ -1,8 +1,7 @@
-/* log_file.h — the files of a child's output, as they are written: each call may wait for the disk.
+/* log_file.h — writes and rotates the files of one child's output. Every call may block.
  *
- * `<directory>/output.log` is the newest; older ones are output.log.1 (the newest of them), .2 ….
- * One that somebody has moved, removed or cut meanwhile is made anew, or filled again. Its lines
- * are those of log_line.h. */
+ * `<directory>/output.log` is the newest, followed by output.log.1, .2 and so on. Other programs
+ * may move, remove or truncate them at any time. */
 #ifndef BROOD_AGENT_LOGS_LOG_FILE_H
 #define BROOD_AGENT_LOGS_LOG_FILE_H
 
@@ -16,7 +15,7 @@
 char *log_file_path(const char *directory, unsigned number);
 
 struct log_file;
-/* Nothing is made or opened before there is something to write. */
+/* Creates and opens nothing before the first write. */
 struct log_file *log_file_new(const char *directory);
 void log_file_free(struct log_file *file);
 

@@ -8,7 +8,7 @@
 
 #define FILES_MAX 1000u
 #define BLOCK_BYTES (64u * 1024)
-#define READY_BYTES (256u * 1024)     /* so much is read ahead of who takes it */
+#define READY_BYTES (256u * 1024)     /* of read-ahead */
 #define LINE_BYTES (64u * 1024)       /* a longer line is shown before it has ended */
 #define LOOK_BACK_BYTES (256u * 1024) /* for the first piece of a line */
 #define FOREIGN_BYTES (1024u * 1024)  /* without a newline: this is no file of ours */
@@ -26,22 +26,22 @@ struct open_line {
     GString *text;         /* what was not shown yet */
     bool begun;
     bool shown;  /* a part of it was */
-    bool hidden; /* it ends before the first line that was asked for, for all that is known */
+    bool hidden; /* so far, it ends before the first line that was asked for */
 };
 
 struct log_reader {
     char *directory;
     struct log_reader_options options;
     GArray *files;         /* int: open descriptors, oldest first; the first one is being read */
-    uint64_t offset;       /* in that */
+    uint64_t offset;       /* in the first file */
     uint64_t end;          /* in the last one, unless it follows */
     struct log_place from; /* what ends before is not shown */
     uint64_t last_ms;      /* when the last line that was read was written */
-    GString *block;        /* read, not yet taken apart */
+    GString *block;        /* read, not yet split into lines */
     GString *ready;        /* text that waits for a buffer */
     size_t ready_at;       /* so much of it has been taken */
     struct open_line lines[3]; /* one of each stream */
-    int within; /* of which stream the last text in `ready` is, when its line has not ended */
+    int within;                /* the stream whose unfinished line ends `ready`, or NO_STREAM */
     bool at_end;
     gint stopped; /* atomic: nobody waits for what is read */
 };
@@ -79,7 +79,7 @@ void log_reader_free(struct log_reader *reader)
 
 /* ---------------------------------------------------------------- lines */
 
-/* No line is shown within one of the other stream. */
+/* Breaks an unfinished line of the other stream first. */
 static void show_text(struct log_reader *reader, int stream)
 {
     struct open_line *line = &reader->lines[stream];
@@ -114,7 +114,7 @@ static void end_line(struct log_reader *reader, int stream)
     line->begun = line->shown = false;
 }
 
-/* Another process has no part in a line; nor is it known how one goes on of which some was lost. */
+/* A line does not continue in another process, nor across lost output. */
 static void end_other_lines(struct log_reader *reader, const struct log_line *piece)
 {
     const struct log_line *first = &reader->lines[piece->stream].first;
@@ -151,7 +151,7 @@ bool log_reader_show_open_lines(struct log_reader *reader)
     return any;
 }
 
-/* All whole lines of the files that are in `block`. */
+/* Consumes the complete lines in `block`. */
 static void take_apart(struct log_reader *reader)
 {
     const char *at = reader->block->str, *newline;
@@ -173,7 +173,7 @@ static void take_apart(struct log_reader *reader)
 
 /* ---------------------------------------------------------------- the last lines */
 
-/* Goes from line to line, backwards. A file that is cut meanwhile has less to say. */
+/* Reads lines backwards. Not by mmap, which raises SIGBUS if a file is truncated meanwhile. */
 struct scan {
     const GArray *files;
     struct log_place at; /* before this place nothing was looked at yet */
@@ -183,7 +183,7 @@ struct scan {
     char block[BLOCK_BYTES];
 };
 
-/* Where the last newline before `end` is; 0: there is none. */
+/* The offset after the last newline before `end`; 0 if there is none. */
 static uint64_t newline_before(struct scan *scan, uint64_t end)
 {
     int fd = g_array_index(scan->files, int, scan->at.file);
@@ -202,7 +202,7 @@ static uint64_t newline_before(struct scan *scan, uint64_t end)
     return 0;
 }
 
-/* To the end of the last whole line of a file. */
+/* Seeks to the end of the last complete line of a file. */
 static void enter(struct scan *scan, guint file)
 {
     struct stat status;
@@ -224,8 +224,7 @@ static bool read_line(const struct scan *scan, struct log_line *line)
     return size > 0 && log_line_read(mark, (size_t)size, line) > 0;
 }
 
-/* To the line before that passes the filter; false when there is none, or it has looked at enough.
- */
+/* Seeks to the previous line that passes the filter; false if there is none within `bytes_left`. */
 static bool step_back(struct scan *scan, const struct log_filter *filter, struct log_line *line)
 {
     for (;;) {
@@ -241,7 +240,7 @@ static bool step_back(struct scan *scan, const struct log_filter *filter, struct
     }
 }
 
-/* Of each stream, the line that comes next. */
+/* The piece that follows the scan's position, in one stream. */
 struct next {
     bool known;
     struct log_line line;
@@ -258,13 +257,12 @@ static bool is_end(const struct log_line *line, const struct next next[static 2]
 
 static void remember(const struct log_line *line, struct next next[static 2])
 {
-    if (line->stream == LOG_BROOD) /* what was not at its end before it will never be */
+    if (line->stream == LOG_BROOD) /* no line continues across a loss */
         next[LOG_STDOUT].known = next[LOG_STDERR].known = false;
     else next[line->stream] = (struct next){true, *line};
 }
 
-/* A line that ends behind `from` may have begun long before it, with those of the other stream in
- * between. */
+/* A line that ends after `from` may have begun long before it. */
 static struct log_place find_beginning(struct scan *scan, struct log_place from,
                                        const struct log_filter *filter, struct next next[static 2])
 {
@@ -346,7 +344,7 @@ bool log_reader_open(struct log_reader *reader, uint64_t lines)
     return true;
 }
 
-/* Somebody has cut the file, which begins anew. */
+/* Starts over if the file was truncated. */
 static bool was_cut(struct log_reader *reader, int fd)
 {
     struct stat status;
@@ -374,7 +372,7 @@ static bool read_block(struct log_reader *reader)
     return true;
 }
 
-/* Has all in this file been written before what was read last? */
+/* Whether the file begins before the last line that was read. */
 static bool is_older(const struct log_reader *reader, int fd)
 {
     char mark[LOG_LINE_MARK_MAX];
@@ -406,7 +404,7 @@ static bool next_file(struct log_reader *reader)
     reader->offset = 0;
     if (reader->from.file > 0) reader->from.file -= 1;
     else reader->from.offset = 0;
-    g_string_truncate(reader->block, 0); /* what a crash of the machine has cut */
+    g_string_truncate(reader->block, 0); /* half a line, left by a crash of the machine */
     return true;
 }
 

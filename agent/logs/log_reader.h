@@ -1,9 +1,7 @@
-/* log_reader.h — reads a child's output files (log_file.h) from so many lines before their end, on
- * and on as they grow and are rotated. Each line is shown whole, once it has ended, though the
- * files have it in pieces with others in between.
+/* log_reader.h — `tail` and `tail -F` for a child's output files (log_file.h). It joins the pieces
+ * of each line, which the files hold interleaved with the other stream.
  *
- * Those functions that may wait for the disk are for a worker thread, while nobody else uses the
- * reader. */
+ * One thread at a time; the functions that block are for a worker thread. */
 #ifndef BROOD_AGENT_LOGS_LOG_READER_H
 #define BROOD_AGENT_LOGS_LOG_READER_H
 
@@ -11,7 +9,7 @@
 
 struct log_reader_options {
     struct log_filter filter;
-    bool follow;      /* else it comes to its end where the files ended when it was opened */
+    bool follow;      /* otherwise it stops where the files ended when it was opened */
     bool timestamps;  /* before each line, as RFC 3339 has them */
     bool positions;   /* before that: "EPOCH.MS ", its epoch and when the line ended */
     uint64_t from_ms; /* only lines that ended then or later; 0: all */
@@ -21,10 +19,9 @@ struct log_reader;
 struct log_reader *log_reader_new(const char *directory, const struct log_reader_options *options);
 void log_reader_free(struct log_reader *reader);
 
-/* Waits for the disk: opens the files that there are, and goes to `lines` lines before their end.
- * False when there are none (yet). */
+/* Blocks. Opens the files and seeks to their last `lines` lines; false if there is no file yet. */
 bool log_reader_open(struct log_reader *reader, uint64_t lines);
-/* Waits for the disk: reads on, until there is some text or no more for now. */
+/* Blocks. Reads until its buffer is full or the files are at their end. */
 void log_reader_fill(struct log_reader *reader);
 /* Ends a log_reader_fill soon, and any later one; from any thread. */
 void log_reader_stop(struct log_reader *reader);
@@ -33,7 +30,7 @@ void log_reader_stop(struct log_reader *reader);
 size_t log_reader_take(struct log_reader *reader, char *buffer, size_t size);
 /* Did the last log_reader_fill come to the end? */
 bool log_reader_is_at_end(const struct log_reader *reader);
-/* Lets log_reader_take have the lines too whose end has not come. True when there are any. */
+/* Passes unfinished lines to log_reader_take as well. True if there were any. */
 bool log_reader_show_open_lines(struct log_reader *reader);
 
 #endif

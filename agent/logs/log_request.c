@@ -22,7 +22,7 @@ struct log_request {
     bool busy;    /* a thread has the reader */
     bool begun;   /* the files have been looked for … */
     bool found;   /* … and there were some */
-    bool stale;   /* more was written since the last look */
+    bool stale;   /* more was written since the last read */
     bool is_last; /* nothing more will be written: what is read now is the rest … */
     bool is_rest; /* … and all of it was in the files by then */
     bool quiet;   /* nothing was written since the last check */
@@ -31,7 +31,7 @@ struct log_request {
     bool closed;
 };
 
-/* Whose turn it is to wait for the disk. */
+/* Requests that wait for a worker thread. */
 static struct {
     GQueue waiting; /* struct log_request */
     unsigned reading;
@@ -109,7 +109,7 @@ static void request_free(struct log_request *request)
     g_free(request);
 }
 
-/* All that waits for a disk. What was read from the child by now is to be in the answer. */
+/* The answer must include what the agent has read from the child by now. */
 static void read_in_thread(uv_work_t *work)
 {
     struct log_request *request = work->data;
@@ -235,7 +235,7 @@ void log_request_check(struct log_request *request)
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
     char byte;
-    /* A question without a newline waits for its answer. */
+    /* Show a prompt, which has no newline, once the child is quiet. */
     bool has_text = request->quiet && log_reader_show_open_lines(request->reader);
     request->quiet = true;
     if (has_text || is_over(request)) resume(request);

@@ -1,4 +1,4 @@
-/* log_request.h — one request for a child's output: inside of agent_http.c. Loop thread only. */
+/* log_request.h — serves one HTTP request for a child's output. Loop thread only. */
 #ifndef BROOD_AGENT_LOGS_LOG_REQUEST_H
 #define BROOD_AGENT_LOGS_LOG_REQUEST_H
 
@@ -9,7 +9,8 @@
 #include <uv.h>
 
 struct log_request;
-/* What was asked for; NULL with a sentence in `*fault` when it makes no sense. */
+/* The query parameters. If one is invalid, parsing fails and sets `*field` and `*fault` to static
+ * strings. */
 struct log_request_query {
     struct log_reader_options options;
     uint64_t tail;
@@ -24,8 +25,8 @@ struct log_request_hooks {
     bool (*is_over)(const char *name, uint64_t epoch, void *data);
 };
 
-/* Suspends the connection while another thread reads: nothing here waits for a disk. Who follows up
- * to an epoch comes to the end when that is over, and has then got all. Copies `hooks`. */
+/* Suspends the connection while a worker thread reads the files. A request that follows up to an
+ * epoch ends when all output of that epoch has been sent. Copies `hooks`. */
 struct log_request *log_request_open(uv_loop_t *loop, struct MHD_Connection *connection,
                                      struct logs *logs, const char *name,
                                      const struct log_request_query *query,
@@ -35,9 +36,10 @@ bool log_request_is_ready(const struct log_request *request);
 bool log_request_has_found(const struct log_request *request);
 /* Queues the answer. */
 enum MHD_Result log_request_answer(struct log_request *request);
-/* Has its client gone while it waits? Then it ends. */
+/* To be called periodically: sends unfinished lines, and ends the request if its client has gone.
+ */
 void log_request_check(struct log_request *request);
-/* No more waiting: it ends at what there is. A follower's answer is cut, for there may be more. */
+/* Ends the request with what has been read. A follower's answer is aborted, as it is incomplete. */
 void log_request_end(struct log_request *request);
 /* The connection is over. Freed now, or when its thread is done. */
 void log_request_close(struct log_request *request);

@@ -7,23 +7,23 @@
 #include "model/limits.h"
 #include <errno.h>
 
-#define SETTLE_MS 1000 /* whoever reads waits no longer for what is not written yet */
+#define SETTLE_MS 1000 /* how long a reader waits for queued output */
 
 struct log_queue {
     struct log_writer *writer;
     char *name;
-    struct log_file *file; /* this and what follows is the thread's own */
-    uint64_t refused;  /* bytes that the disk did not take, of which the file does not tell yet */
-    int refused_error; /* … and why */
+    struct log_file *file; /* this and the next two belong to the thread */
+    uint64_t refused;      /* bytes of failed writes that the file does not mention yet */
+    int refused_error;     /* … and why */
     /* Under the writer's lock. */
     unsigned users;
     GString *waiting;     /* NULL: nothing; else it is among `writer->queues` */
     size_t pending;       /* bytes that wait, or are being written */
     bool told;            /* it is among `writer->done` */
-    uint64_t last;        /* place of its last byte among all that the writer was ever given … */
-    uint64_t written;     /* … and of the last one that has been dealt with */
-    uint64_t progress_ms; /* when the disk last took some of it, or something began to wait */
-    int error;            /* why the disk refused the last of it; 0: it has taken it */
+    uint64_t last;        /* `writer->given` after the last bytes that were queued … */
+    uint64_t written;     /* … and after the last that were written */
+    uint64_t progress_ms; /* of the last write, or when the empty queue got output */
+    int error;            /* errno of the last write, or 0 */
     uint64_t max_bytes;
     unsigned keep;
 };
@@ -34,16 +34,16 @@ struct log_writer {
     void (*written)(struct log_queue *queue, int error, void *data);
     void *data;
     GThread *thread;
-    GMutex lock; /* of all that follows */
+    GMutex lock; /* protects all that follows */
     GCond work, progress;
     GHashTable *by_name; /* struct log_queue */
     GQueue queues;       /* with something to write */
-    GQueue done;         /* of which the loop is to be told */
-    GQueue released;     /* that nobody uses any more */
-    GString *spare;      /* empty: one busy child needs no new memory all the time */
-    size_t pending;      /* bytes of all */
+    GQueue done;         /* for which the loop has to call `written` */
+    GQueue released;     /* unused, with a file to close */
+    GString *spare;      /* an empty buffer, reused so that a busy child causes no allocations */
+    size_t pending;      /* bytes in all queues */
     uint64_t given;      /* bytes, ever */
-    GHashTable *known;   /* whose files stay, when the others are to go */
+    GHashTable *known;   /* not NULL: prune all but these names */
     uint64_t known_age_s;
     bool closing, ended;
 };
@@ -57,8 +57,7 @@ static void queue_free(struct log_queue *queue)
     g_free(queue);
 }
 
-/* What the disk has refused is told where it is missing, as soon as it takes anything again.
- * Returns an errno, or 0. */
+/* The first write that succeeds after a failure says how much was lost. Returns an errno, or 0. */
 static int write_text(struct log_queue *queue, uint64_t max_bytes, unsigned keep,
                       const GString *text)
 {
@@ -78,7 +77,7 @@ static int write_text(struct log_queue *queue, uint64_t max_bytes, unsigned keep
     return queue->refused > 0 ? queue->refused_error : 0;
 }
 
-/* Called and left with the lock; the disk is waited for without it. */
+/* Called with the lock, which it drops during the write. */
 static void write_waiting(struct log_writer *writer, struct log_queue *queue)
 {
     GString *text = g_steal_pointer(&queue->waiting);
@@ -141,7 +140,7 @@ static void *run(void *data)
 
 /* ---------------------------------------------------------------- the loop */
 
-/* With the lock: gives it to the thread, which frees it, once nobody has a use for it. */
+/* Called with the lock. Closing a file may block, so the thread does it. */
 static void release_if_unused(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
@@ -185,7 +184,7 @@ struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory,
     g_cond_init(&writer->work);
     g_cond_init(&writer->progress);
     uv_async_init(loop, &writer->tell, on_tell);
-    uv_unref((uv_handle_t *)&writer->tell); /* it is no reason for the loop to go on */
+    uv_unref((uv_handle_t *)&writer->tell); /* it must not keep the loop alive */
     writer->tell.data = writer;
     writer->thread = g_thread_new("output", run, writer);
     return writer;

@@ -11,20 +11,20 @@
 #include <unistd.h>
 
 #define READ_BYTES (64u * 1024) /* for one child in one turn of the loop */
-#define READS_AT_END 16         /* of what still stands in a pipe: at most a mebibyte */
-#define COMPLAIN_MS 60000       /* about a disk that takes nothing, once in so long */
-#define LOOK_MS 100             /* how often whoever waits for the disk is looked after */
+#define READS_AT_END 16         /* to drain a pipe, which holds at most a mebibyte */
+#define COMPLAIN_MS 60000       /* between two warnings about lost output */
+#define RECHECK_MS 100          /* between two attempts to resume paused streams */
 
 struct logs {
     uv_loop_t *loop;
     char *directory;
     struct log_writer *writer;
-    GHashTable *streams;  /* set of struct stream */
-    GPtrArray *waiting;   /* those of them that are not read until the disk has taken more */
-    struct deadline look; /* at them */
-    GHashTable *words;    /* name → struct words, of its newest process; owned */
-    GPtrArray *watches;   /* struct logs_watch */
-    GString *text;        /* scratch */
+    GHashTable *streams;     /* set of struct stream */
+    GPtrArray *waiting;      /* streams that are paused until their queue has room */
+    struct deadline recheck; /* when to try to resume them */
+    GHashTable *words;       /* name → struct words, of its newest process; owned */
+    GPtrArray *watches;      /* struct logs_watch */
+    GString *text;           /* scratch */
     uint64_t complained_ms;
 };
 
@@ -35,12 +35,12 @@ struct stream {
     int fd;
     bool waits;           /* it is among `logs->waiting` */
     uint64_t lost;        /* bytes, since its last line that was kept */
-    struct log_line line; /* what is alike in all of its lines */
+    struct log_line line; /* the fields that all its lines share */
 };
 
-/* What a process writes to stderr, until somebody wants to know why it ended. */
+/* The end of a process's stderr, kept to explain its exit. */
 struct words {
-    struct stream *stream; /* NULL: it has come to its end */
+    struct stream *stream; /* NULL: closed */
     uint64_t epoch;
     uint32_t incarnation;
     struct last_words last;
@@ -79,7 +79,7 @@ static void write_stream_lost(struct stream *stream)
     stream->lost = 0;
 }
 
-/* A disk that is full, or stands still, costs output, never a child. */
+/* A full or stalled disk costs output, never a child. */
 static void complain(struct logs *logs, const struct log_queue *queue, const char *why)
 {
     uint64_t now_ms = clock_boot_ms();
@@ -89,7 +89,7 @@ static void complain(struct logs *logs, const struct log_queue *queue, const cha
                 logs->directory, why);
 }
 
-/* What follows what was lost begins with a line of its own. */
+/* After a loss, the rest of the broken line is dropped too. */
 static void keep(struct stream *stream, const char *bytes, size_t size)
 {
     GString *text = stream->logs->text;
@@ -112,7 +112,7 @@ static struct words *words_of(const struct stream *stream)
 
 enum stream_read { STREAM_READ, STREAM_EMPTY, STREAM_ENDED };
 
-/* Once; without room what is read is lost. */
+/* Reads once, and discards what it has read if `room` is LOG_ROOM_NEVER. */
 static enum stream_read stream_read(struct stream *stream, enum log_room room)
 {
     static char buffer[READ_BYTES];
@@ -161,14 +161,14 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         uv_poll_stop(poll);
         stream->waits = true;
         g_ptr_array_add(logs->waiting, stream);
-        if (logs->waiting->len == 1) deadline_set(&logs->look, clock_boot_ms() + LOOK_MS);
+        if (logs->waiting->len == 1) deadline_set(&logs->recheck, clock_boot_ms() + RECHECK_MS);
     } else if (status < 0 || stream_read(stream, room) == STREAM_ENDED) {
         stream_close(stream);
     }
 }
 
-/* Those for which there is room now, or will be none in time, are read again. */
-static void on_look(void *data)
+/* Resumes the streams that have room now, or have waited too long for it. */
+static void resume_streams(void *data)
 {
     struct logs *logs = data;
     for (guint i = logs->waiting->len; i > 0; i--) {
@@ -178,7 +178,8 @@ static void on_look(void *data)
         g_ptr_array_remove_index_fast(logs->waiting, i - 1);
         uv_poll_start(&stream->poll, UV_READABLE, on_readable);
     }
-    deadline_set(&logs->look, logs->waiting->len > 0 ? clock_boot_ms() + LOOK_MS : UINT64_MAX);
+    deadline_set(&logs->recheck,
+                 logs->waiting->len > 0 ? clock_boot_ms() + RECHECK_MS : UINT64_MAX);
 }
 
 static void on_written(struct log_queue *queue, int error, void *data)
@@ -186,7 +187,7 @@ static void on_written(struct log_queue *queue, int error, void *data)
     struct logs *logs = data;
     if (error != 0) complain(logs, queue, g_strerror(error));
     logs_notify(logs, log_queue_name(queue));
-    if (logs->waiting->len > 0) on_look(logs);
+    if (logs->waiting->len > 0) resume_streams(logs);
 }
 
 static void set_limits(struct log_queue *queue, const Brood__LogLimits *limits)
@@ -233,7 +234,7 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
     }
 }
 
-/* What still stands in the pipe; then it is closed, unless somebody else holds its other end. */
+/* Drains the pipe, and closes it unless it still has a writer. */
 static void stream_read_rest(struct stream *stream)
 {
     enum stream_read last = STREAM_READ;
@@ -266,7 +267,7 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
     logs->directory = g_strdup(directory);
     logs->writer = log_writer_open(loop, directory, on_written, logs);
     logs->waiting = g_ptr_array_new();
-    deadline_open(&logs->look, loop, on_look, logs);
+    deadline_open(&logs->recheck, loop, resume_streams, logs);
     logs->streams = g_hash_table_new(NULL, NULL);
     logs->words = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     logs->watches = g_ptr_array_new();
@@ -276,8 +277,8 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
 
 static void on_closed(uv_handle_t *timer)
 {
-    const struct deadline *look = timer->data;
-    g_free(look->data); /* the logs, in which the timer was */
+    const struct deadline *recheck = timer->data;
+    g_free(recheck->data); /* the struct logs, which contains the timer */
 }
 
 void logs_close(struct logs *logs)
@@ -296,7 +297,7 @@ void logs_close(struct logs *logs)
     g_ptr_array_free(logs->watches, TRUE);
     g_string_free(logs->text, TRUE);
     g_free(logs->directory);
-    uv_close((uv_handle_t *)&logs->look.timer, on_closed);
+    uv_close((uv_handle_t *)&logs->recheck.timer, on_closed);
 }
 
 char *logs_child_directory(const struct logs *logs, const char *name)
