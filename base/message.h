@@ -16,6 +16,10 @@ uint8_t *message_pack(const ProtobufCMessage *message, size_t *size);
 /* Two of one type have the same bytes: a default that is set differs from one that is left out. */
 bool message_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 
+/* Sets an optional number, bool or enum together with its has_ flag. */
+#define MESSAGE_SET(message, field, value)                                                         \
+    ((message)->has_##field = true, (message)->field = (value))
+
 /* As g_autofree, for a local pointer to a message. */
 #define message_autofree __attribute__((cleanup(message_cleanup)))
 void message_cleanup(void *variable);

@@ -1,4 +1,6 @@
 #include "http/problem.h"
+#include "model/brood.pb-c.h"
+#include "model/json.h"
 
 #include <glib.h>
 #include <stdbool.h>
@@ -26,53 +28,27 @@ static const char *const titles[FAULT_CODES] = {
     [FAULT_TIMEOUT] = "The time limit has passed",
 };
 
-void json_append_string(GString *out, const char *text)
-{
-    g_string_append_c(out, '"');
-    for (const char *c = text; *c != '\0'; c++) {
-        switch (*c) {
-        case '"': g_string_append(out, "\\\""); break;
-        case '\\': g_string_append(out, "\\\\"); break;
-        case '\n': g_string_append(out, "\\n"); break;
-        case '\r': g_string_append(out, "\\r"); break;
-        case '\t': g_string_append(out, "\\t"); break;
-        default:
-            if ((unsigned char)*c < 0x20) g_string_append_printf(out, "\\u%04x", (unsigned)*c);
-            else g_string_append_c(out, *c);
-        }
-    }
-    g_string_append_c(out, '"');
-}
-
-static void append_member(GString *out, const char *name, const char *text)
-{
-    g_string_append_printf(out, "\"%s\":", name);
-    json_append_string(out, text);
-    g_string_append_c(out, ',');
-}
-
 char *problem_render(const struct fault *fault, const char *request_id, const char *member,
                      const char *value, size_t *size)
 {
-    GString *out = g_string_sized_new(512);
-    const char *code = fault_code_name(fault->code);
-    /* Texts are cut to their buffers' size, maybe within a character. */
-    g_autofree char *detail = g_utf8_make_valid(fault->detail, -1);
-    g_autofree char *field = g_utf8_make_valid(fault->field, -1);
+    g_assert(fault->code > FAULT_NONE && fault->code < FAULT_CODES);
+    g_autofree char *type = g_strconcat("urn:brood:problem:", fault_code_name(fault->code), NULL);
+    Brood__Problem problem = BROOD__PROBLEM__INIT;
+    problem.type = type;
+    problem.title = (char *)titles[fault->code];
+    problem.status = fault_http_status(fault->code);
+    problem.detail = (char *)fault->detail;
+    problem.code = (char *)fault_code_name(fault->code);
+    problem.field = (char *)fault->field;
+    problem.retryable = fault->retryable || fault_retryable(fault->code);
+    problem.request_id = (char *)request_id;
+    g_autofree char *text = json_encode_text(&problem.base, size);
+    if (member == NULL || value == NULL) return g_steal_pointer(&text);
 
-    g_string_append_printf(out, "{\"type\":\"urn:brood:problem:%s\",", code);
-    append_member(out, "title", titles[fault->code]);
-    g_string_append_printf(out, "\"status\":%u,", fault_http_status(fault->code));
-    append_member(out, "detail", detail);
-    append_member(out, "code", code);
-    append_member(out, "field", field);
-    g_string_append_printf(out, "\"retryable\":%s,",
-                           fault->retryable || fault_retryable(fault->code) ? "true" : "false");
-    append_member(out, "request_id", request_id);
-    if (member != NULL && value != NULL) g_string_append_printf(out, "\"%s\":%s,", member, value);
-    out->str[out->len - 1] = '}';
-    *size = out->len;
-    return g_string_free(out, FALSE);
+    text[*size - 1] = ','; /* in place of the closing brace */
+    char *extended = g_strdup_printf("%s\"%s\":%s}", text, member, value);
+    *size = strlen(extended);
+    return extended;
 }
 
 static void new_line(GString *out, size_t depth)

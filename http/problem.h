@@ -14,8 +14,4 @@ char *problem_render(const struct fault *fault, const char *request_id, const ch
  * made. */
 char *json_lay_out(const char *text, size_t size, size_t *laid_out_size);
 
-/* Appends `text` as a JSON string, quotes included. */
-struct _GString;
-void json_append_string(struct _GString *out, const char *text);
-
 #endif

@@ -1,5 +1,6 @@
 /* cluster.c — the servers: who leads, who is there, how the settings stand. */
 #include "base/address.h"
+#include "base/message.h"
 #include "config.h"
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
@@ -22,12 +23,6 @@ bool cluster_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
-static void append_text(GString *out, const char *name, const char *text)
-{
-    g_string_append_printf(out, "\"%s\":", name);
-    json_append_string(out, text != NULL ? text : "");
-}
-
 static const struct server_peer *find_peer(const struct server_peer *peers, size_t count,
                                            uint64_t id)
 {
@@ -36,98 +31,75 @@ static const struct server_peer *find_peer(const struct server_peer *peers, size
     return NULL;
 }
 
-/* With the read lock held. Roles and reachability are known on the leader alone. */
-static void append_servers(GString *out, struct http_thread *thread, const struct state *state)
+/* With the read lock held. Only the leader knows who is reachable. */
+static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread,
+                             const struct state *state)
 {
     struct server_peer peers[PEERS_MAX];
     size_t count = operations_peers(thread->operations, peers, PEERS_MAX);
 
-    g_string_append(out, "\"servers\":[");
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
-        const struct server_peer *peer = find_peer(peers, count, server->id);
-
-        g_string_append_printf(out, "%s{\"id\":%" G_GUINT64_FORMAT ",", i == 0 ? "" : ",",
-                               server->id);
-        append_text(out, "raft", server->raft);
-        g_string_append_c(out, ',');
-        append_text(out, "http", server->http);
-        g_string_append_c(out, ',');
-        append_text(out, "role", peer != NULL ? peer->role : "spare");
-        g_string_append_c(out, ',');
-        append_text(out, "version", server->version);
-        g_string_append_printf(out, ",\"format\":%u", server->format);
-        g_string_append_printf(out, ",\"awaited\":%s,\"leaving\":%s",
-                               server->awaited ? "true" : "false",
-                               server->leaving ? "true" : "false");
-        g_string_append_printf(out, ",\"reachable\":%s}",
-                               !thread->status.leads || peer == NULL ? "null"
-                               : peer->reachable                     ? "true"
-                                                                     : "false");
+    cluster->n_servers = state_server_count(state);
+    cluster->servers = g_new(Brood__ClusterServer *, cluster->n_servers);
+    for (size_t i = 0; i < cluster->n_servers; i++) {
+        const Brood__ServerRecord *record = state_server(state, i);
+        const struct server_peer *peer = find_peer(peers, count, record->id);
+        Brood__ClusterServer *server = message_new(&brood__cluster_server__descriptor);
+        MESSAGE_SET(server, id, record->id);
+        server->raft = g_strdup(record->raft);
+        server->http = g_strdup(record->http);
+        server->version = g_strdup(record->version);
+        MESSAGE_SET(server, format, record->format);
+        MESSAGE_SET(server, awaited, record->awaited);
+        MESSAGE_SET(server, leaving, record->leaving);
+        if (peer != NULL) server->role = g_strdup(peer->role);
+        if (peer != NULL && thread->status.leads) MESSAGE_SET(server, reachable, peer->reachable);
+        cluster->servers[i] = server;
     }
-    g_string_append_c(out, ']');
 }
 
-/* With the read lock held. */
-static void append_alarm(const char *code, const char *text, void *data)
+static void add_alarm(const char *code, const char *text, void *alarms)
 {
-    GString *out = data;
-    if (out->str[out->len - 1] == '}') g_string_append_c(out, ',');
-    g_string_append_c(out, '{');
-    append_text(out, "code", code);
-    g_string_append_c(out, ',');
-    append_text(out, "detail", text);
-    g_string_append_c(out, '}');
+    Brood__Alarm *alarm = message_new(&brood__alarm__descriptor);
+    alarm->code = g_strdup(code);
+    alarm->detail = g_strdup(text);
+    g_ptr_array_add(alarms, alarm);
 }
 
 void cluster_get(struct request *request)
 {
     struct http_thread *thread = request->thread;
     const struct server_status *status = http_thread_status(thread);
-    GString *out = g_string_new("{");
+    message_autofree Brood__Cluster *cluster = message_new(&brood__cluster__descriptor);
+    MESSAGE_SET(cluster, answered_by, thread->server->options.server_id);
+    MESSAGE_SET(cluster, term, status->term);
+    cluster->version = g_strdup(thread->server->options.version);
+    cluster->libraft = g_strdup(LIBRAFT_VERSION);
+    if (status->leader_id != 0) {
+        cluster->leader = message_new(&brood__cluster_leader__descriptor);
+        MESSAGE_SET(cluster->leader, id, status->leader_id);
+        cluster->leader->http = g_strdup(status->leader_http);
+        cluster->leader->raft = g_strdup(status->leader_raft);
+    }
+
     const struct state *state = request_read_lock(request);
     struct cluster_settings settings = state_settings(state);
-    size_t size = 0;
-
-    append_text(out, "cluster_id", settings.cluster_id);
-    g_string_append_printf(out, ",\"era\":%" G_GUINT64_FORMAT ",\"settling\":%s",
-                           state_era(state).number, state_era(state).settling ? "true" : "false");
-    if (status->leader_id == 0) {
-        g_string_append(out, ",\"leader\":null,");
-    } else {
-        g_string_append_printf(out, ",\"leader\":{\"id\":%" G_GUINT64_FORMAT ",",
-                               status->leader_id);
-        append_text(out, "http", status->leader_http);
-        g_string_append_c(out, ',');
-        append_text(out, "raft", status->leader_raft);
-        g_string_append(out, "},");
-    }
-    g_string_append_printf(
-        out,
-        "\"term\":%" G_GUINT64_FORMAT ",\"index\":%" G_GUINT64_FORMAT
-        ",\"lease_ms\":%" G_GINT64_FORMAT ",\"kill_budget_ms\":%" G_GINT64_FORMAT
-        ",\"answered_by\":%" G_GUINT64_FORMAT ",\"next_server_id\":%" G_GUINT64_FORMAT ",",
-        status->term, request->shown_index, settings.lease_ms, settings.kill_budget_ms,
-        thread->server->options.server_id, state_next_server_id(state));
-    g_string_append_printf(out, "\"rebalance\":\"%s\",\"rebalancing\":%s,",
-                           settings.rebalance == BROOD__REBALANCE_POLICY__ON_JOIN ? "on_join"
-                                                                                  : "on_request",
-                           state_rebalance_index(state) != 0 ? "true" : "false");
-    g_string_append_printf(out, "\"format\":%u,\"known_format\":%u,", settings.format,
-                           state_known_format(state));
-    append_text(out, "version", thread->server->options.version);
-    g_string_append_c(out, ',');
-    append_text(out, "libraft", LIBRAFT_VERSION);
-    g_string_append_c(out, ',');
-    append_servers(out, thread, state);
-    g_string_append_c(out, ',');
-    g_string_append(out, "\"alarms\":[");
-    alarms_each(thread, state, append_alarm, out);
-    g_string_append_c(out, ']');
+    cluster->cluster_id = g_strdup(settings.cluster_id);
+    MESSAGE_SET(cluster, era, state_era(state).number);
+    MESSAGE_SET(cluster, settling, state_era(state).settling);
+    MESSAGE_SET(cluster, index, request->shown_index);
+    MESSAGE_SET(cluster, lease_ms, settings.lease_ms);
+    MESSAGE_SET(cluster, kill_budget_ms, settings.kill_budget_ms);
+    MESSAGE_SET(cluster, next_server_id, state_next_server_id(state));
+    MESSAGE_SET(cluster, rebalance, settings.rebalance);
+    MESSAGE_SET(cluster, rebalancing, state_rebalance_index(state) != 0);
+    MESSAGE_SET(cluster, format, settings.format);
+    MESSAGE_SET(cluster, known_format, state_known_format(state));
+    describe_servers(cluster, thread, state);
+    g_autoptr(GPtrArray) alarms = g_ptr_array_new();
+    alarms_each(thread, state, add_alarm, alarms);
+    cluster->alarms = (Brood__Alarm **)g_ptr_array_steal(alarms, &cluster->n_alarms);
     request_read_unlock(request);
-    g_string_append_c(out, '}');
-    size = out->len;
-    response_json(request, MHD_HTTP_OK, g_string_free(out, FALSE), size);
+    response_message(request, MHD_HTTP_OK, &cluster->base);
 }
 
 void cluster_self(struct request *request)

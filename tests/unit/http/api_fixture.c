@@ -169,6 +169,11 @@ unsigned api_port(void)
     return http_server_port(trials[asked_trial].http_server);
 }
 
+void api_fail(const char *why)
+{
+    operations_fail(server_operations(trials[asked_trial].server), why);
+}
+
 static void proposed(struct operation *operation)
 {
     g_async_queue_push(operation->operation_data, operation);

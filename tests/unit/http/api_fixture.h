@@ -21,6 +21,8 @@ size_t api_leader(void);
 unsigned api_port(void);
 /* As if the state were one from an older copy. */
 void api_begin_era(void);
+/* As if the disk of the asked server had failed. */
+void api_fail(const char *why);
 
 struct answer {
     unsigned status;

@@ -323,6 +323,19 @@ START_TEST(the_server_tells_how_it_is)
 }
 END_TEST
 
+START_TEST(a_failure_text_cut_within_a_character_is_still_utf8)
+{
+    g_autoptr(GString) why = g_string_new(NULL);
+    while (why->len < 1000)
+        g_string_append(why, "é"); /* two bytes each; an odd number of bytes is kept */
+    api_fail(why->str);
+    struct answer *answer = expect(200, "GET", "/v1/cluster?stale", NULL);
+    ck_assert_str_eq(text_of(answer->json, "alarms/0/code"), "server_failed");
+    ck_assert(g_utf8_validate(answer->body, -1, NULL));
+    ck_assert(g_str_has_suffix(text_of(answer->json, "alarms/0/detail"), "é\uFFFD"));
+}
+END_TEST
+
 START_TEST(metrics_name_each_child_when_asked_to)
 {
     expect(201, "PUT", "/v1/children/a", "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
@@ -354,6 +367,7 @@ TCase *resources_tests(void)
     tcase_add_test(tests, a_list_comes_in_pages_and_by_filters);
     tcase_add_test(tests, a_manifest_is_applied_whole_or_not_at_all);
     tcase_add_test(tests, the_server_tells_how_it_is);
+    tcase_add_test(tests, a_failure_text_cut_within_a_character_is_still_utf8);
     tcase_add_test(tests, metrics_name_each_child_when_asked_to);
     return tests;
 }
