@@ -2,35 +2,35 @@
 noinst_LIBRARIES += cli/libcli.a
 cli_libcli_a_SOURCES = \
 	cli/api.c cli/api.h \
-	cli/api_command.c \
-	cli/apply_command.c \
-	cli/children_command.c \
-	cli/cluster_command.c \
+	cli/commands/api.c \
+	cli/commands/apply.c \
+	cli/commands/children.c \
+	cli/commands/cluster.c \
 	cli/command.c cli/command.h \
 	cli/config_file.c cli/config_file.h \
 	cli/dev_unit.c cli/dev_unit.h \
-	cli/drain_command.c \
+	cli/commands/drain.c \
 	cli/earlier_logs.c cli/earlier_logs.h \
-	cli/events_command.c \
+	cli/commands/events.c \
 	cli/exit_code.c cli/exit_code.h \
-	cli/export_command.c \
-	cli/groups_command.c \
+	cli/commands/export.c \
+	cli/commands/groups.c \
 	cli/human.c cli/human.h \
 	cli/job.c cli/job.h \
-	cli/list_command.c \
+	cli/commands/list.c \
 	cli/log_follower.c cli/log_follower.h \
-	cli/logs_command.c \
+	cli/commands/logs.c \
 	cli/manifest_file.c cli/manifest_file.h \
 	cli/members.c cli/members.h \
-	cli/message_command.c \
-	cli/names_command.c \
+	cli/commands/message.c \
+	cli/commands/names.c \
 	cli/pages.c cli/pages.h \
-	cli/rebalance_command.c \
-	cli/run_command.c \
+	cli/commands/rebalance.c \
+	cli/commands/run.c \
 	cli/show.c cli/show.h \
 	cli/spec_options.c cli/spec_options.h \
 	cli/status.c cli/status.h \
-	cli/status_command.c \
+	cli/commands/status.c \
 	cli/table.c cli/table.h \
 	cli/wait.c cli/wait.h \
 	cli/yaml.c cli/yaml.h \
@@ -39,15 +39,15 @@ CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
 
 bin_PROGRAMS += brood
 brood_SOURCES = cli/main.c \
-	cli/agent_command.c \
-	cli/complete_command.c \
-	cli/dev_command.c \
-	cli/manual_command.c \
+	cli/commands/agent.c \
+	cli/commands/complete.c \
+	cli/commands/dev.c \
+	cli/commands/manual.c \
 	cli/server_check_command.c \
 	cli/server_command.c \
 	cli/server_recover_command.c \
-	cli/snapshot_command.c \
-	cli/snapshot_restore_command.c
+	cli/commands/snapshot.c \
+	cli/commands/snapshot_restore.c
 brood_LDADD = $(CLI_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
 # The program says itself what its man pages have, and what a shell may complete.

@@ -1,4 +1,4 @@
-/* manual_command.c — `brood manual DIR`, for the build: writes a man page for each command, from
+/* manual.c — `brood manual DIR`, for the build: writes a man page for each command, from
  * what the command itself says at --help. */
 #include "config.h"
 

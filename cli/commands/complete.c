@@ -1,4 +1,4 @@
-/* complete_command.c — `brood complete [WORD…]`, for shells: what the last word, which may be
+/* complete.c — `brood complete [WORD…]`, for shells: what the last word, which may be
  * empty, could become after those before it. A line for each, with a tab before its description;
  * nothing where a file's name may be meant. */
 #include "cli/command.h"

@@ -1,4 +1,4 @@
-/* snapshot_command.c — `brood snapshot save` and `inspect`: the cluster's state in a file. */
+/* snapshot.c — `brood snapshot save` and `inspect`: the cluster's state in a file. */
 #include "base/new_file.h"
 #include "cli/api.h"
 #include "cli/command.h"

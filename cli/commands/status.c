@@ -1,8 +1,8 @@
 /* status: is all well? One screen for people, and an exit code for what watches. */
+#include "cli/status.h"
 #include "cli/command.h"
 #include "cli/pages.h"
 #include "cli/show.h"
-#include "cli/status.h"
 #include "cli/table.h"
 #include <stdio.h>
 

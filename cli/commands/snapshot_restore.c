@@ -1,4 +1,4 @@
-/* snapshot_restore_command.c — `brood snapshot restore`: a cluster of one from a saved snapshot. */
+/* snapshot_restore.c — `brood snapshot restore`: a cluster of one from a saved snapshot. */
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_node_restore.h"
