@@ -1,19 +1,16 @@
 """What the groups of figures share: how they are named and said, a cluster, the clients."""
 
-import http.client
-import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
-sys.dont_write_bytecode = True
-from harness import Cluster, free_port  # noqa: E402
+from cluster import DevCluster
+from harness import free_port
+from programs import fetch
 
+HERE = os.path.dirname(os.path.abspath(__file__))
 NOWHERE = {"placement": {"require": ["planet == mars"]}}  # specs without processes
 GROUPS = {}
 NAMED_ONLY = set()  # groups that take long: measured when they are named
@@ -91,14 +88,8 @@ def percentile(values, share):
 
 def cluster_ask(address, method, path, body=None, timeout=10):
     """(status, JSON or text); a connection of its own. OSError when nobody answers."""
-    connection = http.client.HTTPConnection(address, timeout=timeout)
-    try:
-        connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": "application/json"})
-        response = connection.getresponse()
-        text = response.read()
-        return response.status, json.loads(text) if "json" in response.headers.get("Content-Type", "") else text.decode()
-    finally:
-        connection.close()
+    answer = fetch(address, method, path, body, timeout)
+    return answer.status, answer.json if "json" in answer.headers.get("Content-Type", "") else answer.text
 
 
 class Writers:
@@ -138,7 +129,7 @@ class Bench:
         return self.directories[-1]
 
     def cluster(self, **options):
-        made = Cluster(self.options, self.directory(), free_port(), **options)
+        made = DevCluster(self.options, self.directory(), free_port(), **options)
         made.start()
         return made
 

@@ -28,12 +28,11 @@ def kill_leader(bench, members, dice):
     leader = members.leader()
     others = [members.address(number) for number in members.numbers() if number != leader]
     began = time.monotonic()
-    members.kill(leader)
+    members.server(leader).process.kill()
     found = Writers(bench, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
                     *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
-    members.bury(leader)
-    members.restart(leader)
-    members.wait_ready()
+    members.server(leader).end()
+    members.start()
     return (found["first"] - began) * 1000 if "first" in found else None
 
 

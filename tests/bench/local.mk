@@ -3,8 +3,7 @@ noinst_PROGRAMS += tests/bench/fixed tests/bench/writers
 tests_bench_writers_SOURCES = tests/bench/writers.c
 tests_bench_fixed_SOURCES = tests/bench/fixed.c
 tests_bench_fixed_LDADD = $(MHD_LIBS) $(UV_LIBS)
-EXTRA_DIST += tests/bench/run tests/bench/put.lua tests/bench/etcd-put.lua \
-	tests/bench/bench.py tests/bench/servers.py tests/bench/raft_figures.py tests/bench/failover_figures.py tests/bench/snapshot_figures.py
+EXTRA_DIST += tests/bench/run tests/bench/put.lua tests/bench/etcd-put.lua
 
 .PHONY: bench
 bench: all

@@ -59,7 +59,7 @@ def transport_figures(bench):
                 servers.start()
                 servers.fill()
                 for clients in (1, 64, 256):
-                    pids = [process.pid for process in servers.processes.values()]
+                    pids = [server.process.pid for server in servers.running()]
                     before = sum(map(cpu_ns, pids))
                     found = stream(bench, servers, clients)
                     found["processor"] = (sum(map(cpu_ns, pids)) - before) / 1000 / found["acknowledged"]
@@ -86,8 +86,7 @@ def replace_follower(bench, servers, number):
                            str(number), "--timeout", "60s"], capture_output=True, text=True, timeout=90, check=False)
     if done.returncode != 0:
         raise Failure(f"brood cluster replace {old} {number}: {done.stderr}")
-    wait_until("the replaced server has ended", lambda: servers.processes[old].poll() is not None, 30, 0.02)
-    servers.bury(old)
+    servers.wait_removed(old)
 
 
 def remove(servers, number):
@@ -96,8 +95,7 @@ def remove(servers, number):
     def taken():
         return cluster_ask(servers.address(servers.leader()), "DELETE", f"/v1/cluster/servers/{number}")[0] == 202
     wait_until(f"the removal of server {number} is begun", taken, 30, 0.05)
-    wait_until("the removed server has ended", lambda: servers.processes[number].poll() is not None, 60, 0.02)
-    servers.bury(number)
+    servers.wait_removed(number)
     servers.wait_voters(others)
 
 
@@ -169,9 +167,9 @@ def election_figures(bench):
         try:
             servers.start()
             servers.fill()
-            before = servers.metric(1, "brood_raft_term")
+            before = servers.server(1).metrics("brood_raft_term")[0]
             found = stream(bench, servers, 64, seconds=60 * bench.options.minutes)
-            found["elections"] = servers.metric(1, "brood_raft_term") - before
+            found["elections"] = servers.server(1).metrics("brood_raft_term")[0] - before
             table.add(f"{election_ms}/{heartbeat_ms} ms", **{name: found[name] for name in table.columns})
         finally:
             servers.stop()

@@ -31,7 +31,7 @@ def fill(servers):
 
 def restore(bench, file):
     """From the command to the first answer that is current."""
-    directory, port = bench.directory(), free_port(2)
+    directory, port = bench.directory(), free_port()
     address = f"127.0.0.1:{port}"
     where = ["--data-dir", f"{directory}/data", "--id", "9", "--http", address, "--raft", f"127.0.0.1:{port + 1}"]
     began = time.monotonic()

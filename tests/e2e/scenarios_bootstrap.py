@@ -1,80 +1,29 @@
 """The first servers of a cluster, as an operator starts them by hand: they find each other, whatever happens meanwhile."""
 
 import itertools
-import json
-import os
 import random
 import shutil
 import signal
-import subprocess
 import time
-import urllib.error
-import urllib.request
 
 from harness import expect, expect_equal, remark, scenario, wait_until
+from programs import Server
 
 FIRST_PORT = 30  # above those of the cluster that every scenario has
 
 
-class Server:
-    def __init__(self, cluster, place, number, count):
-        self.number, self.cluster = number, cluster
-        self.directory = os.path.join(cluster.directory, place, f"server-{number}")
-        base = cluster.port + FIRST_PORT
-        self.http = f"127.0.0.1:{base + 2 * number}"
-        self.raft = f"127.0.0.1:{base + 2 * number + 1}"
-        self.join = ",".join(f"127.0.0.1:{base + 2 * other}" for other in range(1, count + 1))
-        self.count = count
-        self.flags = []  # more of them
-        self.process = None
-        self.log = os.path.join(cluster.directory, f"{place}-server-{number}.log")
-
-    def start(self):
-        environment = dict(os.environ)
-        report = os.path.join(self.cluster.directory, "sanitizer")
-        environment["ASAN_OPTIONS"] = f"log_path={report}:abort_on_error=0"
-        environment["UBSAN_OPTIONS"] = f"log_path={report}:print_stacktrace=1"
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
-                [self.cluster.brood, "server", "--id", str(self.number), "--data-dir", self.directory,
-                 "--http", self.http, "--raft", self.raft, "--join", self.join,
-                 "--bootstrap-expect", str(self.count), *self.flags],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
-
-    def lives(self):
-        return self.process is not None and self.process.poll() is None
-
-    def end(self, signal_number=signal.SIGKILL):
-        self.process.send_signal(signal_number)
-        return self.process.wait(20)
-
-    def said(self):
-        with open(self.log, encoding="utf-8", errors="replace") as file:
-            return file.read()
-
-    def ask(self, method, path, body=None):
-        """(status, what was answered); 0 when nothing was."""
-        request = urllib.request.Request(f"http://{self.http}{path}", method=method,
-                                         data=None if body is None else json.dumps(body).encode())
-        request.add_header("Content-Type", "application/json")
-        try:
-            with urllib.request.urlopen(request, timeout=3) as answer:
-                return answer.status, json.loads(answer.read() or b"null")
-        except urllib.error.HTTPError as error:
-            return error.code, None
-        except OSError:
-            return 0, None
-
-    def put(self, name):
-        spec = {"name": name, "command": ["/bin/true"], "placement": {"require": ["planet == mars"]}}
-        return self.ask("PUT", f"/v1/children/{name}", spec)[0] in (200, 201)
+def extra_server(cluster, place, number, join):
+    """A server outside the scenario's own cluster, with files named after `place`. `join`: the numbers of the servers that it contacts."""
+    def address(of):
+        return f"127.0.0.1:{cluster.port + FIRST_PORT + 2 * of}"
+    return Server(cluster, number, address(number), [address(other) for other in join], f"{place}-server-{number}")
 
 
 class FirstServers:
-    """Several servers with the same flags; ended, whatever happens."""
+    """Servers that bootstrap a cluster together. They are killed when the `with` block ends."""
 
     def __init__(self, cluster, place, count=3):
-        self.servers = [Server(cluster, place, number, count) for number in range(1, count + 1)]
+        self.servers = [extra_server(cluster, place, number, range(1, count + 1)) for number in range(1, count + 1)]
         self.slow = cluster.slow
 
     def __enter__(self):
@@ -82,12 +31,11 @@ class FirstServers:
 
     def __exit__(self, *_):
         for server in self.servers:
-            if server.lives():
-                server.end()
+            server.end()
 
 
 def view_of(server):
-    expect(server.lives(), f"server {server.number} has ended: {server.said()[-500:]}")
+    server.expect_alive()
     status, answer = server.ask("GET", "/v1/cluster")
     if status != 200 or not answer["cluster_id"] or not answer["leader"] or not answer["leader"]["id"]:
         return None

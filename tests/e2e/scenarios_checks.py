@@ -158,7 +158,7 @@ def http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(cluster)
         child = cluster.wait_state(name, "running", seconds=30)
         expect_equal((child["pid"], child["ready"], child["incarnation"]), (pid, True, 1), name)
     # A number instead of a label.
-    number = free_port(1)
+    number = free_port()
     cluster.put(daemon(cluster, "beside", "http=1", ports={"http": number}, ready={"type": "tcp", "port": number}))
     expect_equal(cluster.child("beside")["spec"]["ready"]["port"], str(number), "the number as it is shown")
 

@@ -10,8 +10,8 @@ import urllib.error
 import urllib.request
 
 from harness import expect, expect_equal, remark, scenario, wait_until
-from scenarios_bootstrap import FirstServers
-from scenarios_membership import Grown, Joining, Writers, cluster_of, names_at, roles, wait_leader, wait_voters
+from scenarios_bootstrap import FirstServers, extra_server
+from scenarios_membership import Grown, Writers, cluster_of, names_at, roles, wait_leader, wait_voters
 
 
 def raft_file(server, pattern):
@@ -195,7 +195,7 @@ def a_lost_quorum_is_recovered_from_the_longest_log(cluster):
         old.start()
         expect_equal(old.process.wait(30 * cluster.slow), 78, "exit code of a former member")
         for number in (4, 5):
-            joined = Joining(cluster, "grown", number, [survivor])
+            joined = extra_server(cluster, "grown", number, [survivor.number])
             grown.servers.append(joined)
             joined.start()
             wait_until(f"server {number} votes", lambda n=number: roles(survivor).get(n) == "voter",

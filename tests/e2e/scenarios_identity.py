@@ -3,29 +3,10 @@
 import os
 import shutil
 import signal
-import subprocess
 import time
 
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
-
-
-class Stranger:
-    """An agent that `brood dev` knows nothing of."""
-
-    def __init__(self, cluster, name, data, servers=None):
-        self.log = data + ".log"
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
-                [cluster.brood, "agent", "--name", name, "--servers", servers or cluster.url(), "--data-dir", data],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-
-    def says(self, words):
-        with open(self.log, encoding="utf-8", errors="replace") as file:
-            return words in file.read()
-
-    def stop(self):
-        self.process.send_signal(signal.SIGTERM)
-        self.process.wait(30)
+from programs import Agent
 
 
 @scenario(servers=1, agents=1, restart=False, seconds=60)
@@ -37,10 +18,10 @@ def a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
     for name in ("n1", "n9"):
         copy = os.path.join(cluster.directory, "copy-" + name)
         shutil.copytree(os.path.join(cluster.data, "agent-n1"), copy, ignore=shutil.ignore_patterns("*.pid"))
-        copies.append(Stranger(cluster, name, copy))
+        copies.append(Agent(cluster, name, copy, cluster.url()).start())
     try:
-        wait_until("the copy says that it is another agent", lambda: copies[0].says("was copied"), 10 * cluster.slow)
-        wait_until("and is told why it is refused", lambda: copies[0].says("another agent holds the name"), 10 * cluster.slow)
+        wait_until("the copy says that it is another agent", lambda: "was copied" in copies[0].said(), 10 * cluster.slow)
+        wait_until("and is told why it is refused", lambda: "another agent holds the name" in copies[0].said(), 10 * cluster.slow)
         wait_until("under another name it is another node", lambda: len(cluster.nodes()) == 2, 10 * cluster.slow)
         time.sleep(cluster.lease_ms / 1000 + 1)
         expect_equal((cluster.node("n1")["id"], cluster.node("n1")["session"]), (node["id"], node["session"]), "the first node")
@@ -63,7 +44,7 @@ def an_agent_finds_the_cluster_though_the_servers_that_it_was_given_are_gone(clu
         return found.json["session"] if found.status == 200 and found.json["session"] != before else None
 
     def session(before):
-        agent = Stranger(cluster, "s1", data, cluster.url(3))
+        agent = Agent(cluster, "s1", data, cluster.url(3)).start()
         try:
             return wait_until("it is registered", lambda: registered(before), 30 * cluster.slow)
         finally:

@@ -8,31 +8,9 @@ import threading
 import time
 
 from harness import expect, expect_equal, remark, scenario, wait_until
-from scenarios_bootstrap import FirstServers, Server, wait_one_cluster
+from scenarios_bootstrap import FirstServers, extra_server, wait_one_cluster
 
 REMOVED = 78  # the exit code of a server that is no member any more
-
-
-class Joining(Server):
-    """A server that is none of the first: it asks those that run."""
-
-    def __init__(self, cluster, place, number, others):
-        super().__init__(cluster, place, number, 0)
-        self.join = ",".join(server.http for server in others)
-
-    def start(self):
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
-                [self.cluster.brood, "server", "--id", str(self.number), "--data-dir", self.directory,
-                 "--http", self.http, "--raft", self.raft, "--join", self.join],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment())
-
-    def environment(self):
-        environment = dict(os.environ)
-        report = os.path.join(self.cluster.directory, "sanitizer")
-        environment["ASAN_OPTIONS"] = f"log_path={report}:abort_on_error=0"
-        environment["UBSAN_OPTIONS"] = f"log_path={report}:print_stacktrace=1"
-        return environment
 
 
 class Writer(threading.Thread):
@@ -145,7 +123,7 @@ class Grown(FirstServers):
         return self
 
     def join(self, number):
-        server = Joining(self.cluster, self.place, number, [each for each in self.servers if each.lives()])
+        server = extra_server(self.cluster, self.place, number, [each.number for each in self.servers if each.lives()])
         self.servers.append(server)
         server.start()
         return server

@@ -5,9 +5,9 @@ import shutil
 import subprocess
 
 from harness import expect, expect_equal, process_lives, scenario, wait_until
-from scenarios_bootstrap import FirstServers, Server, wait_one_cluster
-from scenarios_identity import Stranger
-from scenarios_membership import Joining, Writer, names_at, wait_voters
+from programs import Agent
+from scenarios_bootstrap import FirstServers, extra_server, wait_one_cluster
+from scenarios_membership import Writer, names_at, wait_voters
 
 LEASE_MS = 20000  # children outlive a loss of a third of this; the era is settled after it
 
@@ -34,8 +34,7 @@ class Lost:
     def __init__(self, cluster):
         self.cluster, self.agents = cluster, []
         self.first = FirstServers(cluster, "first")
-        self.next = Server(cluster, "next", 7, 1)  # of another id, and at another address
-        self.next.join = self.next.http
+        self.next = extra_server(cluster, "next", 7, [7])  # of another id, and at another address
         for server in self.first.servers:
             server.flags = ["--lease-ms", str(int(LEASE_MS * cluster.slow))]
 
@@ -46,15 +45,14 @@ class Lost:
         addresses = ",".join(f"http://{server.http}" for server in [*self.first.servers, self.next])
         for number in range(1, 4):
             data = os.path.join(self.cluster.directory, f"agent-m{number}")
-            self.agents.append(Stranger(self.cluster, f"m{number}", data, addresses))
+            self.agents.append(Agent(self.cluster, f"m{number}", data, addresses).start())
         return self
 
     def __exit__(self, *arguments):
         for agent in self.agents:
             agent.stop()
         self.first.__exit__()
-        if self.next.lives():
-            self.next.end()
+        self.next.end()
 
     def lose(self):
         for server in self.first.servers:
@@ -106,21 +104,20 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
             pid = cluster.starts(f"later-{number}")[-1][2]
             wait_until(f"later-{number}, which it does not know, has ended", lambda gone=pid: not process_lives(gone), 60 * cluster.slow)
 
-        joined = Joining(cluster, "next", 8, [lost.next])
+        joined = extra_server(cluster, "next", 8, [7])
         try:
             joined.start()
             wait_voters(lost.next, {7, 8}, 40)
             wait_until("it has them all", lambda: names_at(joined) == names_at(lost.next), 20 * cluster.slow)
         finally:
-            if joined.lives():
-                joined.end()
+            joined.end()
 
 
 @scenario(servers=1, agents=1, seconds=60)
 def a_restore_overwrites_nothing(cluster):
     file = os.path.join(cluster.directory, "kept")
     expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
-    server = Server(cluster, "next", 1, 1)
+    server = extra_server(cluster, "next", 1, [1])
     os.makedirs(server.directory)
     with open(os.path.join(server.directory, "mine"), "w", encoding="ascii"):
         pass
@@ -143,7 +140,7 @@ def an_interrupted_restore_is_finished_by_recover_at_the_address_that_it_was_giv
     """The state has another address of the server; server.json has the one that it was restored with."""
     file = os.path.join(cluster.directory, "kept")
     expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
-    server = Server(cluster, "next", 1, 1)
+    server = extra_server(cluster, "next", 1, [1])
     expect_equal(restore(cluster, file, server, "--http", "127.0.0.1:1").returncode, 0, "exit code of restore")
     with open(os.path.join(server.directory, "server.json"), "r+", encoding="utf-8") as document:
         text = document.read().replace("127.0.0.1:1\"", f"{server.http}\"")
@@ -160,5 +157,4 @@ def an_interrupted_restore_is_finished_by_recover_at_the_address_that_it_was_giv
         wait_voters(server, {1})
         expect_equal(server.ask("GET", "/v1/cluster")[1]["servers"][0]["http"], server.http, "its address")
     finally:
-        if server.lives():
-            server.end()
+        server.end()

@@ -63,7 +63,7 @@ def systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(clu
 
 @scenario(servers=1, agents=0, seconds=60)
 def systemd_hears_when_a_server_answers_also_while_it_waits_for_others(cluster):
-    port = free_port(10)
+    port = free_port()
     server = Service(cluster, "server", [
         ("id", 1), ("data-dir", os.path.join(cluster.directory, "alone")), ("http", f"127.0.0.1:{port}"), ("raft", f"127.0.0.1:{port + 1}"),
         ("bootstrap-expect", 3), ("join", f"127.0.0.1:{port},127.0.0.1:1,127.0.0.1:2")])

@@ -7,8 +7,8 @@ import random
 import threading
 import time
 
-from cluster import SERVERS
 from harness import Failure
+from servers import SERVERS
 
 NAMES_AT_ONCE, PLACED = 5, 3  # so many names are in use at a time, and so many of them have processes
 NAMES_FOR_S = 8.0  # then others: the search of a name is longer with each operation whose outcome is unknown
@@ -110,7 +110,7 @@ class Client(threading.Thread):
     def exchange(self, server, method, path, body=None, headers=None):
         connection = self.connections.pop(server, None)
         if connection is None:
-            connection = http.client.HTTPConnection("127.0.0.1", self.cluster.servers[server].http_port, timeout=self.patience_s)
+            connection = http.client.HTTPConnection(self.cluster.address(server), timeout=self.patience_s)
             try:
                 connection.connect()
             except OSError:
@@ -287,7 +287,7 @@ class StaleReader(Client):
         window = int(self.history.now() / 1e6 / NAMES_FOR_S)
         name = f"name{window}-{self.order.randrange(NAMES_AT_ONCE)}"
         least = self.latest[0] if self.order.random() < 0.3 else 0
-        run = self.cluster.servers[self.server].runs
+        run = self.cluster.server(self.server).runs
         answer = self.exchange(self.server, "GET", f"/v1/children/{name}?stale" + (f"&min_index={least}&wait_ms=1500" if least else ""))
         if answer.status not in (200, 404):
             return
@@ -297,7 +297,7 @@ class StaleReader(Client):
         self.latest[0] = max(self.latest[0], answer.index)
         if answer.index < least:
             raise Failure(f"server {self.server} showed index {answer.index} when asked for {least} at least")
-        if run == self.cluster.servers[self.server].runs:
+        if run == self.cluster.server(self.server).runs:
             if self.last[0] == run and answer.index < self.last[1]:
                 raise Failure(f"server {self.server} showed index {answer.index} after {self.last[1]}")
             self.last = (run, answer.index)

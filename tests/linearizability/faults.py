@@ -4,7 +4,7 @@ import signal
 import threading
 import time
 
-from cluster import SERVERS
+from servers import SERVERS
 
 
 class Faults(threading.Thread):
@@ -56,12 +56,13 @@ class Faults(threading.Thread):
     def kill_and_start(self, numbers, signal_number=signal.SIGKILL):
         self.note(f"{signal_number.name} to {numbers}")
         for number in numbers:
-            self.cluster.servers[number].end(signal_number)
+            self.cluster.server(number).end(signal_number)
         self.pause(0.1, 1.5)
         for number in numbers:
-            self.cluster.servers[number].start()
+            self.cluster.server(number).start()
         for number in numbers:
-            self.cluster.wait_started(number)
+            time.sleep(0.1)  # long enough for a server that refuses its directory to end
+            self.cluster.server(number).expect_alive()
         self.note(f"{numbers} started again")
 
     def kill_leader(self):
@@ -77,11 +78,11 @@ class Faults(threading.Thread):
         self.kill_and_start(list(SERVERS))
 
     def stop_for_a_while(self, number):
-        server = self.cluster.servers[number]
+        server = self.cluster.server(number)
         self.note(f"SIGSTOP to {number}")
-        server.send(signal.SIGSTOP)
+        server.freeze()
         self.pause(0.3, 3.0)
-        server.send(signal.SIGCONT)
+        server.thaw()
         self.note(f"SIGCONT to {number}")
 
     def stop_leader(self):
@@ -93,7 +94,7 @@ class Faults(threading.Thread):
     def hand_over(self):
         leader = self.leader()
         self.note(f"{leader} is asked to hand leadership over")
-        self.cluster.ask(leader, "POST", "/v1/cluster/transfer")
+        self.cluster.server(leader).ask("POST", "/v1/cluster/transfer")
 
     # ------------------------------------------------------------ partitions
 

@@ -9,8 +9,7 @@ noinst_PROGRAMS += tests/linearizability/check_history
 tests_linearizability_check_history_SOURCES = tests/linearizability/check_history.c $(HISTORY_FILES)
 tests_linearizability_check_history_LDADD = $(GLIB_LIBS)
 
-EXTRA_DIST += tests/linearizability/run tests/linearizability/clients.py tests/linearizability/cluster.py \
-	tests/linearizability/faults.py
+EXTRA_DIST += tests/linearizability/run
 
 if HAVE_CHECK
 check_PROGRAMS += tests/linearizability/test_checker

@@ -7,7 +7,7 @@ import signal
 import threading
 import time
 
-from credentials import break_connection, connections
+from connections import break_connection, connections
 from harness import expect, expect_equal, remark, wait_until
 from machines import RAFT_PORT, scenario
 

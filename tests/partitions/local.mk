@@ -9,10 +9,7 @@ tests_partitions_clock_so_SOURCES = tests/partitions/clock.c
 tests_partitions_clock_so_CFLAGS = -std=gnu11 -fPIC $(WARNING_FLAGS)
 tests_partitions_clock_so_LDFLAGS = -shared
 
-partitions_files = tests/partitions/run tests/partitions/machines.py tests/partitions/watch.py tests/partitions/series.py \
-	tests/partitions/credentials.py tests/partitions/faults_credentials.py \
-	tests/partitions/faults_network.py tests/partitions/faults_processes.py
-EXTRA_DIST += $(partitions_files)
+EXTRA_DIST += tests/partitions/run
 
 .PHONY: partitions
 partitions: all

@@ -2,8 +2,6 @@
 switch (a bridge in the namespace of this process). Faults are set on the wires, on the machines and on their processes; nothing
 outside of this process's namespaces is touched. Needs root."""
 
-import ctypes
-import http.client
 import os
 import shutil
 import signal
@@ -11,13 +9,14 @@ import subprocess
 import time
 
 import harness
+from cluster import Cluster
 from credentials import Desk
-from harness import expect, process_lives, wait_until
+from harness import call, expect, process_lives, wait_until
+from programs import UNREACHABLE
 from watch import Census, Testimony
 
 NET = "10.77.0"
 HTTP_PORT, RAFT_PORT = 4700, 4701
-CLONE_NEWNS, CLONE_NEWNET, MS_REC, MS_PRIVATE = 0x00020000, 0x40000000, 0x4000, 0x40000
 KILL_BUDGET, START = 0.5, 0.5  # seconds: K of the lease's arithmetic, and what placing and starting may take
 
 
@@ -50,28 +49,13 @@ def why_not():
     return None
 
 
-def isolate():
-    """From now on this process and what it starts has a network and mounts of its own; both go when the last of them ends."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    if libc.unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
-        raise harness.Failure(f"unshare: {os.strerror(ctypes.get_errno())}")
-    libc.mount(None, b"/", None, MS_REC | MS_PRIVATE, None)
-    os.makedirs("/run/netns", exist_ok=True)
-    call("mount", "-t", "tmpfs", "none", "/run/netns")
-
-
-def call(*command, stdin=None):
-    done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
-    expect(done.returncode == 0, f"{' '.join(command)}: {done.stderr.strip()}")
-
-
 class Wires:
     """The switch, and what goes wrong on it. Machines are known by their names, and so are their ports of the bridge."""
 
     def __init__(self, forwarder, log):
         self.forwarder, self.log = forwarder, log
         self.rules, self.slow = [], {}  # slow: machine → its forwarder
-        for command in ("link set dev lo up", "link add name br0 type bridge", f"addr add {NET}.254/24 dev br0", "link set dev br0 up"):
+        for command in ("link add name br0 type bridge", f"addr add {NET}.254/24 dev br0", "link set dev br0 up"):
             call("ip", *command.split())
 
     def add(self, machine, address):
@@ -92,7 +76,7 @@ class Wires:
         for source, target, chance in self.rules:
             match = (f'iifname "{self._port(source)}" ' if source else "") + (f'oifname "{self._port(target)}" ' if target else "")
             lines.append(match + (f"numgen random mod 100 < {chance} " if chance < 100 else "") + "drop")
-        call("nft", "-f", "-", stdin="\n".join(lines + ["}", "}", ""]))
+        call("nft", "-f", "-", input="\n".join(lines + ["}", "}", ""]))
 
     def sever(self, pairs, chance=100):
         """Drops what goes from the first to the second of each pair (None: any), `chance` of 100 packets."""
@@ -132,36 +116,31 @@ class Wires:
         self._apply()
 
 
-class Machines(harness.Cluster):
+class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine → variables of its programs.
     `sealed`: the servers use TLS, and each has files of its own (`desk`)."""
 
     def __init__(self, tools, directory, servers=3, agents=3, lease_ms=2000, offsets=None, preload=None, small_disk=None,
                  sealed=False):
-        super().__init__(tools, directory, 0, servers, agents, lease_ms)
-        self.clock, forwarder = tools.clock, tools.forwarder
+        super().__init__(tools, directory, 0, servers, agents)
+        self.lease_ms, self.clock = lease_ms, tools.clock
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
         self.expected_overlaps = False
         self.sealed, self.desk = sealed, None
         self.front = 1  # the server that is asked when no other is named
         self.servers = [f"s{number}" for number in range(1, servers + 1)]
         self.agents = [f"n{number}" for number in range(1, agents + 1)]
-        self.forwarder_path, self.wires, self.census, self.processes = forwarder, None, None, {}
+        self.forwarder_path, self.wires, self.census = tools.forwarder, None, None
         self.cgroup = os.path.join(cgroup_root(), os.path.basename(directory))
         self.testimony_reader = Testimony(self.testimony, self.offsets)
 
     # ------------------------------------------------------------ life
 
     def start(self):
-        isolate()
-        os.makedirs(self.data, exist_ok=True)
-        self.secret = os.path.join(self.directory, "peer-secret")
-        with open(self.secret, "w", encoding="ascii") as file:
-            file.write(os.urandom(24).hex() + "\n")
-        os.chmod(self.secret, 0o600)
-        if self.sealed:
-            self.desk = Desk(os.path.join(self.directory, "credentials"), self.servers)
-            self.desk.fill()
+        expect(harness.isolate() and harness.isolate_mounts(), "namespaces cannot be made")
+        os.makedirs("/run/netns", exist_ok=True)
+        call("mount", "-t", "tmpfs", "none", "/run/netns")
+        self.desk = Desk(os.path.join(self.directory, "credentials"), self.servers)
         self.wires = Wires(self.forwarder_path, os.path.join(self.directory, "forwarder.log"))
         for machine in self.servers + self.agents:
             os.makedirs(os.path.join(self.cgroup, machine))
@@ -170,8 +149,7 @@ class Machines(harness.Cluster):
                 place = os.path.join(self.data, "server-" + machine[1:])
                 os.makedirs(place)
                 call("mount", "-t", "tmpfs", "-o", "size=128m", "none", place)
-            self.boot(machine)
-        self.wait_ready()
+        super().start()
         self.census = Census(self.cgroup, self.agents, self.may_overlap)
 
     def host(self, machine):
@@ -180,19 +158,22 @@ class Machines(harness.Cluster):
     def address(self, server=1):
         return f"{self.host(f's{server}')}:{HTTP_PORT}"
 
-    def _command(self, machine):
-        number, servers = machine[1:], ",".join(self.address(i + 1) for i in range(self.server_count))
-        if machine[0] == "s":
-            return [self.brood, "server", "--id", number, "--data-dir", f"{self.data}/server-{number}",
-                    "--http", f"{self.host(machine)}:{HTTP_PORT}", "--raft", f"{self.host(machine)}:{RAFT_PORT}",
-                    *(self.desk.flags(machine) if self.sealed else ["--peer-secret-file", self.secret]), "--bootstrap-expect", str(self.server_count), "--join", servers,
-                    "--lease-ms", str(self.lease_ms), "--pid-file", f"{self.data}/server-{number}.pid"]
-        return [self.brood, "agent", "--name", machine, "--servers", servers, "--data-dir", f"{self.data}/agent-{machine}",
-                "--http", f"{self.host(machine)}:{HTTP_PORT}", "--agent-pid-file", f"{self.data}/agent-{machine}.pid",
-                "--warden-pid-file", f"{self.data}/warden-{machine}.pid"]
+    def new_server(self, number):
+        server = super().new_server(number)
+        server.wrapper = self._enter(f"s{number}")
+        server.flags = [*self.desk.flags(f"s{number}", tls=self.sealed), "--lease-ms", str(self.lease_ms),
+                        "--pid-file", f"{self.data}/server-{number}.pid"]
+        return server
 
-    def boot(self, machine):
-        """Starts the machine's program, inside of its namespace and its cgroup."""
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        agent.wrapper = self._enter(node)
+        agent.flags = ["--http", f"{self.host(node)}:{HTTP_PORT}", "--agent-pid-file", f"{self.data}/agent-{node}.pid",
+                       "--warden-pid-file", f"{self.data}/warden-{node}.pid"]
+        return agent
+
+    def _enter(self, machine):
+        """The command that runs its arguments in the machine's cgroup and namespaces."""
         enter = ["sh", "-c", 'echo $$ >"$0" && exec "$@"', os.path.join(self.cgroup, machine, "cgroup.procs"),
                  "nsenter", f"--net=/run/netns/{machine}"]
         offset = self.offsets.get(machine)
@@ -200,21 +181,13 @@ class Machines(harness.Cluster):
             enter += ["unshare", "--time", "--boottime", str(offset), "--monotonic", str(offset)]
         if machine in self.preload:
             enter += ["env", f"LD_PRELOAD={self.clock}", *self.preload[machine]]
-        report = os.path.join(self.directory, "sanitizer")
-        environment = dict(os.environ, ASAN_OPTIONS=f"log_path={report}:abort_on_error=0:verify_asan_link_order=0",
-                           UBSAN_OPTIONS=f"log_path={report}:print_stacktrace=1")
-        environment.pop("BROOD_ADDR", None)
-        with open(os.path.join(self.directory, f"{machine}.log"), "ab") as log:
-            self.processes[machine] = subprocess.Popen(enter + self._command(machine), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                                       env=environment, start_new_session=True)
+        return enter
 
-    def wait_ready(self, seconds=30):
-        """All servers serve, and all agents are known to be there."""
-        for server in range(1, self.server_count + 1):
-            wait_until(f"server {server} is ready", lambda s=server: self.get("/readyz", server=s, timeout=1).status == 200,
-                       seconds * self.slow, 0.05)
-        wait_until("all agents are ready", lambda: [node["state"] for node in self.nodes(timeout=1)] == ["ready"] * self.agent_count,
-                   seconds * self.slow, 0.05)
+    def program(self, machine):
+        return self.server(machine[1:]) if machine in self.servers else self.programs[f"agent-{machine}"]
+
+    def boot(self, machine):
+        self.program(machine).start()
 
     def stop(self):
         """Ends it all the ordinary way, and says what was left behind."""
@@ -254,11 +227,7 @@ class Machines(harness.Cluster):
         return [pid for pid in found if process_lives(pid)]
 
     def signal(self, machine, number):
-        for pid in self.members(machine):
-            try:
-                os.kill(pid, number)
-            except ProcessLookupError:
-                pass
+        harness.kill_all(self.members(machine), number)
 
     def power_off(self, *machines):
         """No goodbye: the wire goes dead before the processes do, so that no connection is closed."""
@@ -267,7 +236,7 @@ class Machines(harness.Cluster):
             with open(os.path.join(self.cgroup, machine, "cgroup.kill"), "w", encoding="ascii") as file:
                 file.write("1")
         for machine in machines:
-            self.processes[machine].wait()
+            self.program(machine).process.wait()
 
     def crash(self, unit):
         """kill -9 of one program, as server-1, agent-n1 or warden-n1. Returns the pid that it had."""
@@ -282,17 +251,12 @@ class Machines(harness.Cluster):
                 if answer["leader"]:
                     vote = (answer["term"], int(answer["leader"]["id"]))
                     votes[vote] = votes.get(vote, 0) + 1
-            except (OSError, http.client.HTTPException, ValueError, KeyError):
+            except (*UNREACHABLE, ValueError, KeyError):
                 continue
         for (_, leader), count in votes.items():
             if count * 2 > self.server_count:
                 return leader
         raise harness.Failure(f"no majority names a leader: {votes}")
-
-    def wait_leader(self, *but, seconds=10):
-        """A leader that is none of these."""
-        return wait_until("there is a leader", lambda: (lambda leader: leader if leader not in but else None)(self.leader()),
-                          seconds * self.slow, 0.05)
 
     def request(self, method, path, body=None, server=None, headers=None, timeout=10):
         return super().request(method, path, body, server or self.front, headers, timeout)
@@ -354,7 +318,7 @@ def destroy(cgroup):
 def scenario(short=False, seconds=60, **settings):
     """Marks a function as a scenario; its name is the sentence that it shows. short: it belongs to ./runtests. The rest: Machines'."""
     def mark(function):
-        function = harness.scenario(alone=short, seconds=seconds)(function)
-        harness.SCENARIOS[function.__name__]["machines"] = settings
+        function = harness.scenario(seconds, **settings)(function)
+        harness.SCENARIOS[function.__name__]["short"] = short
         return function
     return mark

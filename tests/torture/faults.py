@@ -44,7 +44,7 @@ class Faults:
     def victims(self):
         """One, two or all; the leader more often than by chance."""
         chosen = self.dice.sample(self.servers.all, self.dice.choice((1, 1, 1, 2, 2, 3)))
-        leader = self.servers.leader() if self.dice.random() < 0.5 else None
+        leader = self.servers.leading() if self.dice.random() < 0.5 else None
         if leader is not None and leader not in chosen:
             chosen[0] = leader
         return chosen
@@ -135,7 +135,7 @@ class Disk(Faults):
             self.sleep(0.05)
             for server in full:
                 try:
-                    noticed = not server.lives() or b"[-] disk" in server.ask("/readyz", 1)[2]
+                    noticed = not server.lives() or b"[-] disk" in server.get("/readyz", 1).body
                 except (OSError, http.client.HTTPException):
                     noticed = True
                 if noticed:
@@ -221,7 +221,7 @@ class Eio(Faults):
         server.disk_may_fail = True
 
     def round(self):
-        leader = self.servers.leader() if self.dice.random() < 0.4 else None
+        leader = self.servers.leading() if self.dice.random() < 0.4 else None
         victim = leader or self.dice.choice(self.servers.all)
         steering = self.steering[victim.number]
         kind = self.dice.choice((REFUSED, REPORTED, FULL, SHORT))
@@ -231,7 +231,7 @@ class Eio(Faults):
         before = steering.hits()
         steering.set(kind, targets, self.dice.choice((0, 1, 5, 50, 300)), times)
         if targets == METADATA or self.dice.random() < 0.25:  # an election: terms and votes are written
-            leads = self.servers.leader()
+            leads = self.servers.leading()
             if leads is not None:
                 self.kill(leads)
                 self.sleep(self.dice.random() * 0.3)

@@ -27,7 +27,7 @@ def frozen_peer(torture, minutes):
         servers.tend()
         return tally.acknowledged >= warm
     wait_until("the tables of bounded size are full", warmed, 120 * torture.slow, 0.2)
-    leader = wait_until("a leader", servers.leader, 20)
+    leader = wait_until("a leader", servers.leading, 20)
     follower = next(server for server in servers if server is not leader)
     before, samples = leader.rss_kib(), []
     follower.freeze()
@@ -46,7 +46,7 @@ def frozen_peer(torture, minutes):
         print(f"frozen_peer rss_kib at {time.monotonic() - began:.0f} s {samples[-1]} "
               f"({(tally.acknowledged - acknowledged) / (time.monotonic() - began):.0f} writes/s)", flush=True)
     expect(follower.is_frozen(), "somebody has let the follower go on")
-    expect(servers.leader() is leader, "the leader has changed: its memory says nothing")
+    expect(leader.position()[2] == 1, "the leader has changed: its memory says nothing")
     expect(tally.acknowledged > acknowledged, "nothing was written meanwhile")
     expect(max(samples) - before <= GROWTH_MAX_KIB,
            f"the leader has grown by {max(samples) - before} KiB, more than the {GROWTH_MAX_KIB} KiB of its log: {samples}")

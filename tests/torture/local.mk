@@ -4,8 +4,7 @@ tests_torture_failing_disk_so_SOURCES = tests/torture/failing_disk.c
 # Preloaded into a program that has its sanitizers already.
 tests_torture_failing_disk_so_CFLAGS = -std=gnu11 $(WARNING_FLAGS) -fPIC
 tests_torture_failing_disk_so_LDFLAGS = -shared
-EXTRA_DIST += tests/torture/run tests/torture/faults.py tests/torture/frozen_peer.py tests/torture/servers.py \
-	tests/torture/writers.py
+EXTRA_DIST += tests/torture/run
 
 .PHONY: torture
 torture: all

@@ -1,2 +1,2 @@
 # The dashboard in Chromium: run by hand or by runtests, since it wants a browser.
-EXTRA_DIST += tests/web/run tests/web/test_dashboard.py tests/web/webdriver.py
+EXTRA_DIST += tests/web/run

@@ -1,0 +1,68 @@
+"""The servers' secret and certificates, made by the commands of docs/certificates.md."""
+
+import os
+import re
+
+from harness import call, expect
+
+PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "certificates.md")
+
+
+def commands(name):
+    """The lines below the mark <!-- test: NAME --> of the page."""
+    with open(PAGE, encoding="utf-8") as file:
+        page = file.read()
+    found = re.search(rf"<!-- test: {name} -->\n\n((?:    .*\n)+)", page)
+    expect(found, f"docs/certificates.md has no lines for {name}")
+    return found.group(1)
+
+
+class Desk:
+    """An operator's directory in which credentials are made, and a directory for each server to which they are copied."""
+
+    def __init__(self, directory, servers):
+        self.directory, self.servers, self.made = directory, servers, 0
+        self.desk = None
+        for server in servers:
+            os.makedirs(self.place(server))
+        self.new()
+        for server in servers:
+            self.certify(server)
+            self.put(server, "ca.pem", self.read("ca.pem"))
+            self.put(server, "peer-secret", self.read("peer-secret"))
+
+    def new(self):
+        """A new authority and a new secret, at a desk of their own."""
+        self.made += 1
+        self.desk = os.path.join(self.directory, f"desk-{self.made}")
+        os.makedirs(self.desk)
+        self.run(commands("authority"))
+        self.run(commands("secret"))
+
+    def run(self, lines):
+        call("sh", "-ec", lines, cwd=self.desk)
+
+    def place(self, server):
+        return os.path.join(self.directory, f"etc-{server}")
+
+    def read(self, name, desk=None):
+        with open(os.path.join(desk or self.desk, name), encoding="ascii") as file:
+            return file.read()
+
+    def put(self, server, name, text):
+        """Replaces the file atomically."""
+        path = os.path.join(self.place(server), name)
+        with open(os.open(path + ".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
+            file.write(text)
+        os.rename(path + ".new", path)
+
+    def certify(self, server):
+        number = str(int(re.sub(r"\D", "", str(server))))
+        self.run(commands("certificate").replace("N=1", f"N={number}"))
+        for kind in ("key", "pem"):
+            self.put(server, f"server.{kind}", self.read(f"server-{number}.{kind}"))
+
+    def flags(self, server, secret=True, tls=True):
+        place = self.place(server)
+        return ((["--peer-secret-file", f"{place}/peer-secret"] if secret else []) +
+                (["--tls-cert", f"{place}/server.pem", "--tls-key", f"{place}/server.key", "--tls-ca", f"{place}/ca.pem"] if tls else []))

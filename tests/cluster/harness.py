@@ -1,0 +1,159 @@
+"""What every test of real processes uses: assertions, waiting with a deadline, ports, namespaces, and the registry of scenarios."""
+
+import collections
+import contextlib
+import ctypes
+import fcntl
+import http.client
+import os
+import signal
+import socket
+import struct
+import subprocess
+import time
+
+
+class Failure(Exception):
+    """A promise that was not kept, in a sentence."""
+
+
+def expect(condition, what):
+    if not condition:
+        raise Failure(what)
+
+
+def expect_equal(found, wanted, what):
+    if found != wanted:
+        raise Failure(f"{what}: expected {wanted!r}, found {found!r}")
+
+
+def wait_until(what, question, seconds=10.0, every=0.02):
+    """Asks until the answer is true, and returns it. OSError and Failure count as not yet."""
+    deadline = time.monotonic() + seconds
+    last = None
+    while True:
+        try:
+            answer = question()
+            if answer:
+                return answer
+            last = answer
+        except (OSError, http.client.HTTPException, Failure) as error:
+            last = error
+        if time.monotonic() > deadline:
+            raise Failure(f"not within {seconds:.1f} s: {what} (last: {last!r})")
+        time.sleep(every)
+
+
+FIRST_PORT, LAST_PORT = 26000, 31000  # below the ephemeral ports, which a client's connection could occupy
+BLOCK = 60  # ports: for a cluster, and for what a test starts beside it
+RESERVATIONS = collections.deque(maxlen=8)  # of the last blocks that this process took
+
+
+def ports_free(base):
+    for port in range(base, base + BLOCK):
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                return False
+    return True
+
+
+def free_port():
+    """The first of a BLOCK of free ports. An abstract socket reserves the block against other tests in this network."""
+    for base in range(FIRST_PORT, LAST_PORT - BLOCK, BLOCK):
+        with socket.socket(socket.AF_UNIX) as reservation, contextlib.suppress(OSError):
+            reservation.bind(f"\0brood-test-ports-{base}")
+            if ports_free(base):
+                RESERVATIONS.append(reservation.dup())
+                return base
+    raise SystemExit("no free ports")
+
+
+def isolate():
+    """Moves this process into a new network namespace, so that no other test can take the port of a server that is down.
+    Returns False where that is not allowed."""
+    CLONE_NEWNET, SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x40000000, 0x8913, 0x8914, 1
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
+        return False
+    with socket.socket() as control:
+        request = bytearray(struct.pack("16sh22x", b"lo", 0))
+        fcntl.ioctl(control, SIOCGIFFLAGS, request)
+        flags = struct.unpack_from("h", request, 16)[0] | IFF_UP
+        fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sh22x", b"lo", flags))
+    return True
+
+
+def isolate_mounts():
+    """Moves this process into a new mount namespace, so that its mounts go when it ends. Returns False where that is not allowed."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    CLONE_NEWNS, MS_REC, MS_PRIVATE = 0x20000, 0x4000, 0x40000
+    return libc.unshare(CLONE_NEWNS) == 0 and libc.mount(b"none", b"/", None, MS_REC | MS_PRIVATE, None) == 0
+
+
+def process_lives(pid):
+    """A zombie does not live."""
+    try:
+        with open(f"/proc/{pid}/stat", encoding="latin-1") as file:
+            return file.read().rpartition(")")[2].split()[0] not in "ZX"
+    except OSError:
+        return False
+
+
+def processes_of(directory):
+    """Every process that belongs to a cluster in `directory`: by its command line, or by the variable that brood gives children."""
+    needle = directory.encode()
+    found = []
+    for entry in os.listdir("/proc"):
+        if not entry.isdigit() or int(entry) == os.getpid():
+            continue
+        try:
+            with open(f"/proc/{entry}/cmdline", "rb") as file:
+                mine = needle in file.read()
+            if not mine:
+                with open(f"/proc/{entry}/environ", "rb") as file:
+                    mine = b"BROOD_DATA_DIR=" + needle in file.read()
+        except OSError:
+            continue
+        if mine and process_lives(int(entry)):
+            found.append(int(entry))
+    return found
+
+
+def kill_all(pids, signal_number=signal.SIGKILL):
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal_number)
+
+
+def call(*command, **options):
+    """Runs a command that must succeed, and returns its output."""
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, **options)
+    expect(done.returncode == 0, f"{' '.join(command)}:\n{done.stdout[-3000:]}")
+    return done.stdout
+
+
+SCENARIOS = {}
+
+
+def scenario(seconds=60, alone=False, **settings):
+    """Marks a function as a scenario; its name is the sentence that it shows. It is called with a cluster made from `settings`.
+    seconds: its time limit. alone: it measures time, so no other scenario runs beside it."""
+    def mark(function):
+        SCENARIOS[function.__name__] = {"function": function, "alone": alone, "seconds": seconds, "cluster": settings}
+        return function
+    return mark
+
+
+def table(rows):
+    """Rows of texts that the runner shows below the scenario's name, in columns."""
+    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]) - 1)]
+    for row in rows:
+        cells = [cell.ljust(width) for cell, width in zip(row, widths)] + [row[-1]]
+        print("TABLE " + "  ".join(cells), flush=True)
+
+
+def remark(text):
+    """A figure or a note that the runner shows beside the scenario's name."""
+    print(f"REMARK {text}", flush=True)

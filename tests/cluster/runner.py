@@ -1,0 +1,150 @@
+"""What the test commands share: their options, and running each scenario in a process of its own with one line for its result."""
+
+import argparse
+import faulthandler
+import glob
+import importlib
+import multiprocessing.connection
+import os
+import shutil
+import sys
+import tempfile
+import time
+import traceback
+
+import harness
+
+
+def parser(description):
+    """With the options that a Cluster takes as `tools`."""
+    made = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    made.add_argument("--build", type=os.path.abspath, default=os.path.join(os.path.dirname(__file__), "..", "..", "build"))
+    made.add_argument("--slow", type=float, default=1.0, help="the factor by which time limits are stretched")
+    made.add_argument("--keep", action="store_true", help="keep logs and data even when nothing failed")
+    return made
+
+
+def built(options, program):
+    """The path of a program in the build directory. Exits with 2 when it is missing."""
+    path = os.path.join(options.build, program)
+    if not os.access(path, os.X_OK):
+        print(f"{path} has not been built", file=sys.stderr)
+        sys.exit(2)
+    return path
+
+
+def load_scenarios(pattern, words=()):
+    """Imports the files that match `pattern`. Returns the scenarios whose name contains one of `words`; all, without words."""
+    for path in sorted(glob.glob(pattern)):
+        importlib.import_module(os.path.basename(path)[:-3])
+    return [name for name in harness.SCENARIOS if not words or any(word.replace(" ", "_") in name for word in words)]
+
+
+def judge(cluster, function):
+    """Starts the cluster, calls `function` with it, stops and checks it. Returns whether all went well."""
+    failed = False
+    try:
+        cluster.start()
+        function(cluster)
+    except (Exception, KeyboardInterrupt, SystemExit) as error:  # the cluster must be stopped in any case
+        failed = True
+        if isinstance(error, harness.Failure):
+            print(f"FAILED {error}")
+            where = traceback.extract_tb(error.__traceback__)
+            print("".join(f"    {frame.name}:{frame.lineno}: {frame.line}\n" for frame in where[1:4]), end="")
+        else:
+            traceback.print_exc(file=sys.stdout)
+    for check in (cluster.stop, cluster.check_testimonies, cluster.check_sanitizers):
+        try:
+            check()
+        except harness.Failure as error:
+            failed = True
+            print(f"FAILED {error}")
+    return not failed
+
+
+def conclude(held, directory, keep):
+    """Removes the directory of a run that held, or says where it is. Returns the exit code."""
+    if held and not keep:
+        shutil.rmtree(directory, ignore_errors=True)
+    else:
+        print(f"# logs and data are in {directory}", flush=True)
+    return 0 if held else 1
+
+
+class Job:
+    """Calls `run(name, directory)` in a forked process, which may enter namespaces and is killed after `limit` seconds.
+    `run` returns whether the scenario held. With `through` its output is shown at once instead of being collected."""
+
+    def __init__(self, run, name, limit, through=False):
+        self.name, self.directory = name, tempfile.mkdtemp(prefix="brood-test-")
+        self.output = tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace")
+        self.began = time.monotonic()
+        self.deadline = self.began + limit
+
+        def child():
+            for descriptor in () if through else (1, 2):
+                os.dup2(self.output.fileno(), descriptor)
+            faulthandler.dump_traceback_later(limit - 5)  # shows where it hangs
+            sys.exit(0 if run(name, self.directory) else 1)
+        self.process = multiprocessing.get_context("fork").Process(target=child)
+        self.process.start()
+
+    def left(self):
+        return max(0, self.deadline - time.monotonic())
+
+    def finish(self, keep, clean_up):
+        """Waits for it, prints its result, and calls `clean_up(directory)`. Returns whether it held."""
+        self.process.join(self.left())
+        took, late = time.monotonic() - self.began, self.process.is_alive()
+        self.process.kill()
+        self.process.join()
+        harness.kill_all(harness.processes_of(self.directory))
+        clean_up(self.directory)
+        held = self.process.exitcode == 0
+        with self.output:
+            self.output.seek(0)
+            show(self.name, held, took, self.output.read() + (f"FAILED it did not end within {took:.0f} s" if late else ""), self.directory)
+        conclude(held, self.directory, keep)
+        return held
+
+
+def show(name, held, took, output, directory):
+    lines = output.splitlines()
+    # The first reason for a failure goes into the scenario's own line, which is all that a summary keeps.
+    remarks = [line[7:] for line in lines if line.startswith("REMARK " if held else "FAILED ")][:None if held else 1]
+    print(f"{'ok    ' if held else 'FAILED'} {took:6.1f} s  {name.replace('_', ' ')}"
+          + (f"  [{'; '.join(remarks)}]" if remarks else ""), flush=True)
+    for line in lines:
+        if line.startswith("TABLE "):
+            print(f"       {line[6:]}", flush=True)
+    if not held:
+        for line in lines:
+            if not line.startswith(("REMARK ", "TABLE ")):
+                print(f"       {line}")
+        for log in sorted(glob.glob(os.path.join(directory, "*.log"))):
+            with open(log, encoding="utf-8", errors="replace") as file:
+                tail = file.readlines()[-15:]
+            print(f"       --- the end of {log}")
+            print("".join(f"       {line}" for line in tail), end="", flush=True)
+
+
+def run_all(run, options, together, alone=(), clean_up=lambda directory: None):
+    """Runs a Job for each name in `together`, `options.jobs` at a time and the longest time limit first; then for each in `alone`,
+    one at a time. Returns the exit code."""
+    def limit(name):
+        return harness.SCENARIOS[name]["seconds"] * options.slow + 60
+
+    held, jobs = [], []
+    for names, most in ((together, max(1, options.jobs)), (alone, 1)):
+        waiting = sorted(names, key=limit, reverse=True)
+        while waiting or jobs:
+            while waiting and len(jobs) < most:
+                name = waiting.pop(0)
+                jobs.append(Job(run, name, limit(name)))
+            ended = multiprocessing.connection.wait([job.process.sentinel for job in jobs], min(job.left() for job in jobs))
+            for job in [job for job in jobs if job.process.sentinel in ended or job.left() == 0]:
+                jobs.remove(job)
+                held.append(job.finish(options.keep, clean_up))
+    print(f"{held.count(True)} scenarios held, {held.count(False)} failed")
+    return 0 if all(held) else 1
