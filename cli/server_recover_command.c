@@ -3,7 +3,7 @@
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
-#include "controlplane/consensus/raft_node_alone.h"
+#include "controlplane/consensus/raft_recovery.h"
 #include "server/config.h"
 #include "server/identity_file.h"
 #include <glib.h>

@@ -3,6 +3,7 @@ noinst_LIBRARIES += controlplane/libcontrolplane.a
 controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/copy_folder.c controlplane/copy_folder.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
+	controlplane/guard_switch.h \
 	controlplane/leader_loop.c controlplane/leader_loop.h \
 	controlplane/loop_watch.c controlplane/loop_watch.h \
 	controlplane/membership_loop.c controlplane/membership_loop.h \
@@ -19,15 +20,13 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/consensus/raft_guard_disk.c \
 	controlplane/consensus/raft_guard_internal.h \
 	controlplane/consensus/raft_guard_send.c \
-	controlplane/guard_switch.h \
 	controlplane/consensus/raft_inspect.c controlplane/consensus/raft_inspect.h \
 	controlplane/consensus/raft_node.c controlplane/consensus/raft_node.h \
-	controlplane/consensus/raft_node_alone.c controlplane/consensus/raft_node_alone.h \
 	controlplane/consensus/raft_node_internal.h \
 	controlplane/consensus/raft_node_members.c \
 	controlplane/consensus/raft_node_open.c \
-	controlplane/consensus/raft_node_restore.c controlplane/consensus/raft_node_restore.h \
 	controlplane/consensus/raft_node_snapshot.c \
+	controlplane/consensus/raft_recovery.c controlplane/consensus/raft_recovery.h \
 	controlplane/consensus/raft_segment.c controlplane/consensus/raft_segment.h \
 	controlplane/decide/agent_answers.c controlplane/decide/agent_answers.h \
 	controlplane/decide/bad_nodes.c controlplane/decide/bad_nodes.h \

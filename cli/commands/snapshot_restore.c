@@ -1,7 +1,7 @@
 /* snapshot_restore.c — `brood snapshot restore`: a cluster of one from a saved snapshot. */
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
-#include "controlplane/consensus/raft_node_restore.h"
+#include "controlplane/consensus/raft_recovery.h"
 #include "raft_fsm/snapshot_file.h"
 #include "server/config.h"
 #include "server/first_start.h"

@@ -4,7 +4,7 @@
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
-#include "controlplane/consensus/raft_node_alone.h"
+#include "controlplane/consensus/raft_recovery.h"
 
 #include <raft/uv.h>
 #include <string.h>

@@ -2,8 +2,7 @@
  * changed for it, and what may pass is not taken for damage; a lost quorum. */
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
-#include "controlplane/consensus/raft_node_alone.h"
-#include "controlplane/consensus/raft_node_restore.h"
+#include "controlplane/consensus/raft_recovery.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/integration/scratch.h"
 #include "tests/unit/ports.h"

@@ -1,4 +1,4 @@
-#include "controlplane/consensus/raft_node_alone.h"
+#include "controlplane/consensus/raft_recovery.h"
 #include "base/clock.h"
 
 #include "controlplane/consensus/raft_directory.h"
@@ -8,7 +8,7 @@
 
 #include <sys/random.h>
 
-#define ALONE_ERROR g_quark_from_static_string("brood-recover")
+#define RECOVERY_ERROR g_quark_from_static_string("brood-recover")
 #define ELECTION_MS 300
 #define HEARTBEAT_MS 30
 #define LIMIT_MS 60000 /* for replaying and writing; the disk is the only one to wait for */
@@ -79,7 +79,7 @@ static bool write_members(uv_loop_t *loop, const char *files,
         }
     }
     if (status != 0) {
-        g_set_error(error, ALONE_ERROR, status, "write the only member into the log: %s: %s",
+        g_set_error(error, RECOVERY_ERROR, status, "write the only member into the log: %s: %s",
                     raft_strerror(status), io.errmsg);
     }
     raft_uv_close(&io);
@@ -163,7 +163,7 @@ static bool begin_era(struct recovery *recovery, const struct raft_directory_mar
         uv_run(recovery->loop, UV_RUN_ONCE);
     uv_close((uv_handle_t *)&recovery->limit, NULL);
     if (proposed && !recovery->failed && !recovery->lost) return true;
-    g_set_error_literal(error, ALONE_ERROR, 0,
+    g_set_error_literal(error, RECOVERY_ERROR, 0,
                         "the new era could not be written into the log: repeat it");
     return false;
 }
@@ -203,9 +203,9 @@ static bool read_term(const char *files, uint64_t *term, GError **error)
     bool good = found.damage == NULL && found.last_index > 0;
     *term = found.term;
     if (found.damage != NULL) {
-        g_set_error(error, ALONE_ERROR, 0, "the log is damaged: %s", found.damage);
+        g_set_error(error, RECOVERY_ERROR, 0, "the log is damaged: %s", found.damage);
     } else if (!good) {
-        g_set_error(error, ALONE_ERROR, 0,
+        g_set_error(error, RECOVERY_ERROR, 0,
                     "'%s' has neither a log nor a snapshot: there is nothing to recover", files);
     }
     raft_files_clear(&found);
@@ -219,7 +219,7 @@ bool raft_node_recover(const char *data_dir, const char *raft, const char *http,
     uint64_t term;
     if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
     if (mark.phase != RAFT_DIRECTORY_INITIALISED) {
-        g_set_error(error, ALONE_ERROR, 0, "no server has ever run in '%s'", data_dir);
+        g_set_error(error, RECOVERY_ERROR, 0, "no server has ever run in '%s'", data_dir);
         return false;
     }
     g_autofree char *files = raft_directory_files(data_dir, error);
@@ -236,4 +236,107 @@ bool raft_node_recover(const char *data_dir, const char *raft, const char *http,
     if (!done) return false;
     mark.recovering = false;
     return raft_directory_write_mark(data_dir, &mark, error);
+}
+
+/* ---- restoring from a snapshot file */
+
+#define FIRST_TERM 1
+#define FIRST_INDEX 1
+
+struct writing {
+    struct raft_io io;
+    struct raft_io_snapshot_put request;
+    int status;
+    bool over;
+};
+
+static void on_put(struct raft_io_snapshot_put *request, int status)
+{
+    struct writing *writing = request->data;
+    writing->status = status;
+    writing->over = true;
+}
+
+static void io_closed(struct raft_io *io)
+{
+    (void)io;
+}
+
+/* libraft looks at what is there before it writes: nothing. */
+static int load_nothing(struct raft_io *io)
+{
+    struct raft_snapshot *snapshot = NULL;
+    struct raft_entry *entries = NULL;
+    raft_term term;
+    raft_id vote;
+    raft_index first;
+    size_t count = 0;
+    int status = io->load(io, &term, &vote, &snapshot, &first, &entries, &count);
+    g_assert(status != 0 || (snapshot == NULL && count == 0));
+    return status != 0 ? status : io->set_term(io, FIRST_TERM);
+}
+
+/* As if this server alone had come to that state by the first entry of its log. */
+static int put_snapshot(uv_loop_t *loop, struct writing *writing,
+                        const struct raft_node_restore *restore)
+{
+    struct raft_buffer buffer = {.base = (void *)restore->records, .len = restore->size};
+    struct raft_snapshot snapshot = {.index = FIRST_INDEX,
+                                     .term = FIRST_TERM,
+                                     .configuration_index = FIRST_INDEX,
+                                     .bufs = &buffer,
+                                     .n_bufs = 1};
+    raft_configuration_init(&snapshot.configuration);
+    int status =
+        raft_configuration_add(&snapshot.configuration, restore->id, restore->raft, RAFT_VOTER);
+    writing->request.data = writing;
+    if (status == 0)
+        status = writing->io.snapshot_put(&writing->io, 1, &writing->request, &snapshot, on_put);
+    while (status == 0 && !writing->over)
+        uv_run(loop, UV_RUN_ONCE);
+    raft_configuration_close(&snapshot.configuration);
+    return status != 0 ? status : writing->status;
+}
+
+static bool write_snapshot(uv_loop_t *loop, const char *files,
+                           const struct raft_node_restore *restore, GError **error)
+{
+    struct raft_uv_transport transport = raft_alone_transport();
+    struct writing writing = {.over = false};
+    int status = raft_uv_init(&writing.io, loop, files, &transport);
+    if (status == 0) {
+        raft_uv_set_auto_recovery(&writing.io, false);
+        status = writing.io.init(&writing.io, restore->id, restore->raft);
+        if (status == 0) status = load_nothing(&writing.io);
+        if (status == 0) status = put_snapshot(loop, &writing, restore);
+        writing.io.close(&writing.io, io_closed);
+        uv_run(loop, UV_RUN_DEFAULT);
+    }
+    if (status != 0) {
+        g_set_error(error, RECOVERY_ERROR, status, "write the state to '%s': %s: %s", files,
+                    raft_strerror(status), writing.io.errmsg);
+    }
+    raft_uv_close(&writing.io);
+    return status == 0;
+}
+
+bool raft_node_restore(const char *data_dir, const struct raft_node_restore *restore,
+                       GError **error)
+{
+    struct raft_directory_mark mark = {.phase = RAFT_DIRECTORY_INITIALISED,
+                                       .id = restore->id,
+                                       .has_term = true,
+                                       .recovering = true};
+    uv_loop_t loop;
+    g_strlcpy(mark.address, restore->raft, sizeof mark.address);
+    g_autofree char *files = raft_directory_files(data_dir, error);
+    if (files == NULL) return false;
+    uv_loop_init(&loop);
+    bool written = write_snapshot(&loop, files, restore, error);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    uv_loop_close(&loop);
+    /* The mark lets `server recover` finish this: without the state it would begin an empty
+     * cluster. */
+    return written && raft_directory_write_mark(data_dir, &mark, error) &&
+           raft_node_recover(data_dir, NULL, restore->http, error);
 }

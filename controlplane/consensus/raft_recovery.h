@@ -1,7 +1,7 @@
-/* raft_node_alone.h — a transport that reaches nobody, and the last resort when most servers of a
- * cluster are lost for good. */
-#ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_ALONE_H
-#define BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_ALONE_H
+/* raft_recovery.h — the last resorts: a new cluster of one server, from the files of a stopped
+ * server or from a snapshot file. */
+#ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_RECOVERY_H
+#define BROOD_CONTROLPLANE_CONSENSUS_RAFT_RECOVERY_H
 
 #include <glib.h>
 #include <raft/uv.h>
@@ -17,5 +17,17 @@ struct raft_uv_transport raft_alone_transport(void);
  * directory cannot be started before it has been done to its end. The caller holds
  * raft_directory_lock; the former members must never run with their directories again. Blocks. */
 bool raft_node_recover(const char *data_dir, const char *raft, const char *http, GError **error);
+
+struct raft_node_restore {
+    uint64_t id;
+    const char *raft, *http; /* host:port, as others are told */
+    const uint8_t *records;  /* of a snapshot that snapshot_restore takes */
+    size_t size;
+};
+/* The state begins a new era (raft_fsm/era.h). Until it is done to its end the directory cannot be
+ * started. The caller holds raft_directory_lock, and has seen that nothing else is there. Blocks.
+ */
+bool raft_node_restore(const char *data_dir, const struct raft_node_restore *restore,
+                       GError **error);
 
 #endif
