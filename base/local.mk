@@ -8,5 +8,6 @@ base_libbase_a_SOURCES = \
 	base/fail_errno.c base/fail_errno.h \
 	base/hash.h \
 	base/message.c base/message.h \
-	base/new_file.c base/new_file.h
+	base/new_file.c base/new_file.h \
+	base/random_token.c base/random_token.h
 BASE_LIBS = base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

@@ -103,7 +103,7 @@ static struct http_server *open_http(struct server *server, struct join *join, G
                                         .self_data = join,
                                         .transfer = transfer,
                                         .transfer_data = server};
-    return http_server_open(&http_options, server_operations(server), error);
+    return http_server_open(&http_options, server_controlplane(server), error);
 }
 
 static void removed(void *server)
@@ -118,7 +118,7 @@ static struct removal_watch *open_removal_watch(struct server *server, struct jo
     g_autofree char *cluster_id = join_cluster_id(join);
     g_autofree char *cluster_name = join_cluster_name(join);
     struct removal_watch_options removal_watch_options = {.id = own_id,
-                                                          .operations = server_operations(server),
+                                                          .plane = server_controlplane(server),
                                                           .addresses = addresses,
                                                           .version = PACKAGE_VERSION,
                                                           .cluster_id = cluster_id,
@@ -190,10 +190,10 @@ static bool start(struct server *server, struct join *join, int *exit_code, GErr
         return false;
     }
     Brood__Server *const *members = join_members(join, &count);
-    g_autofree struct server_member *first = g_new0(struct server_member, count + 1);
+    g_autofree struct raft_node_member *first = g_new0(struct raft_node_member, count + 1);
     g_autofree char *cluster = join_cluster_name(join);
     for (size_t i = 0; i < count; i++) {
-        first[i] = (struct server_member){
+        first[i] = (struct raft_node_member){
             .id = members[i]->id, .raft = members[i]->raft, .http = members[i]->http};
     }
     if (!server_start(server, first, count, cluster, error)) {

@@ -1,75 +1,67 @@
 #include "controlplane/leader_loop.h"
 #include "base/clock.h"
+#include "base/message.h"
+#include "base/random_token.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/era_watch.h"
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/membership_loop.h"
-#include "controlplane/operations_loop.h"
-#include <stdio.h>
-#include <sys/random.h>
-#include <time.h>
+#include "controlplane/server_status.h"
 
-#define LOOK_MS 100 /* how often leases are looked at */
-#define ROUND_MS                                                                                   \
-    20 /* of decisions in one turn of the loop: elections and renewals wait behind them */
+#define LOOK_MS 100 /* between two looks at the leases */
+#define ROUND_MS 20 /* of decisions in one turn: elections and renewals wait behind them */
 #define KILL_BUDGET_MS 500
 
 struct leader_loop {
-    struct operations *operations;
+    struct proposals *proposals;
+    struct shared_state *state;
+    struct status_board *status;
+    struct raft_node *node;
+    struct leases *leases; /* changed under the state's write lock */
     struct reconciler *reconciler;
     struct membership_loop *membership;
     struct name_leases *names;
     struct rebalance *rebalance;
+    struct era_watch era;
+    Brood__PutCluster *new_cluster; /* all but its id */
     uv_timer_t look;
     bool leads;
-    bool refused;       /* the queue takes nothing: no round before the next look */
-    bool rebuild;       /* the work list is to be made anew before the next round */
-    unsigned in_flight; /* proposals of rounds; the next round comes when all are applied */
-    unsigned nodes_in_flight;
-    unsigned names_in_flight, moves_in_flight;
+    uint64_t term;           /* in which it leads */
+    uint64_t event_position; /* of the next event to read */
+    bool refused;            /* the queue takes nothing: no round before the next look */
+    bool rebuild;            /* the work list, before the next round */
+    /* Proposals of each kind; the next decision of a kind waits until all are applied. */
+    unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight;
     uint64_t wall_ms;       /* at the last look */
-    uint64_t held_until_ms; /* moves, as was last told */
-    struct era_watch era;
-    int64_t lease_ms;
-    GPtrArray *servers; /* Brood__ServerRecord * of the first members */
-    bool cluster_in_flight;
+    uint64_t held_until_ms; /* moves, as last published */
 };
 
-/* A proposal of the leader's own. It frees itself. */
+/* ---- the leader's own proposals */
+
 struct proposal {
     struct operation operation;
     struct leader_loop *loop;
-    Brood__Command *command; /* a round's, to look at its children again; NULL for others */
-    unsigned *counter;
+    Brood__Command *command;
+    unsigned *counter; /* may be NULL */
 };
-
-static uint64_t wall_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 static void on_done(struct operation *operation)
 {
-    struct proposal *proposal = operation->operation_data;
+    g_autofree struct proposal *proposal = operation->data;
     struct leader_loop *loop = proposal->loop;
     enum fault_code code = operation->result.fault.code;
     if (proposal->counter != NULL) *proposal->counter -= 1;
     if (code == FAULT_UNAVAILABLE || code == FAULT_NO_LEADER) {
         loop->refused = true;
-        /* As much as an expiry, refreshes were refused meanwhile: all names count anew. */
+        /* If an expiry was refused, so were refreshes: every name gets its whole time again. */
         if (proposal->counter == &loop->names_in_flight) name_leases_clear(loop->names);
     }
-    /* What was refused as decided on old news is looked at once more; what was done is soon off the
-     * list again. */
-    if (proposal->command != NULL && loop->leads)
-        reconciler_look_again(loop->reconciler, proposal->command);
-    if (proposal->command != NULL) brood__command__free_unpacked(proposal->command, NULL);
+    /* The state machine may have refused a decision as stale. */
+    if (loop->leads) reconciler_look_again(loop->reconciler, proposal->command);
+    message_free(proposal->command);
     apply_result_clear(&operation->result);
-    g_free(proposal);
 }
 
 /* Takes the command over. */
@@ -77,12 +69,12 @@ static void propose(struct leader_loop *loop, Brood__Command *command, unsigned 
 {
     struct proposal *proposal = g_new0(struct proposal, 1);
     proposal->operation.done = on_done;
-    proposal->operation.operation_data = proposal;
+    proposal->operation.data = proposal;
     proposal->loop = loop;
     proposal->command = command;
     proposal->counter = counter;
     if (counter != NULL) *counter += 1;
-    operations_propose(loop->operations, &proposal->operation, command);
+    proposals_submit(loop->proposals, &proposal->operation, command);
 }
 
 static void propose_all(struct leader_loop *loop, GPtrArray *commands, unsigned *counter)
@@ -92,50 +84,104 @@ static void propose_all(struct leader_loop *loop, GPtrArray *commands, unsigned 
     g_ptr_array_unref(commands);
 }
 
-/* ------------------------------------------------------- a cluster's first words */
+static void propose_membership(void *loop, Brood__Command *command)
+{
+    propose(loop, command, NULL);
+}
 
 static void name_cluster(struct leader_loop *loop)
 {
-    uint8_t random[16];
-    char id[2 * sizeof random + 1];
-    if (getrandom(random, sizeof random, 0) != sizeof random) {
-        return;
-    } /* tried again at the next look */
-    for (size_t i = 0; i < sizeof random; i++)
-        snprintf(id + 2 * i, 3, "%02x", random[i]);
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
+    char *id = random_token_new(NULL);
+    if (id == NULL) return; /* until the next look */
+    Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
-    Brood__PutCluster *put = command->put_cluster = g_new(Brood__PutCluster, 1);
-    brood__put_cluster__init(put);
-    put->cluster_id = g_strdup(id);
-    put->has_lease_ms = put->has_kill_budget_ms = true;
-    put->lease_ms = loop->lease_ms;
-    put->kill_budget_ms = KILL_BUDGET_MS;
-    put->n_servers = loop->servers->len;
-    put->servers = g_new0(Brood__ServerRecord *, loop->servers->len + 1);
-    for (guint i = 0; i < loop->servers->len; i++) {
-        const Brood__ServerRecord *server = g_ptr_array_index(loop->servers, i);
-        put->servers[i] = g_new(Brood__ServerRecord, 1);
-        brood__server_record__init(put->servers[i]);
-        put->servers[i]->has_id = true;
-        put->servers[i]->id = server->id;
-        put->servers[i]->raft = g_strdup(server->raft);
-        put->servers[i]->http = g_strdup(server->http);
-    }
+    command->put_cluster = message_copy(&loop->new_cluster->base);
+    command->put_cluster->cluster_id = id;
     propose(loop, command, &loop->in_flight);
 }
 
-/* -------------------------------------------------------------------- hooks */
+static void settle_era(struct leader_loop *loop)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_SETTLE_ERA;
+    command->settle_era = message_new(&brood__settle_era__descriptor);
+    command->settle_era->number = loop->era.number;
+    propose(loop, command, &loop->nodes_in_flight);
+}
 
-static bool grant_at_election(const struct node_record *node, void *data)
+/* ---- leases */
+
+static bool is_gone(const struct node_record *node)
+{
+    return node == NULL || node->state == BROOD__NODE_STATE__NODE_LOST ||
+           node->state == BROOD__NODE_STATE__NODE_LEFT;
+}
+
+/* The node may hold a lease that this server does not know of. */
+static bool lacks_lease(const struct leader_loop *loop, const struct node_record *node)
+{
+    bool alive = node->state == BROOD__NODE_STATE__NODE_READY ||
+                 node->state == BROOD__NODE_STATE__NODE_SILENT;
+    return alive && leases_end_ms(loop->leases, node->name, node->session) == 0;
+}
+
+const struct leases *leader_loop_leases(const struct leader_loop *loop)
+{
+    return loop->leases;
+}
+
+int64_t leader_loop_lease_remaining_ms(const struct leader_loop *loop, const char *node,
+                                       uint64_t session)
+{
+    uint64_t end_ms = leases_end_ms(loop->leases, node, session), now_ms = clock_boot_ms();
+    if (end_ms == 0) return -1;
+    return end_ms > now_ms ? (int64_t)(end_ms - now_ms) : 0;
+}
+
+const struct agent_trouble *leader_loop_agent_trouble(const struct leader_loop *loop,
+                                                      const struct node_record *node)
+{
+    return leases_trouble(loop->leases, node->name, node->session);
+}
+
+bool leader_loop_may_have_heard(const struct leader_loop *loop, const struct node_record *node,
+                                int64_t within_ms)
+{
+    return lacks_lease(loop, node) || leases_may_have_heard(loop->leases, node->name, node->session,
+                                                            within_ms, clock_boot_ms());
+}
+
+void leader_loop_renew(struct leader_loop *loop, struct operation *renewal)
+{
+    g_assert(renewal->kind == OPERATION_RENEWAL);
+    const struct state *state = shared_state_peek(loop->state);
+    const struct node_record *node = state_node(state, renewal->node);
+    if (is_gone(node) || node->session != renewal->session) {
+        fault_set(&renewal->result.fault, FAULT_CONFLICT, "",
+                  "this session of the node is over: register again");
+        return;
+    }
+    struct cluster_settings settings = state_settings(state);
+    shared_state_lock(loop->state);
+    leases_configure(loop->leases, settings.lease_ms, settings.kill_budget_ms);
+    bool renewed = leases_renew(loop->leases, node->name, node->session, clock_boot_ms());
+    leases_note_trouble(loop->leases, node->name, node->session, &renewal->trouble);
+    shared_state_unlock(loop->state);
+    if (!renewed) {
+        fault_set(&renewal->result.fault, FAULT_CONFLICT, "",
+                  "the node's lease is over, and its children are being moved: register again");
+        return;
+    }
+    renewal->lease_ms = settings.lease_ms;
+    renewal->kill_budget_ms = settings.kill_budget_ms;
+    renewal->assignments_index = state_node_wanted_index(state, node->name);
+}
+
+static bool grant_if_unknown(const struct node_record *node, void *data)
 {
     struct leader_loop *loop = data;
-    if (node->state == BROOD__NODE_STATE__NODE_READY ||
-        node->state == BROOD__NODE_STATE__NODE_SILENT) {
-        leases_grant(operations_leases(loop->operations), node->name, node->session,
-                     clock_boot_ms());
-    }
+    if (lacks_lease(loop, node))
+        leases_grant(loop->leases, node->name, node->session, clock_boot_ms());
     return true;
 }
 
@@ -143,84 +189,109 @@ static bool grant_at_election(const struct node_record *node, void *data)
  * now. */
 static void hold_off(struct leader_loop *loop)
 {
-    const struct state *state = operations_state(loop->operations);
+    const struct state *state = shared_state_peek(loop->state);
     struct cluster_settings settings = state_settings(state);
-    struct leases *leases = operations_leases(loop->operations);
-    operations_write_lock(loop->operations);
-    leases_clear(leases);
-    leases_configure(leases, settings.lease_ms, settings.kill_budget_ms);
-    state_each_node(state, NULL, grant_at_election, loop);
-    operations_write_unlock(loop->operations);
+    shared_state_lock(loop->state);
+    leases_clear(loop->leases);
+    leases_configure(loop->leases, settings.lease_ms, settings.kill_budget_ms);
+    state_each_node(state, NULL, grant_if_unknown, loop);
+    shared_state_unlock(loop->state);
 }
 
-static void on_led(void *data, bool leads)
+/* ---- leadership */
+
+static void take_lead(struct leader_loop *loop)
 {
-    struct leader_loop *loop = data;
-    loop->leads = leads;
-    g_message(leads ? "this server leads" : "this server leads no more");
+    const struct state *state = shared_state_peek(loop->state);
+    g_message("this server leads");
+    loop->leads = loop->rebuild = true;
+    loop->term = raft_node_term(loop->node);
+    loop->event_position = events_end_position(state_events(state));
     loop->era = (struct era_watch){.number = 0};
-    if (leads) {
-        hold_off(loop);
-        loop->rebuild = true;
-        name_leases_clear(loop->names);
-        rebalance_clear(loop->rebalance);
-        if (state_settings(operations_state(loop->operations)).cluster_id[0] == '\0')
-            name_cluster(loop);
-    } else {
-        loop->held_until_ms = 0;
-        operations_hold(loop->operations, 0);
-        operations_write_lock(loop->operations);
-        leases_clear(operations_leases(loop->operations));
-        operations_write_unlock(loop->operations);
-    }
+    hold_off(loop);
+    name_leases_clear(loop->names);
+    rebalance_clear(loop->rebalance);
+    if (state_settings(state).cluster_id[0] == '\0') name_cluster(loop);
 }
 
-static void on_event(void *data, const struct event *event)
+void leader_loop_step_down(struct leader_loop *loop)
 {
-    struct leader_loop *loop = data;
+    if (!loop->leads) return;
+    g_message("this server leads no more");
+    loop->leads = false;
+    loop->held_until_ms = 0;
+    server_status_set_moves_held(loop->status, 0);
+    shared_state_lock(loop->state);
+    leases_clear(loop->leases);
+    shared_state_unlock(loop->state);
+}
+
+void leader_loop_follow_role(struct leader_loop *loop, struct raft_node *node)
+{
+    loop->node = node;
+    if (!raft_node_is_ready(node)) {
+        leader_loop_step_down(loop);
+        return;
+    }
+    if (loop->leads && raft_node_term(node) != loop->term) {
+        /* It lost and won again within one turn. Another leader may have granted leases in
+         * between, so what was decided in the former term must not be proposed in this one. */
+        leader_loop_step_down(loop);
+        proposals_drop_writes(loop->proposals);
+    }
+    if (!loop->leads) take_lead(loop);
+}
+
+bool leader_loop_leads(const struct leader_loop *loop)
+{
+    return loop->leads;
+}
+
+/* ---- in each turn of the loop */
+
+static void on_event(struct leader_loop *loop, const struct event *event)
+{
     reconciler_observe(loop->reconciler, event);
     if (event->topic != BROOD__EVENT__TOPIC__NODE) return;
     g_message("node %s: %s%s%s", event->name, event->type, event->reason != NULL ? ": " : "",
               event->reason != NULL ? event->reason : "");
-    const struct state *state = operations_state(loop->operations);
+    const struct state *state = shared_state_peek(loop->state);
     const struct node_record *node = state_node(state, event->name);
-    struct leases *leases = operations_leases(loop->operations);
     struct cluster_settings settings = state_settings(state);
-    operations_write_lock(loop->operations);
-    leases_configure(leases, settings.lease_ms, settings.kill_budget_ms);
-    if (node == NULL || node->state == BROOD__NODE_STATE__NODE_LOST ||
-        node->state == BROOD__NODE_STATE__NODE_LEFT) {
-        leases_forget(leases, event->name);
+    shared_state_lock(loop->state);
+    leases_configure(loop->leases, settings.lease_ms, settings.kill_budget_ms);
+    if (is_gone(node)) {
+        leases_forget(loop->leases, event->name);
     } else if (node->session == event->index) {
         /* A registration is a sign of life, and it was answered after it was committed: it counts
          * as a grant. */
-        leases_grant(leases, node->name, node->session, clock_boot_ms());
+        leases_grant(loop->leases, node->name, node->session, clock_boot_ms());
     }
-    operations_write_unlock(loop->operations);
+    shared_state_unlock(loop->state);
 }
 
-static bool grant_if_unknown(const struct node_record *node, void *data)
+static void read_events(struct leader_loop *loop)
 {
-    struct leader_loop *loop = data;
-    if (leases_end_ms(operations_leases(loop->operations), node->name, node->session) != 0)
-        return true;
-    return grant_at_election(node, data);
+    const struct state *state = shared_state_peek(loop->state);
+    const struct events *events = state_events(state);
+    if (loop->event_position < events_first_position(events)) {
+        /* More came at once than the ring holds. Without a look at the whole state, a missed child
+         * would never be started, and a missed node never be called lost. */
+        loop->event_position = events_first_position(events);
+        loop->rebuild = true;
+        shared_state_lock(loop->state);
+        state_each_node(state, NULL, grant_if_unknown, loop);
+        shared_state_unlock(loop->state);
+    }
+    for (uint64_t at = loop->event_position; at < events_end_position(events); at++)
+        on_event(loop, events_at(events, at));
+    loop->event_position = events_end_position(events);
 }
 
-/* A child that nobody looks at is never started; a node whose registration went unheard would never
- * be called lost. */
-static void on_missed(void *data)
+void leader_loop_restored(struct leader_loop *loop)
 {
-    struct leader_loop *loop = data;
+    loop->event_position = 0;
     loop->rebuild = true;
-    operations_write_lock(loop->operations);
-    state_each_node(operations_state(loop->operations), NULL, grant_if_unknown, loop);
-    operations_write_unlock(loop->operations);
-}
-
-static void on_restored(void *data)
-{
-    ((struct leader_loop *)data)->rebuild = true;
 }
 
 static bool is_time_up(void *data)
@@ -230,64 +301,40 @@ static bool is_time_up(void *data)
 
 static void run_round(struct leader_loop *loop)
 {
-    const struct state *state = operations_state(loop->operations);
+    const struct state *state = shared_state_peek(loop->state);
     uint64_t end_ns = uv_hrtime() + ROUND_MS * UINT64_C(1000000);
     GPtrArray *commands = g_ptr_array_new();
     if (loop->rebuild) {
         loop->rebuild = false;
         reconciler_rebuild(loop->reconciler, state);
     }
-    reconciler_step(loop->reconciler, state, wall_ms(), is_time_up, &end_ns, commands);
+    reconciler_step(loop->reconciler, state, clock_wall_ms(), is_time_up, &end_ns, commands);
     propose_all(loop, commands, &loop->in_flight);
-    /* Nothing to wait for, and more to look at: in the next turn of the loop, whether or not
-     * something else happens. */
+    /* Work is left, and no commit will wake the loop. */
     if (loop->in_flight == 0 && reconciler_has_work(loop->reconciler))
-        operations_turn_again(loop->operations);
+        proposals_wake(loop->proposals);
 }
 
-static void on_turn(void *data)
+void leader_loop_turn(struct leader_loop *loop)
 {
-    struct leader_loop *loop = data;
-    if (!loop->leads || loop->refused || loop->in_flight > 0) return;
+    if (!loop->leads) return;
+    read_events(loop);
+    if (loop->refused || loop->in_flight > 0) return;
     if (loop->rebuild || reconciler_has_work(loop->reconciler)) run_round(loop);
 }
 
-/* `command` is freed with its proposal, but its children need no second look. */
-static void propose_membership(void *data, Brood__Command *command)
-{
-    struct leader_loop *loop = data;
-    propose(loop, command, NULL);
-}
+/* ---- every LOOK_MS */
 
-static bool on_admit(void *data, uint64_t id, uint64_t replaces, bool removing, struct fault *fault)
-{
-    struct leader_loop *loop = data;
-    return membership_loop_admit(operations_node(loop->operations), id, replaces, removing, fault);
-}
-
-static void tell_hold(struct leader_loop *loop, uint64_t until_ms)
+static void publish_hold(struct leader_loop *loop, uint64_t until_ms)
 {
     if (until_ms == loop->held_until_ms) return;
     g_message(until_ms != 0 ? "more than half of the nodes are lost: moves are held for a minute"
                             : "moves are not held any more");
     loop->held_until_ms = until_ms;
-    operations_hold(loop->operations, until_ms);
+    server_status_set_moves_held(loop->status, until_ms);
 }
 
-static void settle_era(struct leader_loop *loop)
-{
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
-    command->kind_case = BROOD__COMMAND__KIND_SETTLE_ERA;
-    command->settle_era = g_new(Brood__SettleEra, 1);
-    brood__settle_era__init(command->settle_era);
-    command->settle_era->number = loop->era.number;
-    propose(loop, command, &loop->nodes_in_flight);
-}
-
-/* What is for no child in particular: names whose time has passed, and the next moves of a
- * rebalance. */
-static void look_at_the_rest(struct leader_loop *loop, const struct state *state)
+static void look_at_names_and_balance(struct leader_loop *loop, const struct state *state)
 {
     if (loop->names_in_flight == 0) {
         GPtrArray *commands = g_ptr_array_new();
@@ -306,32 +353,30 @@ static void on_look(uv_timer_t *timer)
     struct leader_loop *loop = timer->data;
     loop->refused = false;
     if (!loop->leads) return;
-    const struct state *state = operations_state(loop->operations);
+    const struct state *state = shared_state_peek(loop->state);
     if (state_settings(state).cluster_id[0] == '\0') {
         if (loop->in_flight == 0) name_cluster(loop);
         return;
     }
-    membership_loop_look(loop->membership, operations_node(loop->operations));
-    operations_write_lock(loop->operations);
-    leases_tick(operations_leases(loop->operations), clock_boot_ms());
-    operations_write_unlock(loop->operations);
+    membership_loop_look(loop->membership, loop->node);
+    shared_state_lock(loop->state);
+    leases_tick(loop->leases, clock_boot_ms());
+    shared_state_unlock(loop->state);
     bool settled = era_watch_look(&loop->era, state, clock_boot_ms());
     if (loop->nodes_in_flight == 0) {
         if (settled) settle_era(loop);
         GPtrArray *commands = g_ptr_array_new();
-        operations_write_lock(loop->operations);
-        reconciler_watch_nodes(loop->reconciler, state, operations_leases(loop->operations),
-                               clock_boot_ms(), commands);
-        operations_write_unlock(loop->operations);
-        bad_nodes_judge(state, operations_leases(loop->operations), wall_ms(), commands);
-        tell_hold(loop, reconciler_held_until_ms(loop->reconciler));
+        shared_state_lock(loop->state);
+        reconciler_watch_nodes(loop->reconciler, state, loop->leases, clock_boot_ms(), commands);
+        shared_state_unlock(loop->state);
+        bad_nodes_judge(state, loop->leases, clock_wall_ms(), commands);
+        publish_hold(loop, reconciler_held_until_ms(loop->reconciler));
         propose_all(loop, commands, &loop->nodes_in_flight);
     }
-    look_at_the_rest(loop, state);
-    uint64_t now_ms = wall_ms();
-    if (now_ms + 1000 < loop->wall_ms) {
-        loop->rebuild = true;
-    } /* the clock was set back: what waits for a time is decided anew */
+    look_at_names_and_balance(loop, state);
+    uint64_t now_ms = clock_wall_ms();
+    /* When the clock was set back, what waits for a time is decided again. */
+    if (now_ms + 1000 < loop->wall_ms) loop->rebuild = true;
     loop->wall_ms = now_ms;
     if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);
     if (loop->in_flight == 0) {
@@ -341,63 +386,58 @@ static void on_look(uv_timer_t *timer)
     }
 }
 
-/* ------------------------------------------------------ opening and closing */
+/* ---- opening and closing */
 
-static void server_free(void *data)
-{
-    brood__server_record__free_unpacked(data, NULL);
-}
-
-struct leader_loop *leader_loop_open(uv_loop_t *uv, struct operations *operations,
-                                     const struct leader_loop_options *options)
+struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
+                                     struct shared_state *state, struct status_board *status)
 {
     struct leader_loop *loop = g_new0(struct leader_loop, 1);
-    struct operations_hooks hooks = {.data = loop,
-                                     .led = on_led,
-                                     .event = on_event,
-                                     .missed = on_missed,
-                                     .restored = on_restored,
-                                     .turn = on_turn,
-                                     .admit = on_admit};
-    loop->operations = operations;
+    loop->proposals = proposals;
+    loop->state = state;
+    loop->status = status;
+    loop->leases = leases_new();
     loop->reconciler = reconciler_new();
     loop->membership = membership_loop_new(propose_membership, loop);
     loop->names = name_leases_new();
     loop->rebalance = rebalance_new();
-    loop->lease_ms = options->lease_ms;
-    loop->servers = g_ptr_array_new_with_free_func(server_free);
-    for (size_t i = 0; i < options->member_count; i++) {
-        Brood__ServerRecord *server = g_new(Brood__ServerRecord, 1);
-        brood__server_record__init(server);
-        server->has_id = true;
-        server->id = options->members[i].id;
-        server->raft = g_strdup(options->members[i].raft);
-        server->http = g_strdup(options->members_http[i]);
-        g_ptr_array_add(loop->servers, server);
-    }
     uv_timer_init(uv, &loop->look);
     loop->look.data = loop;
-    uv_timer_start(&loop->look, on_look, LOOK_MS / 5, LOOK_MS);
-    operations_set_hooks(operations, &hooks);
     return loop;
+}
+
+void leader_loop_start(struct leader_loop *loop, int64_t lease_ms,
+                       const struct raft_node_member *members, size_t count)
+{
+    g_assert(loop->new_cluster == NULL);
+    Brood__PutCluster *put = loop->new_cluster = message_new(&brood__put_cluster__descriptor);
+    put->has_lease_ms = put->has_kill_budget_ms = true;
+    put->lease_ms = lease_ms;
+    put->kill_budget_ms = KILL_BUDGET_MS;
+    put->n_servers = count;
+    put->servers = g_new(Brood__ServerRecord *, count);
+    for (size_t i = 0; i < count; i++) {
+        put->servers[i] = message_new(&brood__server_record__descriptor);
+        put->servers[i]->has_id = true;
+        put->servers[i]->id = members[i].id;
+        put->servers[i]->raft = g_strdup(members[i].raft);
+        put->servers[i]->http = g_strdup(members[i].http);
+    }
+    uv_timer_start(&loop->look, on_look, LOOK_MS / 5, LOOK_MS);
 }
 
 void leader_loop_close(struct leader_loop *loop)
 {
-    const struct operations_hooks none = {0};
-    if (loop == NULL) return;
     loop->leads = false;
-    operations_set_hooks(loop->operations, &none);
     uv_close((uv_handle_t *)&loop->look, NULL);
 }
 
 void leader_loop_free(struct leader_loop *loop)
 {
-    if (loop == NULL) return;
+    leases_free(loop->leases);
     reconciler_free(loop->reconciler);
     membership_loop_free(loop->membership);
     name_leases_free(loop->names);
     rebalance_free(loop->rebalance);
-    g_ptr_array_unref(loop->servers);
+    message_free(loop->new_cluster);
     g_free(loop);
 }

@@ -1,25 +1,46 @@
-/* leader_loop.h — while this server leads: run the pure parts, propose what they say. Loop thread
- * only. */
+/* leader_loop.h — while this server leads: grants leases, runs the decisions of decide/, and
+ * proposes what they say. */
 #ifndef BROOD_CONTROLPLANE_LEADER_LOOP_H
 #define BROOD_CONTROLPLANE_LEADER_LOOP_H
 
 #include "controlplane/consensus/raft_node.h"
-#include "controlplane/operations.h"
-#include <uv.h>
-
-/* What the first leader of a cluster writes into the state. */
-struct leader_loop_options {
-    int64_t lease_ms;
-    const struct raft_node_member *members; /* with `http` beside them */
-    const char *const *members_http;
-    size_t member_count;
-};
+#include "controlplane/proposals.h"
+#include "controlplane/shared_state.h"
 
 struct leader_loop;
-/* Options are copied. */
-struct leader_loop *leader_loop_open(uv_loop_t *loop, struct operations *operations,
-                                     const struct leader_loop_options *options);
-/* Closes its handles on the loop; leader_loop_free once the loop has run dry. */
+
+/* ---- any thread, between shared_state_read and shared_state_done */
+
+/* Empty unless this server leads. */
+const struct leases *leader_loop_leases(const struct leader_loop *loop);
+/* How long a node's lease still runs, as the leader counts it; -1: it is not known here. */
+int64_t leader_loop_lease_remaining_ms(const struct leader_loop *loop, const char *node,
+                                       uint64_t session);
+/* As leases_trouble. */
+const struct agent_trouble *leader_loop_agent_trouble(const struct leader_loop *loop,
+                                                      const struct node_record *node);
+/* As leases_may_have_heard. Also true of a live node that has no lease yet, after an election. */
+bool leader_loop_may_have_heard(const struct leader_loop *loop, const struct node_record *node,
+                                int64_t within_ms);
+
+/* ---- loop thread only */
+
+struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
+                                     struct shared_state *state, struct status_board *status);
+/* The first leader of a cluster writes the lease and the members into the state. Copies them. */
+void leader_loop_start(struct leader_loop *loop, int64_t lease_ms,
+                       const struct raft_node_member *members, size_t count);
+/* Begins or ends to lead, after the node's role or term has changed. */
+void leader_loop_follow_role(struct leader_loop *loop, struct raft_node *node);
+void leader_loop_step_down(struct leader_loop *loop);
+bool leader_loop_leads(const struct leader_loop *loop);
+/* Reads the state's new events and decides. Once in each turn of the loop. */
+void leader_loop_turn(struct leader_loop *loop);
+/* A snapshot has replaced the state. */
+void leader_loop_restored(struct leader_loop *loop);
+/* Grants or refuses a renewal that has passed its barrier: fills in its answer or its fault. */
+void leader_loop_renew(struct leader_loop *loop, struct operation *renewal);
+/* leader_loop_free follows once the loop has closed the timer. */
 void leader_loop_close(struct leader_loop *loop);
 void leader_loop_free(struct leader_loop *loop);
 

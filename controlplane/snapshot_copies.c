@@ -1,7 +1,7 @@
 #include "controlplane/snapshot_copies.h"
 #include "base/clock.h"
+#include "controlplane/controlplane.h"
 #include "controlplane/copy_folder.h"
-#include "controlplane/operations_loop.h"
 
 #define LOOK_MS 500
 #define RETRY_MS 60000 /* after one could not be stored */
@@ -21,7 +21,7 @@ struct job {
 };
 
 struct snapshot_copies {
-    struct operations *operations;
+    struct controlplane *plane;
     uint64_t server_id;
     struct snapshot_copies_options options;
     uv_timer_t timer;
@@ -96,7 +96,7 @@ static void tell(struct snapshot_copies *copies, const char *trouble)
         g_message("copies of the state are kept again in '%s'", copies->options.folder);
     g_strlcpy(told->trouble, trouble, sizeof told->trouble);
     told->newest_ms = copies->looked ? copies->newest_ms : 0;
-    operations_set_copies(copies->operations, told);
+    server_status_set_copies(copies->plane->status, told);
 }
 
 static void job_finish(struct snapshot_copies *copies)
@@ -137,7 +137,7 @@ static struct snapshot_file *take(const struct snapshot_copies *copies)
 {
     struct snapshot_origin origin = {
         .version = copies->options.version, .server_id = copies->server_id, .at_ms = now_ms()};
-    return snapshot_file_new(snapshot_take(operations_state(copies->operations)), &origin);
+    return snapshot_file_new(snapshot_take(shared_state_peek(copies->plane->state)), &origin);
 }
 
 static void on_look(uv_timer_t *timer)
@@ -145,7 +145,7 @@ static void on_look(uv_timer_t *timer)
     struct snapshot_copies *copies = timer->data;
     struct server_status status;
     if (copies->job != NULL && g_atomic_int_get(&copies->job->over)) job_finish(copies);
-    operations_status(copies->operations, &status);
+    server_status_get(copies->plane->status, &status);
     if (!status.leads) { /* another server may add copies to this folder */
         copies->looked = false;
         copies->failed_ms = 0;
@@ -166,13 +166,13 @@ static void on_look(uv_timer_t *timer)
     }
 }
 
-struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct operations *operations,
+struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplane *plane,
                                              uint64_t server_id,
                                              const struct snapshot_copies_options *options)
 {
     if (options->folder == NULL) return NULL;
     struct snapshot_copies *copies = g_new0(struct snapshot_copies, 1);
-    copies->operations = operations;
+    copies->plane = plane;
     copies->server_id = server_id;
     copies->options = *options;
     uv_timer_init(loop, &copies->timer);

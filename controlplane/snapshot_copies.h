@@ -8,7 +8,7 @@
 #ifndef BROOD_CONTROLPLANE_SNAPSHOT_COPIES_H
 #define BROOD_CONTROLPLANE_SNAPSHOT_COPIES_H
 
-#include "controlplane/operations.h"
+#include "controlplane/controlplane.h"
 #include <uv.h>
 
 struct snapshot_copies_options {
@@ -21,7 +21,7 @@ struct snapshot_copies_options {
 
 struct snapshot_copies;
 /* NULL without a folder. */
-struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct operations *operations,
+struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplane *plane,
                                              uint64_t server_id,
                                              const struct snapshot_copies_options *options);
 /* Gone from the loop once that has run dry; then snapshot_copies_free. NULL is taken. */

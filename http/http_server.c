@@ -110,8 +110,8 @@ static void state_changed(void *data)
         http_thread_notify(&server->threads[i]);
 }
 
-struct http_server *http_server_open(const struct http_options *options,
-                                     struct operations *operations, GError **error)
+struct http_server *http_server_open(const struct http_options *options, struct controlplane *plane,
+                                     GError **error)
 {
     unsigned count = options->threads == 0 ? 1 : options->threads;
     struct http_server *server = NULL;
@@ -129,7 +129,7 @@ struct http_server *http_server_open(const struct http_options *options,
     server->options.advertise =
         g_strdup(options->advertise != NULL ? options->advertise : options->listen);
     server->options.version = g_strdup(options->version != NULL ? options->version : "");
-    server->operations = operations;
+    server->plane = plane;
     server->opened_ms = clock_wall_ms();
     server->port = port;
     server->threads = g_new0(struct http_thread, count);
@@ -143,7 +143,7 @@ struct http_server *http_server_open(const struct http_options *options,
             return NULL;
         }
     }
-    operations_subscribe(operations, state_changed, server);
+    shared_state_subscribe(plane->state, state_changed, server);
     return server;
 }
 

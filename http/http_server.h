@@ -6,7 +6,7 @@
 #ifndef BROOD_HTTP_HTTP_SERVER_H
 #define BROOD_HTTP_HTTP_SERVER_H
 
-#include "controlplane/operations.h"
+#include "controlplane/controlplane.h"
 #include <glib.h>
 #include <stdint.h>
 
@@ -29,10 +29,10 @@ struct http_options {
 };
 
 /* Binds and starts the threads, and has the process ignore SIGPIPE; strings are copied. Subscribes
- * to `operations`, which must outlive http_server_close. NULL with an error that says which address
+ * to `plane`, which must outlive http_server_close. NULL with an error that says which address
  * could not be had, and why. */
-struct http_server *http_server_open(const struct http_options *options,
-                                     struct operations *operations, GError **error);
+struct http_server *http_server_open(const struct http_options *options, struct controlplane *plane,
+                                     GError **error);
 /* The port that is listened on. */
 unsigned http_server_port(const struct http_server *server);
 /* Ends every request (503 for those that wait) and joins the threads. Operations that are under way

@@ -122,9 +122,9 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
         strcmp(event->type, "group_left") == 0) {
         return groups;
     }
-    found = state_child(operations_read_lock(thread->operations), event->name);
+    found = state_child(shared_state_read(thread->plane->state), event->name);
     if (found != NULL) *child = child_ref(found);
-    operations_read_unlock(thread->operations);
+    shared_state_done(thread->plane->state);
     if (*child == NULL) return groups;
     *names = child_groups(*child);
     groups = (struct waiter_groups){true, (const char *const *)(*names)->pdata, (*names)->len};
@@ -141,7 +141,7 @@ struct news {
 /* Takes the next events from the ring; false when there are none. */
 static bool take_news(struct http_thread *thread, struct news *news)
 {
-    const struct state *state = operations_read_lock(thread->operations);
+    const struct state *state = shared_state_read(thread->plane->state);
     const struct events *ring = state_events(state);
     uint64_t first = events_first_position(ring), end = events_end_position(ring);
 
@@ -153,7 +153,7 @@ static bool take_news(struct http_thread *thread, struct news *news)
     if (news->missed || waiters_count(thread->waiters) == 0) thread->events_position = end;
     while (thread->events_position < end && news->events->len < EVENTS_AT_ONCE)
         g_ptr_array_add(news->events, event_ref(events_at(ring, thread->events_position++)));
-    operations_read_unlock(thread->operations);
+    shared_state_done(thread->plane->state);
     return news->events->len > 0;
 }
 
@@ -262,7 +262,7 @@ const struct server_status *http_thread_status(struct http_thread *thread)
 {
     uint64_t now_ms = uv_now(&thread->loop);
     if (!thread->status_known || thread->status_at_ms != now_ms) {
-        operations_status(thread->operations, &thread->status);
+        server_status_get(thread->plane->status, &thread->status);
         thread->status_known = true;
         thread->status_at_ms = now_ms;
     }
@@ -388,7 +388,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
                       int listen_fd, GError **error)
 {
     thread->server = server;
-    thread->operations = server->operations;
+    thread->plane = server->plane;
     thread->number = number;
     thread->index_number = thread->contact_number = UINT64_MAX;
     g_snprintf(thread->request_prefix, sizeof thread->request_prefix, "%" G_GINT64_MODIFIER "x-%u-",

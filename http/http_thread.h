@@ -4,8 +4,8 @@
 #define BROOD_HTTP_HTTP_THREAD_H
 
 #include "client/client.h"
+#include "controlplane/controlplane.h"
 #include "controlplane/decide/waiters.h"
-#include "controlplane/operations.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"
@@ -23,7 +23,7 @@ struct pending_operation {
 
 struct http_thread {
     struct http_server *server;
-    struct operations *operations;
+    struct controlplane *plane;
     unsigned number;
 
     uv_thread_t thread;
@@ -71,7 +71,7 @@ struct http_thread {
 /* What http_server_open was given, and the threads. */
 struct http_server {
     struct http_options options; /* strings are owned */
-    struct operations *operations;
+    struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
     unsigned port, thread_count;
     struct http_thread *threads;

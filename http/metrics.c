@@ -149,7 +149,7 @@ static void append_state(GString *out, struct request *request)
 static void append_servers(GString *out, struct request *request)
 {
     struct server_peer peers[PEERS_MAX];
-    size_t count = operations_peers(request->thread->operations, peers, PEERS_MAX);
+    size_t count = server_status_peers(request->thread->plane->status, peers, PEERS_MAX);
 
     if (!request->thread->status.leads) return;
     append_head(out, "brood_server_up", "gauge",
@@ -213,7 +213,7 @@ static void append_raft(GString *out, const struct server_status *status)
     append_certificate(out, status);
     append_value(out, "brood_raft_term", "counter", "Raft's term.", status->term);
     append_value(out, "brood_raft_commit_index", "counter", "Raft's commit index.",
-                 status->commit_index);
+                 status->commit_raft_index);
     append_value(out, "brood_log_entries", "gauge", "Entries of Raft's log that are kept.",
                  status->log_entries);
     if (status->snapshot_age_ms != UINT64_MAX) {
@@ -232,8 +232,6 @@ static void append_raft(GString *out, const struct server_status *status)
                    "The same, without the waits for disks, locks and a processor.",
                    status->longest_turn_processor_us);
     append_interventions(out, status);
-    append_value(out, "brood_queue_length", "gauge", "Proposals that wait for the loop.",
-                 status->queue_length);
     if (status->last_contact_ms != UINT64_MAX) {
         append_value(out, "brood_leader_last_contact_milliseconds", "gauge",
                      "Since the leader was last heard.", status->last_contact_ms);
@@ -310,6 +308,8 @@ void metrics_get(struct request *request)
     if (with_children) child_metrics_append(out, request);
     append_servers(out, request);
     append_raft(out, status);
+    append_value(out, "brood_queue_length", "gauge", "Proposals that wait for the loop.",
+                 proposals_waiting(request->thread->plane->proposals));
     append_answers(out, request->thread->server);
     append_durations(out, request->thread->server);
     size = out->len;

@@ -304,14 +304,14 @@ bool request_check_empty(struct request *request)
 
 const struct state *request_read_lock(struct request *request)
 {
-    const struct state *state = operations_read_lock(request->thread->operations);
+    const struct state *state = shared_state_read(request->thread->plane->state);
     request->shown_index = state_revision(state);
     return state;
 }
 
 void request_read_unlock(struct request *request)
 {
-    operations_read_unlock(request->thread->operations);
+    shared_state_done(request->thread->plane->state);
 }
 
 /* ------------------------------------------------------------------ answering */
@@ -392,18 +392,20 @@ static struct operation *start_operation(struct request *request, operation_fini
 
 void request_propose(struct request *request, Brood__Command *command, operation_finished finished)
 {
-    operations_propose(request->thread->operations, start_operation(request, finished), command);
+    proposals_submit(request->thread->plane->proposals, start_operation(request, finished),
+                     command);
 }
 
 void request_barrier(struct request *request, operation_finished finished)
 {
-    operations_barrier(request->thread->operations, start_operation(request, finished));
+    proposals_barrier(request->thread->plane->proposals, start_operation(request, finished));
 }
 
 void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *asked,
                    operation_finished finished)
 {
-    operations_renew(request->thread->operations, start_operation(request, finished), node, asked);
+    proposals_renew(request->thread->plane->proposals, start_operation(request, finished), node,
+                    asked);
 }
 
 /* ------------------------------------------------------------------ ending */

@@ -5,8 +5,8 @@
 #ifndef BROOD_HTTP_REQUEST_H
 #define BROOD_HTTP_REQUEST_H
 
+#include "controlplane/controlplane.h"
 #include "controlplane/decide/waiters.h"
-#include "controlplane/operations.h"
 #include "http/routes.h"
 #include "http/target.h"
 #include "model/fault.h"

@@ -187,7 +187,7 @@ void writing_propose(struct request *request, Brood__Command *command, write_don
     if (request->dry_run) {
         struct apply_result result;
         memset(&result, 0, sizeof result);
-        operations_try(request->thread->operations, command, &result);
+        shared_state_try(request->thread->plane->state, command, &result);
         finish(request, &result, done);
         apply_result_clear(&result);
         return;

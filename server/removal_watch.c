@@ -30,11 +30,11 @@ static void tell_servers(const struct removal_watch *removal_watch)
 {
     if (removal_watch->options.servers == NULL) return;
     GPtrArray *found = g_ptr_array_new();
-    const struct state *state = operations_read_lock(removal_watch->options.operations);
+    const struct state *state = shared_state_read(removal_watch->options.plane->state);
     g_autofree char *cluster_id = g_strdup(state_settings(state).cluster_id);
     for (size_t i = 0; i < state_server_count(state); i++)
         g_ptr_array_add(found, g_strdup(state_server(state, i)->http));
-    operations_read_unlock(removal_watch->options.operations);
+    shared_state_done(removal_watch->options.plane->state);
     g_ptr_array_add(found, NULL);
     g_auto(GStrv) addresses = (char **)g_ptr_array_free(found, FALSE);
     if (addresses[0] != NULL)
@@ -46,9 +46,9 @@ static GPtrArray *look(struct removal_watch *removal_watch)
 {
     GPtrArray *found = g_ptr_array_new_with_free_func(g_free);
     struct server_status status;
-    operations_status(removal_watch->options.operations, &status);
+    server_status_get(removal_watch->options.plane->status, &status);
     bool silent = !status.leads && status.last_contact_ms > SILENCE_MS;
-    const struct state *state = operations_read_lock(removal_watch->options.operations);
+    const struct state *state = shared_state_read(removal_watch->options.plane->state);
     const Brood__ServerRecord *self = state_find_server(state, removal_watch->options.id);
     bool named = state_settings(state).cluster_id[0] != '\0';
     if (named) {
@@ -65,7 +65,7 @@ static GPtrArray *look(struct removal_watch *removal_watch)
         for (size_t i = 0; removal_watch->addresses[i] != NULL; i++)
             g_ptr_array_add(found, g_strdup(removal_watch->addresses[i]));
     }
-    operations_read_unlock(removal_watch->options.operations);
+    shared_state_done(removal_watch->options.plane->state);
     return found;
 }
 
@@ -138,11 +138,11 @@ static void on_release_told(const struct client_answer *answer, void *data)
 
 static bool release_is_known(const struct removal_watch *removal_watch)
 {
-    const struct state *state = operations_read_lock(removal_watch->options.operations);
+    const struct state *state = shared_state_read(removal_watch->options.plane->state);
     const Brood__ServerRecord *self = state_find_server(state, removal_watch->options.id);
     bool known = self == NULL || (self->format == STATE_FORMAT &&
                                   g_strcmp0(self->version, removal_watch->options.version) == 0);
-    operations_read_unlock(removal_watch->options.operations);
+    shared_state_done(removal_watch->options.plane->state);
     return known;
 }
 
@@ -153,7 +153,7 @@ static void tell_release(struct removal_watch *removal_watch)
         removal_watch->release_pause -= 1;
         return;
     }
-    operations_status(removal_watch->options.operations, &status);
+    server_status_get(removal_watch->options.plane->status, &status);
     if (status.leader_http[0] == '\0' || release_is_known(removal_watch)) return;
     g_autofree char *url =
         g_strdup_printf("http://%s/v1/cluster/servers/%" G_GUINT64_FORMAT "/release",

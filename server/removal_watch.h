@@ -5,12 +5,12 @@
 #ifndef BROOD_SERVER_REMOVAL_WATCH_H
 #define BROOD_SERVER_REMOVAL_WATCH_H
 
-#include "controlplane/operations.h"
+#include "controlplane/controlplane.h"
 #include <glib.h>
 
 struct removal_watch_options {
     uint64_t id;
-    struct operations *operations;
+    struct controlplane *plane;
     char *const *addresses;   /* host:port: more servers to ask than those of the state */
     const char *version;      /* of this release */
     const char *cluster_id;   /* as it was last seen; NULL: never */

@@ -2,8 +2,6 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/disk_watch.h"
-#include "controlplane/leader_loop.h"
-#include "controlplane/operations_loop.h"
 #include "controlplane/peers/peer_stream.h"
 #include <signal.h>
 #include <stdio.h>
@@ -26,9 +24,8 @@ struct server {
     struct loop_watch *watch;
     struct disk_watch *disk;
     struct snapshot_copies *copies;
-    struct operations *operations;
+    struct controlplane *plane;
     struct raft_node *node;
-    struct leader_loop *leader_loop;
     uint64_t stopped_ms;
     uint64_t
         scarce_until_ms; /* before which leadership is not handed over for want of room again */
@@ -61,6 +58,13 @@ static void on_removed(uv_async_t *async)
     struct server *server = async->data;
     if (server->stopping) return;
     server->exit_code = SERVER_EXIT_REMOVED;
+    stop(server);
+}
+
+static void on_recovered(void *data)
+{
+    struct server *server = data;
+    server->exit_code = EX_TEMPFAIL;
     stop(server);
 }
 
@@ -114,25 +118,29 @@ struct server *server_open(const struct server_options *options, GError **error)
     if (server->lock < 0) goto fail;
     status = uv_loop_init(&server->loop);
     if (status != 0) {
-        g_set_error(error, server_error_quark(), status, "open the event loop: %s",
+        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "open the event loop: %s",
                     uv_strerror(status));
         goto unlock;
     }
     /* Held up for longer, the loop is about to cost this server its leadership. */
     server->watch = loop_watch_open(&server->loop, options->election_timeout_ms / 3);
-    server->operations = operations_open(&server->loop, options->id, error);
-    if (server->operations == NULL) goto close_watch;
-    operations_watch(server->operations, server->watch);
-    if (!write_pid_file(options->pid_file, error)) goto close_operations;
+    const struct controlplane_options plane = {.server_id = options->id,
+                                               .lease_ms = options->lease_ms,
+                                               .watch = server->watch,
+                                               .recovered = on_recovered,
+                                               .data = server};
+    server->plane = controlplane_open(&server->loop, &plane, error);
+    if (server->plane == NULL) goto close_watch;
+    if (!write_pid_file(options->pid_file, error)) goto close_plane;
     open_signals(server);
     uv_async_init(&server->loop, &server->transfer, on_transfer);
     uv_async_init(&server->loop, &server->removed, on_removed);
     server->transfer.data = server->removed.data = server;
     return server;
-close_operations:
-    operations_close(server->operations);
+close_plane:
+    controlplane_close(server->plane);
     uv_run(&server->loop, UV_RUN_DEFAULT);
-    operations_free(server->operations);
+    controlplane_free(server->plane);
 close_watch:
     loop_watch_close(server->watch);
     uv_run(&server->loop, UV_RUN_DEFAULT);
@@ -147,40 +155,9 @@ fail:
     return NULL;
 }
 
-struct operations *server_operations(struct server *server)
+struct controlplane *server_controlplane(struct server *server)
 {
-    return server->operations;
-}
-
-static void on_recovered(void *data)
-{
-    struct server *server = data;
-    server->exit_code = EX_TEMPFAIL;
-    stop(server);
-}
-
-static struct raft_node *open_node(struct server *server, const struct raft_node_member *members,
-                                   size_t count, const char *cluster, GError **error)
-{
-    const struct server_options *options = server->options;
-    struct raft_node_hooks hooks = {0};
-    struct raft_node_options node_options = {.loop = &server->loop,
-                                             .data_dir = options->data_dir,
-                                             .locked = true,
-                                             .id = options->id,
-                                             .address = options->raft,
-                                             .peers = options->peers,
-                                             .election_timeout_ms = options->election_timeout_ms,
-                                             .heartbeat_ms = options->heartbeat_ms,
-                                             .snapshot_threshold = options->snapshot_threshold,
-                                             .snapshot_trailing = options->snapshot_trailing,
-                                             .watch = server->watch,
-                                             .bootstrap = members,
-                                             .bootstrap_count = count};
-    node_options.peers.cluster = cluster;
-    operations_raft_hooks(server->operations, &hooks);
-    operations_on_recovered(server->operations, on_recovered, server);
-    return raft_node_open(&node_options, &hooks, error);
+    return server->plane;
 }
 
 /* With so little room not even the names of a lost node are moved; another server may have more. If
@@ -202,7 +179,7 @@ static void on_scarcity(struct server *server, const struct disk_state *disk)
 static void on_disk(void *data, const struct disk_state *disk)
 {
     struct server *server = data;
-    operations_set_disk(server->operations, disk);
+    server_status_set_disk(server->plane->status, disk);
     on_scarcity(server, disk);
 }
 
@@ -213,31 +190,33 @@ bool server_is_damage(const GError *error)
 
 void server_explain(struct server *server, const char *why)
 {
-    operations_fail(server->operations, why);
+    server_status_fail(server->plane->status, why);
 }
 
-bool server_start(struct server *server, const struct server_member *members, size_t count,
+bool server_start(struct server *server, const struct raft_node_member *members, size_t count,
                   const char *cluster, GError **error)
 {
-    g_autofree struct raft_node_member *raft_members = g_new0(struct raft_node_member, count + 1);
-    g_autofree const char **http = g_new0(const char *, count + 1);
-    for (size_t i = 0; i < count; i++) {
-        raft_members[i].id = members[i].id;
-        raft_members[i].raft = members[i].raft;
-        http[i] = members[i].http;
-    }
-    struct leader_loop_options options = {.lease_ms = server->options->lease_ms,
-                                          .members = raft_members,
-                                          .members_http = http,
-                                          .member_count = count};
-    server->disk = disk_watch_open(&server->loop, server->options->data_dir,
-                                   server->options->disk_reserve, on_disk, server);
-    server->leader_loop = leader_loop_open(&server->loop, server->operations, &options);
-    server->node = open_node(server, count > 0 ? raft_members : NULL, count, cluster, error);
+    const struct server_options *options = server->options;
+    struct raft_node_options node = {.loop = &server->loop,
+                                     .data_dir = options->data_dir,
+                                     .locked = true,
+                                     .id = options->id,
+                                     .address = options->raft,
+                                     .peers = options->peers,
+                                     .election_timeout_ms = options->election_timeout_ms,
+                                     .heartbeat_ms = options->heartbeat_ms,
+                                     .snapshot_threshold = options->snapshot_threshold,
+                                     .snapshot_trailing = options->snapshot_trailing,
+                                     .watch = server->watch,
+                                     .bootstrap = count > 0 ? members : NULL,
+                                     .bootstrap_count = count};
+    node.peers.cluster = cluster;
+    server->disk =
+        disk_watch_open(&server->loop, options->data_dir, options->disk_reserve, on_disk, server);
+    server->node = controlplane_start(server->plane, &node, error);
     if (server->node == NULL) return false;
-    operations_attach(server->operations, server->node);
-    server->copies = snapshot_copies_open(&server->loop, server->operations, server->options->id,
-                                          &server->options->copies);
+    server->copies =
+        snapshot_copies_open(&server->loop, server->plane, options->id, &options->copies);
     return true;
 }
 
@@ -264,7 +243,7 @@ static void on_quiesce(uv_timer_t *timer)
 {
     struct server *server = timer->data;
     bool waited = uv_now(&server->loop) - server->stopped_ms >= QUIESCE_MS;
-    if (!waited && !operations_is_idle(server->operations)) return;
+    if (!waited && !proposals_is_idle(server->plane->proposals)) return;
     if (!waited && leads_others(server)) {
         if (!server->handing_over) raft_node_transfer(server->node);
         server->handing_over = true;
@@ -284,7 +263,7 @@ static void stop(struct server *server)
     if (server->stopping) return;
     server->stopping = true;
     server->stopped_ms = uv_now(&server->loop);
-    operations_stop(server->operations);
+    proposals_stop(server->plane->proposals);
     uv_timer_start(&server->quiesce, on_quiesce, 0, LOOK_MS);
 }
 
@@ -310,7 +289,7 @@ void server_close(struct server *server)
     if (server == NULL) return;
     server->stopping = true; /* a signal that comes now asks for nothing more */
     mask_signals(SIG_UNBLOCK);
-    operations_stop(server->operations);
+    proposals_stop(server->plane->proposals);
     if (server->node != NULL && !server->node_closed) { /* it was started, but never ran */
         raft_node_close(server->node, on_node_closed, server);
         uv_run(&server->loop, UV_RUN_DEFAULT);
@@ -324,14 +303,12 @@ void server_close(struct server *server)
     uv_close((uv_handle_t *)&server->removed, NULL);
     snapshot_copies_close(server->copies);
     disk_watch_close(server->disk);
-    leader_loop_close(server->leader_loop);
-    operations_close(server->operations);
+    controlplane_close(server->plane);
     loop_watch_close(server->watch);
     uv_run(&server->loop, UV_RUN_DEFAULT); /* until the last handle has gone */
     snapshot_copies_free(server->copies);
     disk_watch_free(server->disk);
-    leader_loop_free(server->leader_loop);
-    operations_free(server->operations);
+    controlplane_free(server->plane);
     raft_node_free(server->node);
     loop_watch_free(server->watch);
     uv_loop_close(&server->loop);

@@ -6,18 +6,12 @@
 #ifndef BROOD_SERVER_SERVER_H
 #define BROOD_SERVER_SERVER_H
 
-#include "controlplane/operations.h"
+#include "controlplane/controlplane.h"
 #include "controlplane/peers/peer_options.h"
 #include "controlplane/snapshot_copies.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
-
-/* One of the first servers of a cluster. */
-struct server_member {
-    uint64_t id;
-    const char *raft, *http; /* host:port */
-};
 
 struct server_options {
     uint64_t id;
@@ -35,16 +29,16 @@ struct server_options {
 struct server;
 /* Options must stay until server_close. */
 struct server *server_open(const struct server_options *options, GError **error);
-struct operations *server_operations(struct server *server);
+struct controlplane *server_controlplane(struct server *server);
 /* Takes part in Raft. `members`: the first servers, sorted by id, the same on each of them; only
  * used when the data directory has not been initialised, and for naming the servers in a new
  * cluster. `cluster`: see peer_options; used at once. */
-bool server_start(struct server *server, const struct server_member *members, size_t count,
+bool server_start(struct server *server, const struct raft_node_member *members, size_t count,
                   const char *cluster, GError **error);
 /* Did server_start fail because the files of the log are damaged? See raft_node_is_damage. */
 bool server_is_damage(const GError *error);
 /* It does not take part in Raft, for this reason: those who ask are told. Before or instead of
- * server_start; any thread. */
+ * server_start. */
 void server_explain(struct server *server, const char *why);
 /* The exit code of a server that is no member any more: it must not be started again as it is
  * (EX_CONFIG). */

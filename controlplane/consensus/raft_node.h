@@ -14,9 +14,10 @@
 
 struct raft_node;
 
+/* One of the first servers of a cluster. */
 struct raft_node_member {
     uint64_t id;
-    const char *raft; /* host:port */
+    const char *raft, *http; /* host:port */
 };
 
 struct raft_node_options {

@@ -31,10 +31,10 @@ static void register_done(struct request *request, struct apply_result *result)
         return;
     }
     if (result->registered != NULL) answer = *result->registered;
-    state = operations_read_lock(request->thread->operations);
+    state = shared_state_read(request->thread->plane->state);
     settings = state_settings(state);
     servers = agent_answers_servers(state);
-    operations_read_unlock(request->thread->operations);
+    shared_state_done(request->thread->plane->state);
     answer.has_index = true;
     answer.index = result->revision;
     answer.has_lease_ms = answer.has_kill_budget_ms = true;
@@ -49,10 +49,10 @@ static void register_done(struct request *request, struct apply_result *result)
 static bool heard_since_boot(struct request *request, int64_t uptime_ms)
 {
     const struct node_record *node =
-        state_node(operations_read_lock(request->thread->operations), request->arguments[0]);
+        state_node(shared_state_read(request->thread->plane->state), request->arguments[0]);
     bool heard =
-        node != NULL && operations_may_have_heard(request->thread->operations, node, uptime_ms);
-    operations_read_unlock(request->thread->operations);
+        node != NULL && leader_loop_may_have_heard(request->thread->plane->leader, node, uptime_ms);
+    shared_state_done(request->thread->plane->state);
     return heard;
 }
 
@@ -108,8 +108,8 @@ static void lease_done(struct request *request, struct operation *operation)
         response_fault(request, &operation->result.fault);
         return;
     }
-    servers = agent_answers_servers(operations_read_lock(request->thread->operations));
-    operations_read_unlock(request->thread->operations);
+    servers = agent_answers_servers(shared_state_read(request->thread->plane->state));
+    shared_state_done(request->thread->plane->state);
     answer.has_lease_ms = answer.has_kill_budget_ms = answer.has_assignments_index = true;
     answer.lease_ms = operation->lease_ms;
     answer.kill_budget_ms = operation->kill_budget_ms;

@@ -32,10 +32,10 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
     char text[200];
     if (status->failed) raise_alarm(alarms, "server_failed", "%s", status->failure);
     if (status->disk.level != DISK_ENOUGH) {
-        operations_describe_disk(&status->disk, text, sizeof text);
+        server_status_describe_disk(&status->disk, text, sizeof text);
         raise_alarm(alarms, "disk_low", "%s", text);
     }
-    if (operations_describe_certificate(status, time(NULL), text, sizeof text))
+    if (server_status_describe_certificate(status, time(NULL), text, sizeof text))
         raise_alarm(alarms, "certificate_expires", "%s", text);
     if (status->credentials_fault[0] != '\0') {
         raise_alarm(alarms, "credentials_refused",
@@ -57,7 +57,7 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
 static void of_other_servers(const struct alarms *alarms)
 {
     struct server_peer peers[PEERS_MAX];
-    size_t count = operations_peers(alarms->thread->operations, peers, PEERS_MAX);
+    size_t count = server_status_peers(alarms->thread->plane->status, peers, PEERS_MAX);
 
     for (size_t i = 0; i < count; i++) {
         if (peers[i].reachable) continue;
@@ -91,7 +91,7 @@ static bool of_waiting_agent(const struct node_record *node, void *data)
 {
     const struct alarms *alarms = data;
     const struct agent_trouble *trouble =
-        operations_agent_trouble(alarms->thread->operations, node);
+        leader_loop_agent_trouble(alarms->thread->plane->leader, node);
     if (trouble == NULL || node->aside_reason != NULL || trouble->waited_ms < WAITED_MIN_MS)
         return true;
     g_autofree char *what = agent_trouble_describe(trouble);

@@ -36,7 +36,7 @@ static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread
                              const struct state *state)
 {
     struct server_peer peers[PEERS_MAX];
-    size_t count = operations_peers(thread->operations, peers, PEERS_MAX);
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
 
     cluster->n_servers = state_server_count(state);
     cluster->servers = g_new(Brood__ClusterServer *, cluster->n_servers);
@@ -122,7 +122,7 @@ static void server_answer(struct request *request, unsigned status, uint64_t id)
     const struct state *state = request_read_lock(request);
     const Brood__ServerRecord *server = state_find_server(state, id);
     struct server_peer peers[PEERS_MAX];
-    size_t count = operations_peers(request->thread->operations, peers, PEERS_MAX);
+    size_t count = server_status_peers(request->thread->plane->status, peers, PEERS_MAX);
     const struct server_peer *peer = find_peer(peers, count, id);
     g_autofree char *raft = server == NULL ? NULL : g_strdup(server->raft);
     g_autofree char *http = server == NULL ? NULL : g_strdup(server->http);
@@ -272,7 +272,7 @@ void cluster_remove_server(struct request *request)
 static bool has_heir(struct http_thread *thread)
 {
     struct server_peer peers[PEERS_MAX];
-    size_t count = operations_peers(thread->operations, peers, PEERS_MAX);
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
     uint64_t own_id = http_thread_status(thread)->id;
 
     for (size_t i = 0; i < count; i++)

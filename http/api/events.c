@@ -36,7 +36,7 @@ static bool take_events(struct request *request, struct stream *stream, GPtrArra
 {
     struct waiter_interest interest = {WAITER_EVENTS, .name = stream->name,
                                        .topics = stream->topics};
-    const struct events *ring = state_events(operations_read_lock(request->thread->operations));
+    const struct events *ring = state_events(shared_state_read(request->thread->plane->state));
     bool whole = events_reach_back_to(ring, stream->index);
     uint64_t end = events_end_position(ring);
 
@@ -48,7 +48,7 @@ static bool take_events(struct request *request, struct stream *stream, GPtrArra
         if (waiter_interest_matches(&interest, event, NULL))
             g_ptr_array_add(events, event_ref(event));
     }
-    operations_read_unlock(request->thread->operations);
+    shared_state_done(request->thread->plane->state);
     return whole;
 }
 

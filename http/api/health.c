@@ -34,7 +34,7 @@ void health_ready(struct request *request)
     ready = append_check(out, "disk", !status->failed, status->failure);
     if (status->disk.level != DISK_ENOUGH) {
         char why[200]; /* reads and leases go on: it stays ready */
-        operations_describe_disk(&status->disk, why, sizeof why);
+        server_status_describe_disk(&status->disk, why, sizeof why);
         g_string_append_printf(out, "[!] room: %s\n", why);
     }
     if (!without_leader) {

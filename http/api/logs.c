@@ -207,11 +207,11 @@ static bool ask_agent(struct request *request, const struct log_stream *log)
 {
     static const char *const headers[] = {"Accept: text/plain", NULL};
     const struct node_record *node =
-        state_node(operations_read_lock(request->thread->operations), log->node);
+        state_node(shared_state_read(request->thread->plane->state), log->node);
     g_autofree char *url =
         has_agent(node) ? g_strdup_printf("http://%s%s", node->http, log->path) : NULL;
 
-    operations_read_unlock(request->thread->operations);
+    shared_state_done(request->thread->plane->state);
     if (url == NULL) return false;
     request->call = client_send(request->thread->client, &(struct client_request){
                                                              .method = "GET",
@@ -239,7 +239,7 @@ static const char *parameter_stream(const struct request *request)
 static enum log_turn take_turn(struct request *request, struct log_stream *log)
 {
     const char *name = request->arguments[0];
-    const struct state *state = operations_read_lock(request->thread->operations);
+    const struct state *state = shared_state_read(request->thread->plane->state);
     struct log_place next = {.epoch = log->epoch};
     enum log_turn turn;
 
@@ -258,7 +258,7 @@ static enum log_turn take_turn(struct request *request, struct log_stream *log)
                                     log->positions ? "&positions" : "");
     }
     request->waiter.after = state_revision(state);
-    operations_read_unlock(request->thread->operations);
+    shared_state_done(request->thread->plane->state);
     return turn;
 }
 

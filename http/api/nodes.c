@@ -27,19 +27,19 @@ bool node_interest(struct request *request, struct waiter_interest *interest)
 struct listing {
     struct list *list;
     const struct state *state;
-    struct operations *operations;
+    struct controlplane *plane;
 };
 
 /* With the read lock held. */
-static char *render(struct operations *operations, const struct state *state,
+static char *render(struct controlplane *plane, const struct state *state,
                     const struct node_record *node, size_t *size)
 {
-    const struct agent_trouble *trouble = operations_agent_trouble(operations, node);
+    const struct agent_trouble *trouble = leader_loop_agent_trouble(plane->leader, node);
     g_autofree char *why = trouble != NULL ? agent_trouble_describe(trouble) : NULL;
-    return render_node(node, state_node_state_name(state, node), why,
-                       state_node_child_count(state, node->name),
-                       state_node_penalty(state, node->name, NULL, state_at_ms(state)),
-                       operations_lease_remaining_ms(operations, node->name, node->session), size);
+    return render_node(
+        node, state_node_state_name(state, node), why, state_node_child_count(state, node->name),
+        state_node_penalty(state, node->name, NULL, state_at_ms(state)),
+        leader_loop_lease_remaining_ms(plane->leader, node->name, node->session), size);
 }
 
 /* There are few nodes, so they are rendered under the lock. */
@@ -50,7 +50,7 @@ static bool list_one(const struct node_record *node, void *data)
     size_t size = 0;
 
     if (!list_has_room(listing->list)) return false;
-    text = render(listing->operations, listing->state, node, &size);
+    text = render(listing->plane, listing->state, node, &size);
     list_add(listing->list, node->name, text, size);
     return true;
 }
@@ -58,7 +58,7 @@ static bool list_one(const struct node_record *node, void *data)
 void nodes_list(struct request *request)
 {
     struct list list;
-    struct listing listing = {.list = &list, .operations = request->thread->operations};
+    struct listing listing = {.list = &list, .plane = request->thread->plane};
 
     if (!list_open(&list, request)) return;
     listing.state = request_read_lock(request);
@@ -76,7 +76,7 @@ void nodes_get(struct request *request)
     size_t size = 0;
 
     if (node != NULL) {
-        text = render(request->thread->operations, state, node, &size);
+        text = render(request->thread->plane, state, node, &size);
         request->etag = node->modify_index;
     }
     request_read_unlock(request);

@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_RENDER_H
 #define BROOD_HTTP_API_RENDER_H
 
-#include "controlplane/operations.h"
+#include "controlplane/controlplane.h"
 #include "raft_fsm/state.h"
 
 /* The text is kept in the record where it can be: `*kept` says so, and then it lives as long as the

@@ -47,9 +47,9 @@ static void on_changed(void *data)
 
 static bool start_server(const struct world *world, struct server *server, GError **error)
 {
-    const struct server_member members[] = {{1, world->raft, "127.0.0.1:4700"},
-                                            {2, "127.0.0.1:1", "127.0.0.1:4710"},
-                                            {3, "127.0.0.1:2", "127.0.0.1:4720"}};
+    const struct raft_node_member members[] = {{1, world->raft, "127.0.0.1:4700"},
+                                               {2, "127.0.0.1:1", "127.0.0.1:4710"},
+                                               {3, "127.0.0.1:2", "127.0.0.1:4720"}};
     return server_start(server, members, world->members, NULL, error);
 }
 
@@ -60,8 +60,8 @@ static void *run_world(void *data)
     g_autoptr(GError) error = NULL;
     struct server *server = server_open(&world->options, &error);
     if (server != NULL) {
-        world->operations = server_operations(server);
-        operations_subscribe(world->operations, on_changed, world);
+        world->plane = server_controlplane(server);
+        shared_state_subscribe(world->plane->state, on_changed, world);
     }
     bool started = server != NULL && start_server(world, server, &error);
     world->closed = !started;
@@ -78,11 +78,11 @@ static void *run_world(void *data)
 static bool is_ready(struct world *world)
 {
     struct server_status status;
-    operations_status(world->operations, &status);
+    server_status_get(world->plane->status, &status);
     if (!status.leads) return false;
-    const struct state *state = operations_read_lock(world->operations);
+    const struct state *state = shared_state_read(world->plane->state);
     bool named = state_settings(state).cluster_id[0] != '\0';
-    operations_read_unlock(world->operations);
+    shared_state_done(world->plane->state);
     return named;
 }
 
@@ -130,7 +130,7 @@ void world_remove(struct world *world)
 
 static void on_done(struct operation *operation)
 {
-    struct call *call = operation->operation_data;
+    struct call *call = operation->data;
     atomic_fetch_add(&call->answers, 1);
     sem_post(&call->answered);
 }
@@ -140,7 +140,7 @@ void call_open(struct call *call, struct world *world)
     memset(call, 0, sizeof *call);
     call->world = world;
     call->operation.done = on_done;
-    call->operation.operation_data = call;
+    call->operation.data = call;
     sem_init(&call->answered, 0, 0);
 }
 
@@ -161,7 +161,7 @@ bool call_propose(struct call *call, Brood__Command *command)
 {
     bool entered = enter(call);
     if (entered) {
-        operations_propose(call->world->operations, &call->operation, command);
+        proposals_submit(call->world->plane->proposals, &call->operation, command);
         leave(call);
     }
     brood__command__free_unpacked(command, NULL);
@@ -171,7 +171,7 @@ bool call_propose(struct call *call, Brood__Command *command)
 bool call_barrier(struct call *call)
 {
     if (!enter(call)) return false;
-    operations_barrier(call->world->operations, &call->operation);
+    proposals_barrier(call->world->plane->proposals, &call->operation);
     leave(call);
     return true;
 }
@@ -182,7 +182,7 @@ bool call_renew(struct call *call, const char *node, uint64_t session)
     asked.has_session = true;
     asked.session = session;
     if (!enter(call)) return false;
-    operations_renew(call->world->operations, &call->operation, node, &asked);
+    proposals_renew(call->world->plane->proposals, &call->operation, node, &asked);
     leave(call);
     return true;
 }
@@ -227,9 +227,9 @@ enum fault_code propose(struct world *world, Brood__Command *command)
 
 bool has_child(struct world *world, const char *name)
 {
-    const struct state *state = operations_read_lock(world->operations);
+    const struct state *state = shared_state_read(world->plane->state);
     bool found = state_child(state, name) != NULL;
-    operations_read_unlock(world->operations);
+    shared_state_done(world->plane->state);
     return found;
 }
 

@@ -3,7 +3,7 @@
 #ifndef BROOD_TESTS_OPERATIONS_RIG_H
 #define BROOD_TESTS_OPERATIONS_RIG_H
 
-#include "controlplane/operations.h"
+#include "controlplane/controlplane.h"
 #include "server/server.h"
 #include <check.h>
 #include <pthread.h>
@@ -16,7 +16,7 @@ struct world {
     size_t members; /* that it starts with; itself is the first */
     pthread_t thread;
     sem_t opened;
-    struct operations *operations;
+    struct controlplane *plane;
     int exit_code;
     char *refusal; /* why it could not be opened; NULL: it was */
 

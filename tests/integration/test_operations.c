@@ -48,16 +48,16 @@ static void *run_reader(void *data)
         struct server_peer peers[4];
         struct apply_result result = {0};
         size_t bytes = 0;
-        operations_status(world.operations, &status);
-        operations_peers(world.operations, peers, G_N_ELEMENTS(peers));
-        const struct state *state = operations_read_lock(world.operations);
+        server_status_get(world.plane->status, &status);
+        server_status_peers(world.plane->status, peers, G_N_ELEMENTS(peers));
+        const struct state *state = shared_state_read(world.plane->state);
         ck_assert_uint_ge(state_revision(state), last);
         last = state_revision(state);
         state_each_child(state, NULL, count_child, &bytes);
-        operations_lease_remaining_ms(world.operations, "n1", 1);
-        operations_read_unlock(world.operations);
+        leader_loop_lease_remaining_ms(world.plane->leader, "n1", 1);
+        shared_state_done(world.plane->state);
         Brood__Command *command = put_child("tried", "/bin/true");
-        operations_try(world.operations, command, &result);
+        shared_state_try(world.plane->state, command, &result);
         brood__command__free_unpacked(command, NULL);
         apply_result_clear(&result);
         g_usleep(1000);
@@ -132,8 +132,8 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
     unsigned placed = 0;
     for (unsigned tries = 0; tries < 1000 && placed < CHILDREN; tries++) {
         placed = 0;
-        state_each_child(operations_read_lock(world.operations), NULL, is_placed, &placed);
-        operations_read_unlock(world.operations);
+        state_each_child(shared_state_read(world.plane->state), NULL, is_placed, &placed);
+        shared_state_done(world.plane->state);
         g_usleep(10000);
     }
     ck_assert_uint_eq(placed, CHILDREN);
@@ -220,9 +220,9 @@ START_TEST(only_the_newest_session_of_a_known_node_is_granted_a_lease)
         }
         call_close(&call);
     }
-    operations_read_lock(world.operations);
-    int64_t remaining = operations_lease_remaining_ms(world.operations, "n1", session);
-    operations_read_unlock(world.operations);
+    shared_state_read(world.plane->state);
+    int64_t remaining = leader_loop_lease_remaining_ms(world.plane->leader, "n1", session);
+    shared_state_done(world.plane->state);
     ck_assert_int_gt(remaining, 0);
     ck_assert_int_le(remaining, 5000 * 102 / 100 + 500);
 }
@@ -231,8 +231,8 @@ END_TEST
 static uint64_t commit_index(void)
 {
     struct server_status status;
-    operations_status(world.operations, &status);
-    return status.commit_index;
+    server_status_get(world.plane->status, &status);
+    return status.commit_raft_index;
 }
 
 /* The status follows ten times a second: until it has told the same for a second. */
@@ -348,7 +348,7 @@ START_TEST(a_full_queue_refuses_more_and_recovers)
     enum { CALLS = 6000, QUEUE = 4096 };
     struct call *calls = g_new(struct call, CALLS);
     size_t done = 0, refused = 0;
-    operations_read_lock(world.operations);
+    shared_state_read(world.plane->state);
     for (size_t i = 0; i < CALLS; i++) {
         g_autofree char *name = g_strdup_printf("q-%zu", i);
         call_open(&calls[i], &world);
@@ -357,7 +357,7 @@ START_TEST(a_full_queue_refuses_more_and_recovers)
             g_usleep(100000);
         } /* the first waits to be applied, the others queue behind it */
     }
-    operations_read_unlock(world.operations);
+    shared_state_done(world.plane->state);
     for (size_t i = 0; i < CALLS; i++) {
         enum fault_code code = call_wait(&calls[i]);
         ck_assert_msg(code == FAULT_NONE || code == FAULT_UNAVAILABLE, "%s", fault_code_name(code));

@@ -126,7 +126,7 @@ START_TEST(a_server_without_a_quorum_refuses_all_and_stops)
     ck_assert_int_eq(call_wait(&barrier), FAULT_NO_LEADER);
     ck_assert_int_eq(call_wait(&renewal), FAULT_NO_LEADER);
     call_close(&barrier), call_close(&renewal);
-    operations_status(world.operations, &status);
+    server_status_get(world.plane->status, &status);
     ck_assert(!status.leads && status.leader_id == 0);
     ck_assert_uint_eq(status.last_contact_ms, UINT64_MAX);
 }
@@ -139,8 +139,8 @@ START_TEST(what_is_asked_of_a_server_that_never_runs_is_answered_when_it_is_clos
     for (int started = 0; started < 2; started++) {
         struct server *server = server_open(&world.options, &error);
         ck_assert_ptr_nonnull(server);
-        world.operations = server_operations(server);
-        struct server_member self = {.id = 1, .raft = world.raft, .http = "127.0.0.1:4700"};
+        world.plane = server_controlplane(server);
+        struct raft_node_member self = {.id = 1, .raft = world.raft, .http = "127.0.0.1:4700"};
         if (started == 1) ck_assert(server_start(server, &self, 1, NULL, &error));
         struct call write, barrier;
         call_open(&write, &world), call_open(&barrier, &world);

@@ -146,8 +146,8 @@ void checks_lease(unsigned number, uint64_t end_ms)
     const struct agent_node *node = node_get(number);
     const struct server *leader = servers_leader();
     if (leader == NULL || node->running == NULL) return;
-    uint64_t leader_ms = leases_end_ms(operations_leases(leader->operations), node->machine.name,
-                                       session_id(node->running->session));
+    uint64_t leader_ms = leases_end_ms(leader_loop_leases(leader->plane->leader),
+                                       node->machine.name, session_id(node->running->session));
     if (leader_ms == 0) return; /* registered again, or given up by a word of its own */
     moment here = machine_when_boot(&node->machine, end_ms * 1000);
     moment there = machine_when_boot(&leader->machine, leader_ms * 1000);

@@ -7,7 +7,6 @@ static struct {
     struct servers_options options;
     struct server all[SERVERS_MAX];
     struct raft_node_member members[SERVERS_MAX];
-    const char *http[SERVERS_MAX];
     char addresses[SERVERS_MAX][24];
 } servers;
 
@@ -32,7 +31,7 @@ struct server *server_current(void)
 
 const struct state *server_state(const struct server *server)
 {
-    return server->process.alive ? operations_state(server->operations) : NULL;
+    return server->process.alive ? shared_state_peek(server->plane->state) : NULL;
 }
 
 struct server *servers_leader(void)
@@ -75,22 +74,18 @@ static void on_stopped(void *data)
 static void open_parts(void *data)
 {
     struct server *server = data;
-    struct raft_node_hooks hooks = {0};
     g_autoptr(GError) error = NULL;
-    struct leader_loop_options leading = {.lease_ms = servers.options.lease_ms,
-                                          .members = servers.members,
-                                          .members_http = servers.http,
-                                          .member_count = servers.options.count};
+    const struct controlplane_options plane = {.server_id = server->number,
+                                               .lease_ms = servers.options.lease_ms,
+                                               .recovered = on_recovered,
+                                               .data = server};
     char directory[8];
     g_snprintf(directory, sizeof directory, "s%u", server->number);
     loop_owner_set(&server->process);
     server->loop = g_new0(uv_loop_t, 1);
     uv_loop_init(server->loop);
     loop_on_stop(server->loop, on_stopped, server);
-    server->operations = operations_open(server->loop, server->number, &error);
-    operations_raft_hooks(server->operations, &hooks);
-    operations_on_recovered(server->operations, on_recovered, server);
-    server->leader_loop = leader_loop_open(server->loop, server->operations, &leading);
+    server->plane = controlplane_open(server->loop, &plane, &error);
     struct raft_node_options options = {.loop = server->loop,
                                         .data_dir = directory,
                                         .locked = true,
@@ -104,9 +99,8 @@ static void open_parts(void *data)
                                         .bootstrap = servers.members,
                                         .bootstrap_count = servers.options.count};
     raft_host_opens(server->number);
-    server->node = raft_node_open(&options, &hooks, &error);
+    server->node = controlplane_start(server->plane, &options, &error);
     if (server->node == NULL) g_error("server %u: %s", server->number, error->message);
-    operations_attach(server->operations, server->node);
     server_requests_open(server);
     loop_turn_in(server->loop, 0, NULL, NULL, NULL);
 }
@@ -129,21 +123,18 @@ static void bury(void *data)
 {
     struct server *server = data;
     server_requests_close(server);
-    operations_stop(server->operations);
-    leader_loop_close(server->leader_loop);
-    operations_close(server->operations);
+    proposals_stop(server->plane->proposals);
+    controlplane_close(server->plane);
     raft_node_close(server->node, on_closed, NULL);
     uv_run(server->loop, UV_RUN_DEFAULT);
-    leader_loop_free(server->leader_loop);
-    operations_free(server->operations);
+    controlplane_free(server->plane);
     raft_node_free(server->node);
     loop_free(server->loop);
     g_free(server->loop);
     raft_disk_crash(&server->disk);
     server->loop = NULL;
-    server->operations = NULL;
+    server->plane = NULL;
     server->node = NULL;
-    server->leader_loop = NULL;
 }
 
 void server_kill(unsigned number)
@@ -168,7 +159,7 @@ void servers_open(const struct servers_options *options)
         server->network = i;
         g_snprintf(server->address, sizeof server->address, "10.0.0.%u:4701", i + 1);
         g_snprintf(servers.addresses[i], sizeof servers.addresses[i], "s%u:4700", i + 1);
-        servers.http[i] = servers.addresses[i];
+        servers.members[i].http = servers.addresses[i];
         servers.members[i].id = i + 1;
         servers.members[i].raft = server->address;
         raft_disk_open(&server->disk);

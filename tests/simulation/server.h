@@ -1,11 +1,10 @@
-/* server.h — a server of the control plane, as server/server.c puts it together: operations,
+/* server.h — a server of the control plane, as server/server.c puts it together: proposals,
  * leader_loop, raft_node with its guard, libraft, the state machine, all of them the product's own;
  * in http's place server_requests.c. */
 #ifndef BROOD_SIMULATION_SERVER_H
 #define BROOD_SIMULATION_SERVER_H
 
-#include "controlplane/leader_loop.h"
-#include "controlplane/operations_loop.h"
+#include "controlplane/controlplane.h"
 #include "tests/simulation/http.h"
 #include "tests/simulation/loop.h"
 #include "tests/simulation/raft_disk.h"
@@ -27,9 +26,8 @@ struct server {
     struct process process;
     /* Of its present life: */
     uv_loop_t *loop;
-    struct operations *operations;
+    struct controlplane *plane;
     struct raft_node *node;
-    struct leader_loop *leader_loop;
     GPtrArray *parked; /* struct parked *: requests that wait, see server_requests.c */
 };
 

@@ -54,7 +54,7 @@ static void refuse(struct server *server, struct request *request, enum fault_co
 static char *registered_text(const struct server *server, const struct apply_result *result)
 {
     Brood__AgentRegistered answer_message = BROOD__AGENT_REGISTERED__INIT;
-    const struct state *state = operations_state(server->operations);
+    const struct state *state = shared_state_peek(server->plane->state);
     struct cluster_settings settings = state_settings(state);
     g_auto(GStrv) addresses = agent_answers_servers(state);
     size_t size;
@@ -72,7 +72,7 @@ static char *registered_text(const struct server *server, const struct apply_res
 static char *granted_text(const struct server *server, const struct operation *operation)
 {
     Brood__LeaseGrant grant = BROOD__LEASE_GRANT__INIT;
-    g_auto(GStrv) addresses = agent_answers_servers(operations_state(server->operations));
+    g_auto(GStrv) addresses = agent_answers_servers(shared_state_peek(server->plane->state));
     size_t size;
     grant.has_lease_ms = grant.has_kill_budget_ms = grant.has_assignments_index = true;
     grant.lease_ms = operation->lease_ms;
@@ -85,7 +85,7 @@ static char *granted_text(const struct server *server, const struct operation *o
 
 static void on_done(struct operation *operation)
 {
-    struct pending *pending = operation->operation_data;
+    struct pending *pending = operation->data;
     struct server *server = pending->server;
     const struct apply_result *result = &operation->result;
     bool dead = !server->process.alive || server->process.life != pending->life;
@@ -115,7 +115,7 @@ static struct pending *pending_new(struct server *server, struct request *reques
 {
     struct pending *pending = g_new0(struct pending, 1);
     pending->operation.done = on_done;
-    pending->operation.operation_data = pending;
+    pending->operation.data = pending;
     pending->server = server;
     pending->life = server->process.life;
     pending->request = request;
@@ -127,8 +127,8 @@ static struct pending *pending_new(struct server *server, struct request *reques
 /* As in http/api/agents.c. */
 static bool heard_since_boot(const struct server *server, const char *name, int64_t uptime_ms)
 {
-    const struct node_record *node = state_node(operations_state(server->operations), name);
-    return node != NULL && operations_may_have_heard(server->operations, node, uptime_ms);
+    const struct node_record *node = state_node(shared_state_peek(server->plane->state), name);
+    return node != NULL && leader_loop_may_have_heard(server->plane->leader, node, uptime_ms);
 }
 
 static void take_registration(struct server *server, struct request *request, char *name)
@@ -147,7 +147,7 @@ static void take_registration(struct server *server, struct request *request, ch
     command.register_node = &registration;
     struct pending *pending = pending_new(server, request);
     pending->registration = true;
-    operations_propose(server->operations, &pending->operation, &command);
+    proposals_submit(server->plane->proposals, &pending->operation, &command);
     brood__agent_registration__free_unpacked(registration.registration, NULL);
 }
 
@@ -159,7 +159,7 @@ static void take_renewal(struct server *server, struct request *request, const c
     struct pending *pending = pending_new(server, request);
     g_assert(body != NULL);
     pending->renewal = true;
-    operations_renew(server->operations, &pending->operation, name, body);
+    proposals_renew(server->plane->proposals, &pending->operation, name, body);
     brood__lease_request__free_unpacked(body, NULL);
 }
 
@@ -174,7 +174,7 @@ static void take_report(struct server *server, struct request *request, char *na
     g_assert(report.report != NULL);
     command.kind_case = BROOD__COMMAND__KIND_REPORT;
     command.report = &report;
-    operations_propose(server->operations, &pending_new(server, request)->operation, &command);
+    proposals_submit(server->plane->proposals, &pending_new(server, request)->operation, &command);
     brood__agent_report__free_unpacked(report.report, NULL);
 }
 
@@ -184,7 +184,7 @@ static void answer_assignments(struct server *server, struct request *request, c
                                uint64_t index)
 {
     struct agent_assignments taken;
-    agent_assignments_take(&taken, operations_state(server->operations), node, index);
+    agent_assignments_take(&taken, shared_state_peek(server->plane->state), node, index);
     if (taken.known) {
         size_t size;
         Brood__Assignments *message = agent_assignments_answer(&taken);
@@ -198,7 +198,7 @@ static void answer_assignments(struct server *server, struct request *request, c
 
 static bool parked_is_due(const struct parked *parked)
 {
-    const struct state *state = operations_state(parked->server->operations);
+    const struct state *state = shared_state_peek(parked->server->plane->state);
     if (state_revision(state) < parked->min_index) return false;
     return parked->index == 0 || state_node_wanted_index(state, parked->node) > parked->index;
 }
@@ -225,7 +225,7 @@ static void look_at_parked(struct server *server)
             continue;
         }
         struct request *request = g_steal_pointer(&parked->request);
-        bool behind = state_revision(operations_state(server->operations)) < parked->min_index;
+        bool behind = state_revision(shared_state_peek(server->plane->state)) < parked->min_index;
         if (behind)
             refuse(server, request, FAULT_TIMEOUT, "this server has not reached the revision yet");
         else answer_assignments(server, request, parked->node, parked->index);
@@ -267,7 +267,7 @@ static void take_question(struct server *server, struct request *request, const 
 void server_requests_open(struct server *server)
 {
     server->parked = g_ptr_array_new_with_free_func(parked_free);
-    operations_subscribe(server->operations, on_changed, server);
+    shared_state_subscribe(server->plane->state, on_changed, server);
 }
 
 void server_requests_close(struct server *server)
@@ -308,7 +308,7 @@ static void pass_on(struct server *server, struct request *request)
 {
     struct server_status status;
     const char *path;
-    operations_status(server->operations, &status);
+    server_status_get(server->plane->status, &status);
     g_autofree char *url = g_strdup_printf("http://%s/", status.leader_http);
     unsigned leader = status.leader_http[0] != '\0' ? http_server_of(url, &path) : 0;
     if (request->forwarded || leader == 0 || leader == server->number) {
@@ -334,7 +334,7 @@ static void pass_on(struct server *server, struct request *request)
 static void take_command(struct server *server, struct request *request)
 {
     Brood__Command *command = brood__command__unpack(NULL, request->command_size, request->command);
-    operations_propose(server->operations, &pending_new(server, request)->operation, command);
+    proposals_submit(server->plane->proposals, &pending_new(server, request)->operation, command);
     brood__command__free_unpacked(command, NULL);
 }
 
@@ -359,7 +359,7 @@ static void handle(void *data)
         take_question(server, request, name);
         return;
     }
-    operations_status(server->operations, &status);
+    server_status_get(server->plane->status, &status);
     if (!status.leads) {
         pass_on(server, request);
     } else if (request->command != NULL) {

@@ -1,6 +1,6 @@
 /* test_peer_credentials.c — the files by which servers know each other, and what is told of them.
  */
-#include "controlplane/operations.h"
+#include "controlplane/controlplane.h"
 #include "controlplane/peers/peer_credentials.h"
 
 #include <check.h>
@@ -121,12 +121,12 @@ START_TEST(a_certificate_that_ends_within_30_days_is_told)
     enum { DAY_S = 24 * 60 * 60 };
     struct server_status status = {.id = 2};
     char text[200];
-    ck_assert(!operations_describe_certificate(&status, DAY_S, text, sizeof text)); /* no TLS */
+    ck_assert(!server_status_describe_certificate(&status, DAY_S, text, sizeof text)); /* no TLS */
     status.certificate_good_until = 100 * DAY_S;
-    ck_assert(!operations_describe_certificate(&status, 70 * DAY_S - 1, text, sizeof text));
-    ck_assert(operations_describe_certificate(&status, 70 * DAY_S, text, sizeof text));
+    ck_assert(!server_status_describe_certificate(&status, 70 * DAY_S - 1, text, sizeof text));
+    ck_assert(server_status_describe_certificate(&status, 70 * DAY_S, text, sizeof text));
     ck_assert_ptr_nonnull(strstr(text, "another 30 days, until 1970-04-11"));
-    ck_assert(operations_describe_certificate(&status, 101 * DAY_S, text, sizeof text));
+    ck_assert(server_status_describe_certificate(&status, 101 * DAY_S, text, sizeof text));
     ck_assert_ptr_nonnull(strstr(text, "has expired on 1970-04-11"));
 }
 END_TEST

@@ -1,8 +1,8 @@
 /* test_snapshot_copies.c — what is told of a disk that hangs. The folder and the control plane are
  * stand-ins. */
 #include "base/clock.h"
+#include "controlplane/controlplane.h"
 #include "controlplane/copy_folder.h"
-#include "controlplane/operations_loop.h"
 #include "controlplane/snapshot_copies.h"
 
 #include <check.h>
@@ -44,21 +44,21 @@ bool copy_folder_tidy(const char *folder, uint64_t at_ms, unsigned keep, GError 
     return true;
 }
 
-void operations_status(struct operations *operations, struct server_status *status)
+void server_status_get(struct status_board *board, struct server_status *status)
 {
-    (void)operations;
+    (void)board;
     *status = (struct server_status){.leads = true};
 }
 
-void operations_set_copies(struct operations *operations, const struct copies_state *copies)
+void server_status_set_copies(struct status_board *board, const struct copies_state *copies)
 {
-    (void)operations;
+    (void)board;
     told = *copies;
 }
 
-const struct state *operations_state(const struct operations *operations)
+const struct state *shared_state_peek(const struct shared_state *shared)
 {
-    (void)operations;
+    (void)shared;
     return state;
 }
 
@@ -66,11 +66,12 @@ START_TEST(a_disk_that_hangs_is_told_until_a_copy_is_stored)
 {
     const struct snapshot_copies_options options = {
         .folder = "/mnt/backup", .every_ms = 1000, .keep = 1, .version = "1"};
+    struct controlplane plane = {0};
     uv_loop_t loop;
     state = state_new();
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     g_mutex_lock(&disk);
-    struct snapshot_copies *copies = snapshot_copies_open(&loop, NULL, 1, &options);
+    struct snapshot_copies *copies = snapshot_copies_open(&loop, &plane, 1, &options);
     while (told.trouble[0] == '\0')
         uv_run(&loop, UV_RUN_ONCE);
     ck_assert_ptr_nonnull(strstr(told.trouble, "'/mnt/backup' hangs"));

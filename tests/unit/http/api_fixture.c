@@ -30,7 +30,7 @@ struct trial {
 };
 
 static struct trial trials[SERVERS_MAX];
-static struct server_member members[SERVERS_MAX];
+static struct raft_node_member members[SERVERS_MAX];
 static size_t trial_count, asked_trial;
 
 /* ------------------------------------------------------------------ the server */
@@ -93,7 +93,8 @@ static void open_trial(struct trial *trial, uint64_t id, size_t count)
     trial->server = server_open(&trial->options, &error);
     ck_assert_msg(trial->server != NULL, "%s", error != NULL ? error->message : "");
     http_options.transfer_data = trial->server;
-    trial->http_server = http_server_open(&http_options, server_operations(trial->server), &error);
+    trial->http_server =
+        http_server_open(&http_options, server_controlplane(trial->server), &error);
     ck_assert_msg(trial->http_server != NULL, "%s", error != NULL ? error->message : "");
     trial->http = g_strdup_printf("127.0.0.1:%u", http_server_port(trial->http_server));
 }
@@ -106,7 +107,7 @@ static void open_servers(size_t count)
     asked_trial = 0;
     for (size_t i = 0; i < count; i++) {
         open_trial(&trials[i], i + 1, count);
-        members[i] = (struct server_member){i + 1, trials[i].raft, trials[i].http};
+        members[i] = (struct raft_node_member){i + 1, trials[i].raft, trials[i].http};
     }
     for (size_t i = 0; i < count; i++) {
         ck_assert_msg(server_start(trials[i].server, members, count, NULL, &error), "%s",
@@ -176,19 +177,19 @@ void api_fail(const char *why)
 
 static void proposed(struct operation *operation)
 {
-    g_async_queue_push(operation->operation_data, operation);
+    g_async_queue_push(operation->data, operation);
 }
 
 void api_begin_era(void)
 {
-    struct operations *operations = server_operations(trials[asked_trial].server);
+    struct controlplane *plane = server_controlplane(trials[asked_trial].server);
     g_autoptr(GAsyncQueue) done = g_async_queue_new();
-    struct operation operation = {.done = proposed, .operation_data = done};
+    struct operation operation = {.done = proposed, .data = done};
     Brood__Command *command =
-        era_command_new(operations_read_lock(operations), clock_wall_ms(), NULL);
+        era_command_new(shared_state_read(plane->state), clock_wall_ms(), NULL);
 
-    operations_read_unlock(operations);
-    operations_propose(operations, &operation, command);
+    shared_state_done(plane->state);
+    proposals_submit(plane->proposals, &operation, command);
     brood__command__free_unpacked(command, NULL);
     ck_assert_ptr_nonnull(g_async_queue_timeout_pop(done, PATIENCE_MS * G_GINT64_CONSTANT(1000)));
     ck_assert_int_eq(operation.result.fault.code, FAULT_NONE);

@@ -1,0 +1,10 @@
+/* random_token.h — a name that nobody else has or can guess. Any thread. */
+#ifndef BROOD_BASE_RANDOM_TOKEN_H
+#define BROOD_BASE_RANDOM_TOKEN_H
+
+#include <glib.h>
+
+/* 128 random bits from the kernel, in hexadecimal; the caller frees them. NULL with an error. */
+char *random_token_new(GError **error);
+
+#endif

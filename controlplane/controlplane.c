@@ -1,0 +1,166 @@
+#include "controlplane/controlplane.h"
+
+#define TICK_MS 100
+
+static void publish(const struct controlplane *plane)
+{
+    if (plane->node != NULL)
+        server_status_publish(plane->status, plane->node, plane->options.watch);
+}
+
+/* In each turn of the loop, before it waits. */
+static void on_turn(uv_prepare_t *turn)
+{
+    struct controlplane *plane = turn->data;
+    struct loop_watch *watch = plane->options.watch;
+    loop_watch_begin(watch, LOOP_PROPOSING);
+    proposals_collect(plane->proposals);
+    loop_watch_begin(watch, LOOP_DECIDING);
+    leader_loop_turn(plane->leader);
+    loop_watch_begin(watch, LOOP_PROPOSING);
+    proposals_flush(plane->proposals);
+    loop_watch_begin(watch, LOOP_ANSWERING);
+    if (plane->changed) {
+        plane->changed = false;
+        /* The first leader serves as soon as the cluster has its id. */
+        if (leader_loop_leads(plane->leader) && !server_status_peek(plane->status)->leads)
+            publish(plane);
+        shared_state_notify(plane->state);
+    }
+    loop_watch_begin(watch, LOOP_OTHER);
+}
+
+static void on_tick(uv_timer_t *tick)
+{
+    struct controlplane *plane = tick->data;
+    proposals_expire(plane->proposals);
+    publish(plane);
+}
+
+static void on_renewal(void *data, struct operation *renewal)
+{
+    struct controlplane *plane = data;
+    leader_loop_renew(plane->leader, renewal);
+}
+
+/* ---- Raft's hooks */
+
+static void on_lock(void *data)
+{
+    struct controlplane *plane = data;
+    shared_state_lock(plane->state);
+}
+
+static void on_unlock(void *data)
+{
+    struct controlplane *plane = data;
+    shared_state_unlock(plane->state);
+}
+
+static void on_applied(void *data, const struct entry_header *header, struct apply_result *result)
+{
+    struct controlplane *plane = data;
+    plane->changed = true;
+    proposals_applied(plane->proposals, header, result);
+}
+
+static void on_batch_over(void *data, bool lost)
+{
+    struct controlplane *plane = data;
+    proposals_batch_over(plane->proposals, lost);
+}
+
+static void on_restored(void *data)
+{
+    struct controlplane *plane = data;
+    plane->changed = true;
+    leader_loop_restored(plane->leader);
+}
+
+static void on_changed(void *data)
+{
+    struct controlplane *plane = data;
+    plane->changed = true;
+    publish(plane);
+    leader_loop_follow_role(plane->leader, plane->node);
+}
+
+static void on_failed(void *data, const char *why)
+{
+    struct controlplane *plane = data;
+    plane->changed = true;
+    server_status_fail(plane->status, why);
+    proposals_batch_over(plane->proposals, true);
+    leader_loop_step_down(plane->leader);
+}
+
+static void on_recovered(void *data)
+{
+    struct controlplane *plane = data;
+    plane->options.recovered(plane->options.data);
+}
+
+/* ---- opening and closing */
+
+struct controlplane *controlplane_open(uv_loop_t *loop, const struct controlplane_options *options,
+                                       GError **error)
+{
+    g_assert(options->server_id != 0 && options->recovered != NULL);
+    struct controlplane *plane = g_new0(struct controlplane, 1);
+    plane->options = *options;
+    plane->status = status_board_new(options->server_id);
+    plane->proposals = proposals_open(loop, plane->status, on_renewal, plane, error);
+    if (plane->proposals == NULL) {
+        status_board_free(plane->status);
+        g_free(plane);
+        return NULL;
+    }
+    plane->state = shared_state_new();
+    uv_prepare_init(loop, &plane->turn);
+    uv_timer_init(loop, &plane->tick);
+    plane->turn.data = plane->tick.data = plane;
+    uv_prepare_start(&plane->turn, on_turn);
+    uv_timer_start(&plane->tick, on_tick, TICK_MS, TICK_MS);
+    plane->leader = leader_loop_open(loop, plane->proposals, plane->state, plane->status);
+    return plane;
+}
+
+struct raft_node *controlplane_start(struct controlplane *plane,
+                                     const struct raft_node_options *options, GError **error)
+{
+    g_assert(plane->node == NULL && options->id == plane->options.server_id);
+    const struct raft_node_hooks hooks = {.data = plane,
+                                          .lock = on_lock,
+                                          .unlock = on_unlock,
+                                          .applied = on_applied,
+                                          .restored = on_restored,
+                                          .changed = on_changed,
+                                          .batch_over = on_batch_over,
+                                          .failed = on_failed,
+                                          .recovered = on_recovered};
+    leader_loop_start(plane->leader, plane->options.lease_ms, options->bootstrap,
+                      options->bootstrap_count);
+    plane->node = raft_node_open(options, &hooks, error);
+    if (plane->node == NULL) return NULL;
+    shared_state_attach(plane->state, plane->node);
+    proposals_attach(plane->proposals, plane->node);
+    publish(plane);
+    return plane->node;
+}
+
+void controlplane_close(struct controlplane *plane)
+{
+    leader_loop_close(plane->leader);
+    proposals_close(plane->proposals);
+    uv_close((uv_handle_t *)&plane->turn, NULL);
+    uv_close((uv_handle_t *)&plane->tick, NULL);
+}
+
+void controlplane_free(struct controlplane *plane)
+{
+    leader_loop_free(plane->leader);
+    proposals_free(plane->proposals);
+    shared_state_free(plane->state);
+    status_board_free(plane->status);
+    g_free(plane);
+}

@@ -1,0 +1,45 @@
+/* controlplane.h — connects the parts of the control plane to Raft and to the loop. Loop thread
+ * only; each part's header says what other threads may call. */
+#ifndef BROOD_CONTROLPLANE_CONTROLPLANE_H
+#define BROOD_CONTROLPLANE_CONTROLPLANE_H
+
+#include "controlplane/consensus/raft_node.h"
+#include "controlplane/leader_loop.h"
+#include "controlplane/proposals.h"
+#include "controlplane/server_status.h"
+#include "controlplane/shared_state.h"
+
+struct controlplane_options {
+    uint64_t server_id;
+    int64_t lease_ms;              /* of a new cluster */
+    struct loop_watch *watch;      /* may be NULL */
+    void (*recovered)(void *data); /* see raft_node_hooks */
+    void *data;
+};
+
+struct controlplane {
+    struct proposals *proposals;
+    struct shared_state *state;
+    struct status_board *status;
+    struct leader_loop *leader;
+
+    /* Private. */
+    struct controlplane_options options;
+    struct raft_node *node;
+    uv_prepare_t turn;
+    uv_timer_t tick;
+    bool changed; /* the subscriber is to be notified */
+};
+
+/* Until it is started, its state is empty and it has no leader. */
+struct controlplane *controlplane_open(uv_loop_t *loop, const struct controlplane_options *options,
+                                       GError **error);
+/* Opens the Raft node, which the caller closes, and frees after controlplane_free. The errors are
+ * those of raft_node_open. */
+struct raft_node *controlplane_start(struct controlplane *plane,
+                                     const struct raft_node_options *options, GError **error);
+/* Answers all operations. controlplane_free follows once the loop has closed the handles. */
+void controlplane_close(struct controlplane *plane);
+void controlplane_free(struct controlplane *plane);
+
+#endif

@@ -1,0 +1,396 @@
+#include "controlplane/proposals.h"
+
+#include "base/clock.h"
+#include "controlplane/membership_loop.h"
+#include "controlplane/server_status.h"
+#include "model/limits.h"
+#include <pthread.h>
+#include <sys/random.h>
+
+#define PROPOSALS_ERROR g_quark_from_static_string("brood-proposals")
+#define BATCH_MAX 512 /* entries */
+/* Unless one entry is larger. A batch is one message, and heartbeats wait behind it. */
+#define BATCH_BYTES_MAX (1024 * 1024)
+#define QUORUM_TIMEOUT_MS 10000
+#define LEASE_BARRIER_GAP_MS 50 /* renewals alone cost a log entry at most this often */
+
+#define NOT_LEADING "this server does not lead; nothing has happened"
+#define STOPPING "this server is stopping; nothing has happened"
+
+struct proposals {
+    pthread_mutex_t mutex; /* guards the next two; the rest is the loop's */
+    GQueue incoming;
+    size_t collected; /* the length of `writes`, for other threads */
+
+    struct raft_node *node;
+    const struct status_board *board;
+    void (*renew)(void *data, struct operation *renewal);
+    void *renew_data;
+    uv_async_t wake;
+    uv_timer_t gap; /* runs while renewals wait for others to share their barrier */
+    uint64_t barrier_at_ms;
+    uint64_t proposer, next_sequence; /* mark the entries of this process */
+    bool stopped;
+    GQueue writes, readers; /* that wait for the next batch; readers are barriers and renewals */
+
+    struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: answered */
+    uint64_t batch_first;
+    size_t batch_count;
+    GQueue batch_readers; /* answered when the batch is over */
+};
+
+/* ---- any thread */
+
+static void enqueue(struct proposals *proposals, struct operation *operation)
+{
+    g_assert(operation->done != NULL);
+    memset(&operation->result, 0, sizeof operation->result);
+    operation->link = (GList){.data = operation};
+    operation->queued_ms = clock_boot_ms();
+    pthread_mutex_lock(&proposals->mutex);
+    bool first = proposals->incoming.length == 0;
+    g_queue_push_tail_link(&proposals->incoming, &operation->link);
+    pthread_mutex_unlock(&proposals->mutex);
+    if (first) uv_async_send(&proposals->wake);
+}
+
+void proposals_submit(struct proposals *proposals, struct operation *operation,
+                      Brood__Command *command)
+{
+    command->has_at_ms = true;
+    command->at_ms = clock_wall_ms();
+    operation->kind = OPERATION_WRITE;
+    operation->command_kind = command->kind_case;
+    operation->server_id = operation->replaces_id = 0;
+    if (command->kind_case == BROOD__COMMAND__KIND_ADD_SERVER) {
+        operation->server_id = command->add_server->id;
+        operation->replaces_id = command->add_server->replaces;
+    } else if (command->kind_case == BROOD__COMMAND__KIND_REMOVE_SERVER &&
+               !command->remove_server->gone) { /* `gone` only records a finished removal */
+        operation->server_id = command->remove_server->id;
+    }
+    operation->entry_size = entry_size(command);
+    operation->entry = NULL;
+    if (operation->entry_size <= LIMIT_MANIFEST_BYTES) {
+        operation->entry = raft_node_entry_new(operation->entry_size);
+        entry_pack(command, 0, 0, operation->entry);
+    }
+    enqueue(proposals, operation);
+}
+
+void proposals_barrier(struct proposals *proposals, struct operation *operation)
+{
+    operation->kind = OPERATION_BARRIER;
+    operation->entry = NULL;
+    enqueue(proposals, operation);
+}
+
+void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
+                     const Brood__LeaseRequest *asked)
+{
+    operation->kind = OPERATION_RENEWAL;
+    operation->entry = NULL;
+    operation->session = asked->session;
+    operation->trouble =
+        (struct agent_trouble){.stalled_ms = asked->stalled_ms, .waited_ms = asked->waited_ms};
+    g_strlcpy(operation->trouble.waits_for, asked->waits_for != NULL ? asked->waits_for : "",
+              sizeof operation->trouble.waits_for);
+    g_strlcpy(operation->node, node, sizeof operation->node);
+    enqueue(proposals, operation);
+}
+
+size_t proposals_waiting(struct proposals *proposals)
+{
+    pthread_mutex_lock(&proposals->mutex);
+    size_t count = proposals->incoming.length + proposals->collected;
+    pthread_mutex_unlock(&proposals->mutex);
+    return count;
+}
+
+/* ---- answering */
+
+static struct operation *pop(GQueue *queue)
+{
+    return g_queue_pop_head_link(queue)->data;
+}
+
+static void finish(struct operation *operation)
+{
+    g_clear_pointer(&operation->entry, raft_node_entry_free);
+    operation->done(operation);
+}
+
+static void refuse(struct operation *operation, enum fault_code code, const char *detail)
+{
+    fault_set(&operation->result.fault, code, "", "%s", detail);
+    finish(operation);
+}
+
+static void refuse_all(GQueue *queue, enum fault_code code, const char *detail)
+{
+    while (queue->length > 0)
+        refuse(pop(queue), code, detail);
+}
+
+static void refuse_batch(struct proposals *proposals, enum fault_code code, const char *detail)
+{
+    for (size_t i = 0; i < proposals->batch_count; i++)
+        if (proposals->batch[i] != NULL)
+            refuse(g_steal_pointer(&proposals->batch[i]), code, detail);
+    proposals->batch_count = 0;
+}
+
+/* ---- into Raft */
+
+static bool is_leader(const struct proposals *proposals)
+{
+    return proposals->node != NULL && raft_node_role(proposals->node) == RAFT_NODE_LEADER;
+}
+
+static void collect_one(struct proposals *proposals, struct operation *operation)
+{
+    const struct server_status *status = server_status_peek(proposals->board);
+    if (status->failed) {
+        refuse(operation, FAULT_UNAVAILABLE, "this server's disk has failed; nothing has happened");
+    } else if (proposals->stopped) {
+        refuse(operation, FAULT_UNAVAILABLE, STOPPING);
+    } else if (!is_leader(proposals)) {
+        refuse(operation, FAULT_NO_LEADER, NOT_LEADING);
+    } else if (operation->kind != OPERATION_WRITE) {
+        g_queue_push_tail_link(&proposals->readers, &operation->link);
+    } else if (operation->entry == NULL) {
+        refuse(operation, FAULT_TOO_LARGE, "the request is too large for one log entry");
+    } else if (!disk_level_admits(status->disk.level, operation->command_kind)) {
+        char why[256];
+        server_status_describe_disk(&status->disk, why, sizeof why);
+        g_strlcat(why, "; nothing has happened", sizeof why);
+        refuse(operation, FAULT_UNAVAILABLE, why);
+    } else if (proposals->writes.length >= LIMIT_PROPOSALS) {
+        refuse(operation, FAULT_UNAVAILABLE, "too many requests wait; nothing has happened");
+    } else {
+        g_queue_push_tail_link(&proposals->writes, &operation->link);
+    }
+}
+
+void proposals_collect(struct proposals *proposals)
+{
+    pthread_mutex_lock(&proposals->mutex);
+    GQueue incoming = proposals->incoming;
+    g_queue_init(&proposals->incoming);
+    proposals->collected = proposals->writes.length;
+    pthread_mutex_unlock(&proposals->mutex);
+    while (incoming.length > 0)
+        collect_one(proposals, pop(&incoming));
+}
+
+/* Any entry that is proposed after a reader came serves as its barrier. */
+static void attach_readers(struct proposals *proposals)
+{
+    while (proposals->readers.length > 0)
+        g_queue_push_tail_link(&proposals->batch_readers, &pop(&proposals->readers)->link);
+}
+
+static bool admit_server(const struct proposals *proposals, struct operation *operation)
+{
+    bool removing = operation->command_kind == BROOD__COMMAND__KIND_REMOVE_SERVER;
+    return membership_loop_admit(proposals->node, operation->server_id, operation->replaces_id,
+                                 removing, &operation->result.fault);
+}
+
+static void propose_batch(struct proposals *proposals)
+{
+    uint8_t *entries[BATCH_MAX];
+    size_t sizes[BATCH_MAX], count = 0, bytes = 0;
+    proposals->batch_first = proposals->next_sequence;
+    while (count < BATCH_MAX && proposals->writes.length > 0) {
+        struct operation *operation = g_queue_peek_head(&proposals->writes);
+        /* A change of the servers is judged when all before it has been applied. */
+        bool alone = operation->server_id != 0;
+        bytes += operation->entry_size;
+        if (count > 0 && (alone || bytes > BATCH_BYTES_MAX)) break;
+        pop(&proposals->writes);
+        if (alone && !admit_server(proposals, operation)) {
+            finish(operation);
+            continue;
+        }
+        entry_set_proposer(operation->entry, proposals->proposer, proposals->next_sequence++);
+        entries[count] = g_steal_pointer(&operation->entry);
+        sizes[count] = operation->entry_size;
+        proposals->batch[count++] = operation;
+        if (alone) break;
+    }
+    proposals->batch_count = count;
+    if (count == 0) return;
+    attach_readers(proposals);
+    if (raft_node_propose(proposals->node, entries, sizes, count)) return;
+    refuse_batch(proposals, FAULT_NO_LEADER, NOT_LEADING);
+    refuse_all(&proposals->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
+}
+
+static bool only_renewals(const GQueue *readers)
+{
+    for (const GList *at = readers->head; at != NULL; at = at->next)
+        if (((const struct operation *)at->data)->kind != OPERATION_RENEWAL) return false;
+    return true;
+}
+
+static void on_gap(uv_timer_t *timer)
+{
+    (void)timer; /* it only wakes the loop, which flushes before it waits again */
+}
+
+/* Renewals may wait a little, so that many share one barrier; reads do not. */
+static void propose_barrier(struct proposals *proposals)
+{
+    uint64_t now_ms = clock_boot_ms(), due_ms = proposals->barrier_at_ms + LEASE_BARRIER_GAP_MS;
+    if (now_ms < due_ms && only_renewals(&proposals->readers)) {
+        if (!uv_is_active((uv_handle_t *)&proposals->gap))
+            uv_timer_start(&proposals->gap, on_gap, due_ms - now_ms, 0);
+        return;
+    }
+    proposals->barrier_at_ms = now_ms;
+    attach_readers(proposals);
+    if (!raft_node_barrier(proposals->node))
+        refuse_all(&proposals->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
+}
+
+void proposals_flush(struct proposals *proposals)
+{
+    proposals_collect(proposals);
+    if (!is_leader(proposals)) {
+        proposals_drop_writes(proposals);
+        refuse_all(&proposals->readers, FAULT_NO_LEADER, NOT_LEADING);
+        return;
+    }
+    if (!raft_node_is_ready(proposals->node) || raft_node_batch_in_flight(proposals->node)) return;
+    if (proposals->writes.length > 0) propose_batch(proposals);
+    else if (proposals->readers.length > 0) propose_barrier(proposals);
+}
+
+void proposals_wake(struct proposals *proposals)
+{
+    uv_async_send(&proposals->wake);
+}
+
+/* ---- back from Raft */
+
+void proposals_applied(struct proposals *proposals, const struct entry_header *header,
+                       struct apply_result *result)
+{
+    if (header->proposer != proposals->proposer || header->sequence < proposals->batch_first)
+        return;
+    uint64_t i = header->sequence - proposals->batch_first;
+    if (i >= proposals->batch_count || proposals->batch[i] == NULL) return;
+    proposals->batch[i]->result = *result; /* with all that it owns */
+    memset(result, 0, sizeof *result);
+    finish(g_steal_pointer(&proposals->batch[i]));
+}
+
+void proposals_batch_over(struct proposals *proposals, bool lost)
+{
+    refuse_batch(
+        proposals, FAULT_UNKNOWN_OUTCOME,
+        "leadership was lost while this was being replicated; it may or may not have happened");
+    if (lost) refuse_all(&proposals->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
+    while (proposals->batch_readers.length > 0) {
+        struct operation *reader = pop(&proposals->batch_readers);
+        if (reader->kind == OPERATION_RENEWAL) proposals->renew(proposals->renew_data, reader);
+        if (reader->result.fault.code == FAULT_NONE)
+            reader->result.revision = state_revision(raft_node_state(proposals->node));
+        finish(reader);
+    }
+}
+
+static bool is_overdue(const struct operation *operation, uint64_t now_ms)
+{
+    return operation != NULL && operation->queued_ms + QUORUM_TIMEOUT_MS < now_ms;
+}
+
+static void expire_queue(GQueue *queue, uint64_t now_ms)
+{
+    while (is_overdue(g_queue_peek_head(queue), now_ms))
+        refuse(pop(queue), FAULT_UNAVAILABLE, "no quorum of servers answers; nothing has happened");
+}
+
+void proposals_expire(struct proposals *proposals)
+{
+    uint64_t now_ms = clock_boot_ms();
+    expire_queue(&proposals->writes, now_ms);
+    expire_queue(&proposals->readers, now_ms);
+    expire_queue(&proposals->batch_readers, now_ms);
+    for (size_t i = 0; i < proposals->batch_count; i++) {
+        if (!is_overdue(proposals->batch[i], now_ms)) continue;
+        refuse(g_steal_pointer(&proposals->batch[i]), FAULT_UNKNOWN_OUTCOME,
+               "no quorum of servers answers; this may or may not have happened");
+    }
+}
+
+void proposals_drop_writes(struct proposals *proposals)
+{
+    refuse_all(&proposals->writes, FAULT_NO_LEADER, NOT_LEADING);
+}
+
+/* ---- opening and closing */
+
+static void on_wake(uv_async_t *async)
+{
+    (void)async; /* as on_gap */
+}
+
+struct proposals *proposals_open(uv_loop_t *loop, const struct status_board *board,
+                                 void (*renew)(void *data, struct operation *renewal), void *data,
+                                 GError **error)
+{
+    g_autofree struct proposals *proposals = g_new0(struct proposals, 1);
+    if (getrandom(&proposals->proposer, sizeof(uint64_t), 0) != sizeof(uint64_t)) {
+        g_set_error_literal(error, PROPOSALS_ERROR, 0, "cannot read random bytes");
+        return NULL;
+    }
+    int status = uv_async_init(loop, &proposals->wake, on_wake);
+    if (status != 0) {
+        g_set_error(error, PROPOSALS_ERROR, status, "open the queue of proposals: %s",
+                    uv_strerror(status));
+        return NULL;
+    }
+    uv_timer_init(loop, &proposals->gap);
+    pthread_mutex_init(&proposals->mutex, NULL);
+    proposals->board = board;
+    proposals->renew = renew;
+    proposals->renew_data = data;
+    proposals->next_sequence = 1;
+    return g_steal_pointer(&proposals);
+}
+
+void proposals_attach(struct proposals *proposals, struct raft_node *node)
+{
+    proposals->node = node;
+}
+
+void proposals_stop(struct proposals *proposals)
+{
+    proposals->stopped = true;
+    refuse_all(&proposals->writes, FAULT_UNAVAILABLE, STOPPING);
+    refuse_all(&proposals->readers, FAULT_UNAVAILABLE, STOPPING);
+}
+
+bool proposals_is_idle(const struct proposals *proposals)
+{
+    return proposals->batch_count == 0 && proposals->batch_readers.length == 0 &&
+           (proposals->node == NULL || !raft_node_batch_in_flight(proposals->node));
+}
+
+void proposals_close(struct proposals *proposals)
+{
+    proposals_stop(proposals);
+    proposals_collect(proposals);
+    proposals_batch_over(proposals, true);
+    uv_close((uv_handle_t *)&proposals->wake, NULL);
+    uv_close((uv_handle_t *)&proposals->gap, NULL);
+}
+
+void proposals_free(struct proposals *proposals)
+{
+    g_assert(proposals->stopped);
+    pthread_mutex_destroy(&proposals->mutex);
+    g_free(proposals);
+}

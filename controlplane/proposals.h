@@ -1,0 +1,84 @@
+/* proposals.h — the queue into Raft. Any thread adds to it; the loop proposes all that waits as one
+ * batch, with one batch in flight at a time. */
+#ifndef BROOD_CONTROLPLANE_PROPOSALS_H
+#define BROOD_CONTROLPLANE_PROPOSALS_H
+
+#include "controlplane/decide/leases.h"
+#include "raft_fsm/commands/apply.h"
+#include <uv.h>
+
+struct proposals;
+
+/* A write, a barrier or a renewal. The caller keeps it until `done` is called, exactly once. */
+struct operation {
+    void (*done)(struct operation *operation); /* in the loop's thread; must not block */
+    void *data;                                /* the caller's own */
+    struct apply_result result; /* the caller clears it; result.fault says how it went */
+    /* The answer to a renewal, unless there is a fault. */
+    int64_t lease_ms, kill_budget_ms;
+    uint64_t assignments_index;
+
+    /* The rest is private to the control plane. */
+    enum { OPERATION_WRITE, OPERATION_BARRIER, OPERATION_RENEWAL } kind;
+    GList link; /* in the queue that holds it */
+    uint64_t queued_ms;
+    /* Of a write: */
+    uint8_t *entry; /* NULL: too large, or handed to Raft */
+    size_t entry_size;
+    Brood__Command__KindCase command_kind;
+    uint64_t server_id, replaces_id; /* that it adds or removes; 0: none */
+    /* Of a renewal: */
+    char node[64];
+    uint64_t session;
+    struct agent_trouble trouble;
+};
+
+/* Stamps `command->at_ms` and queues a packed copy. Any thread. Faults, besides the command's own:
+ * - FAULT_NO_LEADER, FAULT_TOO_LARGE, FAULT_UNAVAILABLE (full queue, bad disk): nothing happened;
+ * - FAULT_UNKNOWN_OUTCOME: leadership was lost on the way, or no quorum answered within 10 s. */
+void proposals_submit(struct proposals *proposals, struct operation *operation,
+                      Brood__Command *command);
+/* Done once an entry that was proposed after this call has been applied here: a read after that is
+ * linearizable. FAULT_NO_LEADER on other servers than the leader. Any thread. */
+void proposals_barrier(struct proposals *proposals, struct operation *operation);
+/* Renews a node's lease after such a barrier. FAULT_CONFLICT: the session is not the node's newest,
+ * or the node is lost, and must register again. Any thread. */
+void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
+                     const Brood__LeaseRequest *asked);
+/* The length of the queue. Any thread. */
+size_t proposals_waiting(struct proposals *proposals);
+
+/* ---- loop thread only */
+
+struct raft_node;
+struct status_board;
+
+/* `renew(data, renewal)` fills in the answer to a renewal that has passed its barrier. */
+struct proposals *proposals_open(uv_loop_t *loop, const struct status_board *board,
+                                 void (*renew)(void *data, struct operation *renewal), void *data,
+                                 GError **error);
+/* Until a node is attached, all is refused. */
+void proposals_attach(struct proposals *proposals, struct raft_node *node);
+/* Takes over what was queued, and refuses what cannot be done. */
+void proposals_collect(struct proposals *proposals);
+/* Collects, and gives Raft the next batch or barrier, if none is in flight. */
+void proposals_flush(struct proposals *proposals);
+/* Makes the loop take another turn without waiting. */
+void proposals_wake(struct proposals *proposals);
+/* As the hooks of raft_node.h with these names. */
+void proposals_applied(struct proposals *proposals, const struct entry_header *header,
+                       struct apply_result *result);
+void proposals_batch_over(struct proposals *proposals, bool lost);
+/* Gives up on what has waited too long for a quorum. */
+void proposals_expire(struct proposals *proposals);
+/* Refuses the collected writes with FAULT_NO_LEADER. */
+void proposals_drop_writes(struct proposals *proposals);
+/* Refuses what waits, and all that comes later, with FAULT_UNAVAILABLE. */
+void proposals_stop(struct proposals *proposals);
+/* Nothing is in flight. */
+bool proposals_is_idle(const struct proposals *proposals);
+/* Answers all that is left. proposals_free follows once the loop has closed the handles. */
+void proposals_close(struct proposals *proposals);
+void proposals_free(struct proposals *proposals);
+
+#endif

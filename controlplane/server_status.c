@@ -1,0 +1,171 @@
+#include "controlplane/server_status.h"
+
+#include "base/clock.h"
+#include "controlplane/consensus/raft_node.h"
+#include "controlplane/peers/peer_stream.h"
+#include <pthread.h>
+
+#define CERTIFICATE_ALARM_DAYS 30
+#define DAY_S (24 * 60 * 60)
+
+struct status_board {
+    pthread_mutex_t mutex;
+    struct server_status status;
+    uint64_t contact_at_ms, held_until_ms; /* of clock_boot_ms; 0: never */
+    struct server_peer peers[16];
+    size_t peer_count;
+};
+
+void server_status_get(struct status_board *board, struct server_status *status)
+{
+    pthread_mutex_lock(&board->mutex);
+    *status = board->status;
+    uint64_t contact_at_ms = board->contact_at_ms, held_until_ms = board->held_until_ms;
+    pthread_mutex_unlock(&board->mutex);
+    uint64_t now_ms = clock_boot_ms();
+    status->moves_held_ms = held_until_ms > now_ms ? held_until_ms - now_ms : 0;
+    if (status->leads) status->last_contact_ms = 0;
+    else if (contact_at_ms == 0) status->last_contact_ms = UINT64_MAX;
+    else status->last_contact_ms = now_ms > contact_at_ms ? now_ms - contact_at_ms : 0;
+}
+
+size_t server_status_peers(struct status_board *board, struct server_peer *peers, size_t size_max)
+{
+    pthread_mutex_lock(&board->mutex);
+    size_t count = MIN(board->peer_count, size_max);
+    memcpy(peers, board->peers, count * sizeof *peers);
+    pthread_mutex_unlock(&board->mutex);
+    return count;
+}
+
+void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size)
+{
+    g_snprintf(text, text_size,
+               "this server's disk has %.1f MiB left, and %.1f MiB are kept free for leases and "
+               "what keeps the cluster going: %s until there is room",
+               (double)disk->free_bytes / 1048576.0, (double)disk->reserve_bytes / 1048576.0,
+               disk->level == DISK_SCARCE ? "nothing is changed but the servers"
+                                          : "writes are refused");
+}
+
+bool server_status_describe_certificate(const struct server_status *status, int64_t now_s,
+                                        char *text, size_t text_size)
+{
+    int64_t left_s = status->certificate_good_until - now_s;
+    if (status->certificate_good_until == 0 || left_s > CERTIFICATE_ALARM_DAYS * DAY_S)
+        return false;
+    g_autoptr(GDateTime) end = g_date_time_new_from_unix_utc(status->certificate_good_until);
+    g_autofree char *date = g_date_time_format(end, "%Y-%m-%d %H:%M UTC");
+    if (left_s < 0) {
+        g_snprintf(text, text_size,
+                   "the certificate of server %" G_GUINT64_FORMAT ", or its authority, has expired "
+                   "on %s: no other server accepts a new connection",
+                   status->id, date);
+    } else {
+        g_snprintf(text, text_size,
+                   "the certificate of server %" G_GUINT64_FORMAT ", or its authority, is good for "
+                   "another %" G_GINT64_FORMAT " days, until %s",
+                   status->id, left_s / DAY_S, date);
+    }
+    return true;
+}
+
+/* ---- loop thread only */
+
+struct status_board *status_board_new(uint64_t server_id)
+{
+    struct status_board *board = g_new0(struct status_board, 1);
+    pthread_mutex_init(&board->mutex, NULL);
+    board->status = (struct server_status){.id = server_id, .snapshot_age_ms = UINT64_MAX};
+    return board;
+}
+
+void status_board_free(struct status_board *board)
+{
+    pthread_mutex_destroy(&board->mutex);
+    g_free(board);
+}
+
+const struct server_status *server_status_peek(const struct status_board *board)
+{
+    return &board->status;
+}
+
+static void read_raft(const struct raft_node *node, struct server_status *status)
+{
+    const struct state *state = raft_node_state(node);
+    /* The first leader writes the cluster's id and settings before it serves anybody. */
+    status->leads =
+        !status->failed && raft_node_is_ready(node) && state_settings(state).cluster_id[0] != '\0';
+    status->leader_id = raft_node_leader(node, status->leader_raft, sizeof status->leader_raft);
+    const Brood__ServerRecord *leader = state_find_server(state, status->leader_id);
+    g_strlcpy(status->leader_http, leader != NULL ? leader->http : "", sizeof status->leader_http);
+    status->term = raft_node_term(node);
+    status->commit_raft_index = raft_node_commit_index(node);
+    status->log_entries = raft_node_log_entries(node);
+    status->snapshot_age_ms = raft_node_snapshot_age_ms(node);
+    for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++)
+        status->interventions[i] = raft_node_interventions(node, (enum raft_guard_hazard)i);
+    const char *fault;
+    status->certificate_good_until = peer_stream_good_until(raft_node_peers(node), &fault);
+    g_strlcpy(status->credentials_fault, fault != NULL ? fault : "",
+              sizeof status->credentials_fault);
+}
+
+static size_t read_peers(const struct raft_node *node, struct server_peer *peers, size_t size_max)
+{
+    size_t i = 0;
+    for (struct raft_node_peer peer; i < size_max && raft_node_peer(node, i, &peer); i++) {
+        const char *refusal = peer_stream_refusal(raft_node_peers(node), peer.id);
+        peers[i] = (struct server_peer){.id = peer.id, .reachable = peer.reachable};
+        g_strlcpy(peers[i].raft, peer.address, sizeof peers[i].raft);
+        g_strlcpy(peers[i].role, raft_node_role_name(peer.role), sizeof peers[i].role);
+        if (refusal != NULL) g_strlcpy(peers[i].refusal, refusal, sizeof peers[i].refusal);
+    }
+    return i;
+}
+
+void server_status_publish(struct status_board *board, const struct raft_node *node,
+                           const struct loop_watch *watch)
+{
+    uint64_t since_ms = raft_node_last_contact_ms(node);
+    pthread_mutex_lock(&board->mutex);
+    read_raft(node, &board->status);
+    board->peer_count = read_peers(node, board->peers, G_N_ELEMENTS(board->peers));
+    board->contact_at_ms = since_ms != UINT64_MAX ? clock_boot_ms() - since_ms : 0;
+    if (watch != NULL) {
+        board->status.longest_turn_us = loop_watch_longest_us(watch);
+        board->status.longest_turn_processor_us = loop_watch_longest_processor_us(watch);
+    }
+    pthread_mutex_unlock(&board->mutex);
+}
+
+void server_status_fail(struct status_board *board, const char *why)
+{
+    pthread_mutex_lock(&board->mutex);
+    board->status.failed = true;
+    board->status.leads = false;
+    g_strlcpy(board->status.failure, why, sizeof board->status.failure);
+    pthread_mutex_unlock(&board->mutex);
+}
+
+void server_status_set_disk(struct status_board *board, const struct disk_state *disk)
+{
+    pthread_mutex_lock(&board->mutex);
+    board->status.disk = *disk;
+    pthread_mutex_unlock(&board->mutex);
+}
+
+void server_status_set_copies(struct status_board *board, const struct copies_state *copies)
+{
+    pthread_mutex_lock(&board->mutex);
+    board->status.copies = *copies;
+    pthread_mutex_unlock(&board->mutex);
+}
+
+void server_status_set_moves_held(struct status_board *board, uint64_t until_ms)
+{
+    pthread_mutex_lock(&board->mutex);
+    board->held_until_ms = until_ms;
+    pthread_mutex_unlock(&board->mutex);
+}

@@ -1,0 +1,77 @@
+/* server_status.h — what this server knows of itself. The loop posts it on a board, and other
+ * threads take copies. */
+#ifndef BROOD_CONTROLPLANE_SERVER_STATUS_H
+#define BROOD_CONTROLPLANE_SERVER_STATUS_H
+
+#include "controlplane/disk_watch.h"
+#include "controlplane/guard_switch.h"
+
+/* See snapshot_copies.h. */
+struct copies_state {
+    uint64_t newest_ms; /* since 1970; 0: there is none, or this server keeps none now */
+    char trouble[200];  /* why the last one could not be stored; "": it was */
+};
+
+struct server_status {
+    uint64_t id;
+    bool leads;         /* and may serve: it has applied an entry of its own term */
+    uint64_t leader_id; /* 0: unknown */
+    char leader_http[256], leader_raft[256]; /* host:port; "": unknown */
+    uint64_t term, commit_raft_index;
+    uint64_t last_contact_ms; /* since the leader was heard; 0 on the leader; UINT64_MAX: never */
+    bool failed;              /* the disk has failed; nothing is accepted */
+    char failure[256];        /* why, in a sentence */
+    struct disk_state disk;
+    struct copies_state copies;
+    int64_t certificate_good_until; /* its last second, since 1970; 0: there is none */
+    char credentials_fault[512];    /* why new files are not in use, in a sentence; "": they are */
+    uint64_t moves_held_ms;   /* how much longer, because too many nodes are lost; 0: not held */
+    uint64_t snapshot_age_ms; /* of the newest snapshot; UINT64_MAX: there is none */
+    uint64_t log_entries;     /* that are kept */
+    uint64_t interventions[RAFT_GUARD_HAZARD_COUNT]; /* see raft_guard.h */
+    uint64_t longest_turn_us;                        /* of the loop, in the last 10 to 20 seconds */
+    uint64_t longest_turn_processor_us;              /* the same, in processor time */
+};
+
+/* A member of Raft's configuration. */
+struct server_peer {
+    uint64_t id;
+    char raft[256];
+    char role[16];
+    bool reachable;    /* known on the leader only */
+    char refusal[256]; /* why it and this server refuse each other; "": they do not */
+};
+
+struct status_board;
+
+/* A consistent copy. Any thread. */
+void server_status_get(struct status_board *board, struct server_status *status);
+/* Returns the number written. Any thread. */
+size_t server_status_peers(struct status_board *board, struct server_peer *peers, size_t size_max);
+/* Why writes are refused on a full disk, as a sentence. */
+void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size);
+/* When this server's certificate expires, as a sentence. False: in more than 30 days, or there is
+ * none. `now_s`: since 1970. */
+bool server_status_describe_certificate(const struct server_status *status, int64_t now_s,
+                                        char *text, size_t text_size);
+
+/* ---- loop thread only */
+
+struct loop_watch;
+struct raft_node;
+
+struct status_board *status_board_new(uint64_t server_id);
+void status_board_free(struct status_board *board);
+/* As it was posted, without a lock; `last_contact_ms` and `moves_held_ms` are not filled in. */
+const struct server_status *server_status_peek(const struct status_board *board);
+/* Posts what Raft and the loop's watch (NULL: none) say now. */
+void server_status_publish(struct status_board *board, const struct raft_node *node,
+                           const struct loop_watch *watch);
+/* This server accepts nothing any more. */
+void server_status_fail(struct status_board *board, const char *why);
+void server_status_set_disk(struct status_board *board, const struct disk_state *disk);
+void server_status_set_copies(struct status_board *board, const struct copies_state *copies);
+/* `until_ms`: of clock_boot_ms; 0: moves are not held. */
+void server_status_set_moves_held(struct status_board *board, uint64_t until_ms);
+
+#endif

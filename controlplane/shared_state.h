@@ -1,0 +1,36 @@
+/* shared_state.h — the lock around the replicated state: the loop writes, other threads read. */
+#ifndef BROOD_CONTROLPLANE_SHARED_STATE_H
+#define BROOD_CONTROLPLANE_SHARED_STATE_H
+
+#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/state.h"
+
+struct raft_node;
+struct shared_state;
+
+/* Takes the read lock, until shared_state_done. Any thread but the loop's. Hold it briefly, never
+ * twice, and never during I/O. */
+const struct state *shared_state_read(struct shared_state *shared);
+void shared_state_done(struct shared_state *shared);
+/* A dry run: state_try under the read lock. */
+void shared_state_try(struct shared_state *shared, const Brood__Command *command,
+                      struct apply_result *result);
+
+/* ---- loop thread only */
+
+/* The state is empty until a node is attached. */
+struct shared_state *shared_state_new(void);
+void shared_state_attach(struct shared_state *shared, const struct raft_node *node);
+void shared_state_free(struct shared_state *shared);
+/* The state, without a lock: nobody else changes it. */
+const struct state *shared_state_peek(const struct shared_state *shared);
+/* The write lock. It also guards the leader's leases, which are read together with the state. */
+void shared_state_lock(struct shared_state *shared);
+void shared_state_unlock(struct shared_state *shared);
+
+/* `changed(data)` is called after each turn of the loop that changed the state, the leadership or
+ * the disk's failure. It must only wake its own thread. One subscriber, before the loop runs. */
+void shared_state_subscribe(struct shared_state *shared, void (*changed)(void *data), void *data);
+void shared_state_notify(const struct shared_state *shared);
+
+#endif
