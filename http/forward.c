@@ -100,7 +100,7 @@ static bool wait_for_leader(struct request *request)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread);
 
-    if (request->forwarded || g_str_has_prefix(request->raw, "/v1/agents/")) return false;
+    if (request->forwarded || request->route->who == AGENT) return false;
     if (request->leader_by_ms == 0) request->leader_by_ms = now_ms + LEADER_MS;
     if (now_ms >= request->leader_by_ms) return false;
     if (request->data_free == free_forwarded) {
@@ -131,7 +131,7 @@ static void forward_done(const struct client_answer *answer, void *data)
     switch (answer->outcome) {
     case CLIENT_ANSWERED:
         if (is_no_leader(answer) && wait_for_leader(request)) break;
-        if (request->route->kind == ROUTE_WHOLE && answer->status == MHD_HTTP_OK)
+        if (request->route->where == HERE_CAUGHT_UP && answer->status == MHD_HTTP_OK)
             show_here(request);
         else pass_on(request, answer);
         break;
@@ -159,7 +159,7 @@ static uint64_t longest_ms(const struct request *request)
 {
     uint64_t wait_ms = 0, timeout_ms = 0;
     const char *until = request_parameter(request, "wait");
-    if (request->route->kind == ROUTE_WRITE && until == NULL) return FORWARD_MS;
+    if (request->route->where == ON_LEADER && until == NULL) return FORWARD_MS;
     if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
         return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
     target_number(&request->target, "wait_ms", 0, UINT64_MAX / 4, &wait_ms, NULL);
@@ -177,7 +177,7 @@ static void send_on(struct request *request, const char *leader)
     struct forwarded *forwarded = g_new0(struct forwarded, 1);
     g_autoptr(GPtrArray) headers = g_ptr_array_new_with_free_func(g_free);
     const char *target =
-        request->route->kind == ROUTE_WHOLE ? "/v1/cluster?consistent" : request->raw;
+        request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
     g_autofree char *url = g_strdup_printf("http://%s%s", leader, target);
 
     for (size_t i = 0; i < G_N_ELEMENTS(request_headers); i++) {

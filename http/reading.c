@@ -191,7 +191,7 @@ static void block_after_index(struct request *request)
 /* An agent's index is settled by its session. */
 static void block(struct request *request)
 {
-    if (request->has_index && request->route->kind != ROUTE_STALE)
+    if (request->has_index && request->route->where != HERE)
         reading_check_index(request, request->index, "/index", block_after_index);
     else block_after_index(request);
 }
@@ -233,7 +233,7 @@ static void look_for_revision(struct request *request)
 /* An agent learns it from its session. */
 static bool refuses_lost(struct request *request)
 {
-    return request->route->kind != ROUTE_STALE &&
+    return request->route->where != HERE &&
            (reading_refuses_lost(request, request->index, "/index") ||
             reading_refuses_lost(request, request->min_index, "/min_index"));
 }
@@ -301,10 +301,10 @@ void reading_begin(struct request *request)
         response_fault(request, &fault);
         return;
     }
-    if (request->route->kind == ROUTE_STALE) request->stale = true;
-    if (request->route->kind == ROUTE_WHOLE) request->consistent = !request->stale;
+    if (request->route->where == HERE) request->stale = true;
+    if (request->route->where == HERE_CAUGHT_UP) request->consistent = !request->stale;
     if (!request->stale && !http_thread_status(request->thread)->leads) forward_to_leader(request);
-    else if (request->consistent && request->route->kind != ROUTE_STALE)
+    else if (request->consistent && request->route->where != HERE)
         request_barrier(request, barrier_passed);
     else wait_for_revision(request);
 }

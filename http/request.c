@@ -185,14 +185,11 @@ void request_dispatch(struct request *request)
         response_problem(request, FAULT_UNAVAILABLE, "", "the server is stopping");
         return;
     }
-    switch (request->route->kind) {
-    case ROUTE_LOCAL: request->route->handle(request); break;
-    case ROUTE_READ:
-    case ROUTE_STALE:
-    case ROUTE_WHOLE: reading_begin(request); break;
-    case ROUTE_WRITE: writing_begin(request); break;
-    case ROUTE_SEND: delivery_begin(request); break;
-    }
+    const struct route *route = request->route;
+    if (route->interest != NULL || route->where == HERE_CAUGHT_UP) reading_begin(request);
+    else if (route->where == HERE) route->handle(request);
+    else if (route->where == ON_LEADER) writing_begin(request);
+    else delivery_begin(request);
 }
 
 static enum MHD_Result queue(struct request *request)

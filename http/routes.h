@@ -8,7 +8,6 @@
 #include <stddef.h>
 
 struct request;
-struct state;
 
 enum http_method { HTTP_GET, HTTP_PUT, HTTP_POST, HTTP_PATCH, HTTP_DELETE, HTTP_METHODS };
 
@@ -16,34 +15,42 @@ enum http_method { HTTP_GET, HTTP_PUT, HTTP_POST, HTTP_PATCH, HTTP_DELETE, HTTP_
 enum http_method http_method_from_name(const char *name);
 const char *http_method_name(enum http_method method);
 
-enum route_kind {
-    ROUTE_LOCAL, /* answered by this server as it is */
-    ROUTE_READ,  /* shows the state: through the leader, unless ?stale */
-    ROUTE_STALE, /* shows this server's state, always */
-    ROUTE_WHOLE, /* shows all of the state, which is too much to be passed on: this server's own,
-                  * once it has what the leader had when it was asked; ?stale: as it is */
-    ROUTE_WRITE, /* proposes commands: on the leader alone */
-    ROUTE_SEND,  /* goes to children, past the log: through the leader, unless ?stale */
+/* Which server runs the handler. */
+enum route_where {
+    HERE = 1,       /* the one that received the request */
+    HERE_CAUGHT_UP, /* the same, once it has the leader's revision: for answers too large to forward
+                     */
+    ON_LEADER,      /* a follower forwards the request */
+    ON_LEADER_OR_STALE, /* the same, but ?stale lets a follower use its own state */
+};
+
+/* Whom a route is meant for. Requests carry no credentials, so nothing enforces it. */
+enum route_who {
+    ANYONE = 1, /* shows nothing of the cluster's state */
+    READER,     /* changes nothing */
+    OPERATOR,   /* changes something, reaches a child, or exports the whole state */
+    AGENT,      /* the agent of the node in the path */
+    SERVER,     /* a server of this cluster, or one that joins it */
 };
 
 struct route {
     enum http_method method;
     const char *pattern;
-    enum route_kind kind;
-    /* Answers, or starts what will answer. For reads it is called when the state may be shown. */
+    enum route_where where;
+    enum route_who who;
+    /* Answers, or starts what will answer. For a read, the state is as recent as was asked for. */
     void (*handle)(struct request *request);
-    /* What a blocking query of this route waits for; false after an answer that says what is wrong.
-     * NULL: it cannot block. */
+    /* Says what a blocking query waits for; false after answering with a problem. NULL: the route
+     * cannot block. */
     bool (*interest)(struct request *request, struct waiter_interest *interest);
     size_t body_max;            /* 0: LIMIT_BODY_BYTES */
-    const char *parameters[10]; /* of its own, besides those of its kind; NULL at the end */
+    const char *parameters[10]; /* besides routes_common_parameters; ends with NULL */
 };
 
 extern const struct route routes[];
 extern const size_t route_count;
-#define ROUTES_MAX                                                                                 \
-    80 /* route_count is less: metrics have a row for each and one for the unknown                 \
-        */
+/* More than route_count: the metrics have a row for each route, and one for unknown paths. */
+#define ROUTES_MAX 80
 
 enum route_answer { ROUTE_FOUND, ROUTE_UNKNOWN, ROUTE_WRONG_METHOD };
 /* `route` and `arguments` are set with ROUTE_FOUND; `allow` (at least 64 bytes) with
@@ -52,7 +59,7 @@ enum route_answer routes_find(enum http_method method, const struct target *targ
                               const struct route **route, const char *arguments[TARGET_ARGUMENTS],
                               char allow[64]);
 
-/* The parameters that every route of a kind takes, NULL at the end. */
+/* The parameters that follow from the route's `where` and `interest`; ends with NULL. */
 const char *const *routes_common_parameters(const struct route *route);
 
 #endif
