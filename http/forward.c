@@ -254,14 +254,16 @@ static void redirect(struct request *request, const char *leader)
     request_answer(request, MHD_HTTP_TEMPORARY_REDIRECT, response);
 }
 
-bool forward_is_late(const struct request *request)
+/* Was it forwarded in another term? TCP keeps what a follower sent to a leader that is cut off, and
+ * delivers it when the network heals. By then nobody waits for it, and its sender may be dead. */
+static bool is_late(const struct request *request)
 {
     const char *term = request_header(request, TERM_HEADER);
     return request->forwarded && term != NULL &&
            g_ascii_strtoull(term, NULL, 10) != http_thread_status(request->thread)->term;
 }
 
-void forward_to_leader(struct request *request)
+static void forward_to_leader(struct request *request)
 {
     const struct server_status *status = http_thread_status(request->thread);
 
@@ -283,4 +285,16 @@ void forward_to_leader(struct request *request)
     } else {
         send_on(request, status->leader_http);
     }
+}
+
+bool forward_unless_leader(struct request *request)
+{
+    if (!http_thread_status(request->thread)->leads) {
+        forward_to_leader(request);
+        return true;
+    }
+    if (!is_late(request)) return false;
+    response_problem(request, FAULT_NO_LEADER, "",
+                     "it was forwarded to the leader of another term");
+    return true;
 }

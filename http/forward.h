@@ -8,17 +8,12 @@
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"  /* by the client, before it was forwarded */
 #define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index" /* request.taken_revision */
 
-/* Forwards the whole request to the leader; with ?redirect answers 307 instead; 503 when there is
- * none, or when the request was forwarded already. Without a leader it waits for one first, for the
- * time of an election: nothing of the request has been sent by then. */
-void forward_to_leader(struct request *request);
-/* Another server leads: reads that were sent to the last one are sent anew. A leader that has lost
- * its power, or is cut off, would not answer them, and many wait for just what follows from that.
- */
+/* The gate of every request that needs the leader. False: this server leads, and the caller handles
+ * the request. True: the request was forwarded, redirected (?redirect) or refused with 503, or it
+ * waits for an election and is then dispatched again. */
+bool forward_unless_leader(struct request *request);
+/* The leader has changed: sends pending reads to the new one. A leader that lost power or is cut
+ * off would never answer them, and many of them wait for just that failover. */
 void forward_on_leader(struct http_thread *thread);
-/* Whether it was forwarded to this server as the leader of another term. A follower's connection to
- * a leader that is cut off keeps what was sent on it, and delivers it seconds later, when the wire
- * is whole: by then nobody waits for it, and its sender may be dead. */
-bool forward_is_late(const struct request *request);
 
 #endif

@@ -303,8 +303,8 @@ void reading_begin(struct request *request)
     }
     if (request->route->where == HERE) request->stale = true;
     if (request->route->where == HERE_CAUGHT_UP) request->consistent = !request->stale;
-    if (!request->stale && !http_thread_status(request->thread)->leads) forward_to_leader(request);
-    else if (request->consistent && request->route->where != HERE)
+    if (!request->stale && forward_unless_leader(request)) return;
+    if (request->consistent && request->route->where != HERE)
         request_barrier(request, barrier_passed);
     else wait_for_revision(request);
 }

@@ -51,12 +51,7 @@ void writing_begin(struct request *request)
          * up, repeated it elsewhere and undone it again since. */
         response_problem(request, FAULT_UNAVAILABLE, "",
                          "nothing was done: the client closed its side before this was read");
-    } else if (!http_thread_status(request->thread)->leads) {
-        forward_to_leader(request);
-    } else if (forward_is_late(request)) {
-        response_problem(request, FAULT_NO_LEADER, "",
-                         "it was forwarded to the leader of another term");
-    } else {
+    } else if (!forward_unless_leader(request)) {
         request->route->handle(request);
     }
 }

@@ -52,14 +52,7 @@ void delivery_begin(struct request *request)
     if (!target_flag(&request->target, "stale", &request->stale, &fault) ||
         !target_flag(&request->target, "redirect", &request->redirect, &fault)) {
         response_fault(request, &fault);
-    } else if (request->stale) {
-        request->route->handle(request);
-    } else if (!http_thread_status(request->thread)->leads) {
-        forward_to_leader(request);
-    } else if (forward_is_late(request)) {
-        response_problem(request, FAULT_NO_LEADER, "",
-                         "it was forwarded to the leader of another term");
-    } else {
+    } else if (request->stale || !forward_unless_leader(request)) {
         request->route->handle(request);
     }
 }

@@ -112,6 +112,10 @@ START_TEST(what_was_sent_to_the_leader_of_another_term_comes_too_late)
     ck_assert_str_eq(text_of(answer->json, "code"), "no_leader");
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL);
     ck_assert_uint_eq(ask("PUT", "/v1/children/web", now, SPEC)->status, 201);
+    ck_assert_uint_eq(ask("GET", "/v1/children/web", before, NULL)->status, 503);
+    ck_assert_uint_eq(ask("GET", "/v1/children/web", now, NULL)->status, 200);
+    answer = ask("POST", "/v1/names/web/messages", before, "{}");
+    ck_assert_str_eq(text_of(answer->json, "code"), "no_leader");
 }
 END_TEST
 
