@@ -124,8 +124,8 @@ void writing_answer_fault(struct request *request, const struct apply_result *re
     } else if (result->supervisor != NULL) {
         struct supervisor_counts counts =
             state_supervisor_counts(request_read_lock(request), result->supervisor->name);
-        request_read_unlock(request);
         text = render_supervisor(result->supervisor, &counts, &size);
+        request_read_unlock(request); /* not sooner: `counts` points into the state */
         member = "supervisor";
         request->etag = result->supervisor->modify_index;
     } else if (result->node != NULL) {
