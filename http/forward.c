@@ -62,12 +62,11 @@ static void pass_on(struct request *request, const struct client_answer *answer)
     request_answer(request, answer->status, response);
 }
 
-static void free_forwarded(struct request *request)
+static void free_forwarded(void *data)
 {
-    struct forwarded *forwarded = request->data;
+    struct forwarded *forwarded = data;
     g_ptr_array_free(forwarded->headers, TRUE);
     g_free(forwarded);
-    request->data = NULL;
 }
 
 /* The leader was only asked how far it is; what it has by then is shown here. */
@@ -82,8 +81,7 @@ static void show_here(struct request *request)
         if (g_ascii_strncasecmp(line, name, strlen(name)) != 0) continue;
         revision = g_ascii_strtoull(line + strlen(name), NULL, 10);
     }
-    free_forwarded(request);
-    request->data_free = NULL;
+    request_clear_data(request);
     reading_reach(request, revision);
 }
 
@@ -103,10 +101,7 @@ static bool wait_for_leader(struct request *request)
     if (request->forwarded || request->route->who == AGENT) return false;
     if (request->leader_by_ms == 0) request->leader_by_ms = now_ms + LEADER_MS;
     if (now_ms >= request->leader_by_ms) return false;
-    if (request->data_free == free_forwarded) {
-        free_forwarded(request);
-        request->data_free = NULL;
-    }
+    request_clear_data(request);
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
     request->waiter.deadline_ms = now_ms + LEADER_LOOK_MS;
     request_wait(request, look_for_leader);
@@ -124,9 +119,7 @@ static void forward_done(const struct client_answer *answer, void *data)
 {
     struct request *request = data;
 
-    if (request->call == NULL) {
-        return;
-    } /* the request has ended before */
+    if (request->call == NULL) return; /* the request has ended before */
     request->call = NULL;
     switch (answer->outcome) {
     case CLIENT_ANSWERED:
@@ -164,9 +157,7 @@ static uint64_t longest_ms(const struct request *request)
         return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
     target_number(&request->target, "wait_ms", 0, UINT64_MAX / 4, &wait_ms, NULL);
     target_number(&request->target, "timeout_ms", 0, UINT64_MAX / 4, &timeout_ms, NULL);
-    if (wait_ms == 0) {
-        wait_ms = 30000;
-    } /* the default of both */
+    if (wait_ms == 0) wait_ms = 30000; /* the default of both */
     wait_ms = MIN(wait_ms, 600000);
     timeout_ms = MIN(timeout_ms, 600000);
     return FORWARD_MS + MAX(wait_ms + wait_ms / 16, timeout_ms);
@@ -203,8 +194,7 @@ static void send_on(struct request *request, const char *leader)
 
     forwarded->headers = g_ptr_array_new_with_free_func(g_free);
     forwarded->leader_id = http_thread_status(request->thread)->leader_id;
-    request->data = forwarded;
-    request->data_free = free_forwarded;
+    request_set_data(request, forwarded, free_forwarded);
     request->waited = true;
     request->call = client_send(request->thread->client,
                                 &(struct client_request){
@@ -233,11 +223,8 @@ void forward_on_leader(struct http_thread *thread)
             ((struct forwarded *)request->data)->leader_id == leader_id) {
             continue;
         }
-        struct client_call *call = request->call;
-        request->call = NULL; /* so that its end means nothing */
-        client_cancel(call);
-        free_forwarded(request);
-        request->data_free = NULL;
+        request_cancel_call(request);
+        request_clear_data(request);
         request->leader_by_ms = 0;
         request_dispatch(request);
     }

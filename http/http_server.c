@@ -31,13 +31,12 @@ static bool resolve(const char *listen, struct sockaddr_storage *address, sockle
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
     struct addrinfo *found = NULL;
     g_autofree char *host = NULL;
-    int code = 0;
 
     if (colon == NULL || colon == listen)
         return listen_fault(error, listen, "the address must be host:port", "port is missing");
     host = listen[0] == '[' && colon[-1] == ']' ? g_strndup(listen + 1, colon - listen - 2)
                                                 : g_strndup(listen, colon - listen);
-    code = getaddrinfo(host, colon + 1, &hints, &found);
+    int code = getaddrinfo(host, colon + 1, &hints, &found);
     if (code != 0) return listen_fault(error, listen, "find the address", gai_strerror(code));
     memcpy(address, found->ai_addr, found->ai_addrlen);
     *size = found->ai_addrlen;
@@ -114,7 +113,6 @@ struct http_server *http_server_open(const struct http_options *options, struct 
                                      GError **error)
 {
     unsigned count = options->threads == 0 ? 1 : options->threads;
-    struct http_server *server = NULL;
     g_autofree int *fds = g_new(int, count);
     unsigned port = 0;
 
@@ -122,7 +120,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
      * not the end of the process. */
     signal(SIGPIPE, SIG_IGN);
     if (!bind_all(options->listen, fds, count, &port, error)) return NULL;
-    server = g_new0(struct http_server, 1);
+    struct http_server *server = g_new0(struct http_server, 1);
     server->options = *options;
     server->options.threads = count;
     server->options.listen = g_strdup(options->listen);

@@ -115,14 +115,14 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
                                       struct child_record **child, GPtrArray **names)
 {
     struct waiter_groups groups = {.known = false};
-    const struct child_record *found = NULL;
 
     if (!waiters_want_groups(thread->waiters) || event->topic != BROOD__EVENT__TOPIC__CHILD ||
         event->state < 0 || strcmp(event->type, "updated") == 0 ||
         strcmp(event->type, "group_left") == 0) {
         return groups;
     }
-    found = state_child(shared_state_read(thread->plane->state), event->name);
+    const struct child_record *found =
+        state_child(shared_state_read(thread->plane->state), event->name);
     if (found != NULL) *child = child_ref(found);
     shared_state_done(thread->plane->state);
     if (*child == NULL) return groups;
@@ -233,15 +233,13 @@ static void close_thread(struct http_thread *thread);
 static void on_async(uv_async_t *async)
 {
     struct http_thread *thread = async->data;
-    struct pending_operation *first = NULL;
-    bool changed = false, close_asked = false;
 
     g_mutex_lock(&thread->mutex);
-    first = thread->done_first;
+    struct pending_operation *first = thread->done_first;
     thread->done_first = thread->done_last = NULL;
-    changed = thread->state_changed;
+    bool changed = thread->state_changed;
     thread->state_changed = false;
-    close_asked = thread->close_asked;
+    bool close_asked = thread->close_asked;
     g_mutex_unlock(&thread->mutex);
 
     if (changed) {
@@ -389,7 +387,6 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
 {
     thread->server = server;
     thread->plane = server->plane;
-    thread->number = number;
     thread->index_number = thread->contact_number = UINT64_MAX;
     g_snprintf(thread->request_prefix, sizeof thread->request_prefix, "%" G_GINT64_MODIFIER "x-%u-",
                server->opened_ms, number);

@@ -24,7 +24,6 @@ struct pending_operation {
 struct http_thread {
     struct http_server *server;
     struct controlplane *plane;
-    unsigned number;
 
     uv_thread_t thread;
     bool started;
@@ -53,7 +52,7 @@ struct http_thread {
 
     /* Texts that most answers share. */
     uint64_t index_number;
-    char index_text[24], leader_text[256], contact_text[24];
+    char index_text[24], contact_text[24];
     uint64_t contact_number;
     uint64_t request_count;
     char request_prefix[32];

@@ -12,16 +12,12 @@ http_libhttp_a_SOURCES = \
 	http/response.c http/response.h \
 	http/routes.c http/routes.h \
 	http/target.c http/target.h \
-	http/writing.c http/writing.h \
 	http/api/agents.c \
 	http/api/alarms.c http/api/alarms.h \
-	http/api/child_actions.c \
-	http/api/child_metrics.c http/api/child_metrics.h \
 	http/api/child_wait.c http/api/child_wait.h \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c \
 	http/api/dashboard.c \
-	http/api/delivery.c http/api/delivery.h \
 	http/api/events.c \
 	http/api/groups.c \
 	http/api/handlers.h \
@@ -32,7 +28,6 @@ http_libhttp_a_SOURCES = \
 	http/api/messages.c \
 	http/api/names.c \
 	http/api/nodes.c \
-	http/api/rebalance.c \
 	http/api/render.c http/api/render.h \
 	http/api/snapshot.c \
 	http/api/supervisors.c

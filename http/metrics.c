@@ -2,7 +2,6 @@
 #include "http/metrics.h"
 
 #include "http/api/alarms.h"
-#include "http/api/child_metrics.h"
 #include "http/api/handlers.h"
 #include "http/api/render.h"
 #include "http/http_thread.h"
@@ -115,12 +114,11 @@ static void append_state(GString *out, struct request *request)
     g_autoptr(GHashTable) alarms = g_hash_table_new(g_str_hash, g_str_equal);
     struct tally tally = {.nodes = nodes};
     size_t children[BROOD__CHILD_STATE__UNKNOWN + 1];
-    uint64_t kills;
 
     tally.state = request_read_lock(request);
     state_child_counts(tally.state, children, G_N_ELEMENTS(children));
     state_each_node(tally.state, NULL, tally_node, &tally);
-    kills = state_kill_count(tally.state);
+    uint64_t kills = state_kill_count(tally.state);
     alarms_each(request->thread, tally.state, count_alarm, alarms);
     request_read_unlock(request);
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
@@ -292,27 +290,80 @@ static void append_durations(GString *out, const struct http_server *server)
                  sum(server, offsetof(struct metrics, waiting)));
 }
 
+/* ------------------------------------------------------------------ ?children */
+
+/* So many children at most are written in one hold of the lock. */
+#define WRITTEN_AT_ONCE 1000
+
+struct child_metrics {
+    GString *up, *restarts; /* all lines of a metric stand together */
+    char *after;
+    size_t written;
+};
+
+/* One that was stopped, or has done its work, is neither up nor down. */
+static bool is_wanted(const struct child_record *child)
+{
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->removing &&
+           child->state != BROOD__CHILD_STATE__COMPLETED;
+}
+
+static bool write_child(const struct child_record *child, void *data)
+{
+    struct child_metrics *metrics = data;
+    const char *supervisor = child->spec->supervisor;
+
+    if (is_wanted(child)) {
+        g_string_append_printf(metrics->up, "brood_child_up{name=\"%s\",supervisor=\"%s\"} %d\n",
+                               child->name, supervisor,
+                               child->state == BROOD__CHILD_STATE__RUNNING);
+    }
+    g_string_append_printf(metrics->restarts,
+                           "brood_child_restarts_total{name=\"%s\",supervisor=\"%s\"} %u\n",
+                           child->name, supervisor, child_restarts(child));
+    if (++metrics->written < WRITTEN_AT_ONCE) return true;
+    g_free(metrics->after);
+    metrics->after = g_strdup(child->name);
+    return false;
+}
+
+static void append_children(GString *out, struct request *request)
+{
+    struct child_metrics metrics = {.up = g_string_new(NULL), .restarts = g_string_new(NULL)};
+
+    do {
+        metrics.written = 0;
+        state_each_child(request_read_lock(request), metrics.after, write_child, &metrics);
+        request_read_unlock(request);
+    } while (metrics.written == WRITTEN_AT_ONCE);
+    g_string_append_printf(
+        out,
+        "# HELP brood_child_up 1 while a child that shall run is running, 0 while it is not.\n"
+        "# TYPE brood_child_up gauge\n%s"
+        "# HELP brood_child_restarts_total Starts of a child after an end that nobody asked for.\n"
+        "# TYPE brood_child_restarts_total counter\n%s",
+        metrics.up->str, metrics.restarts->str);
+    g_string_free(metrics.up, TRUE);
+    g_string_free(metrics.restarts, TRUE);
+    g_free(metrics.after);
+}
+
 void metrics_get(struct request *request)
 {
-    struct fault fault = {.code = FAULT_NONE};
     bool with_children = false;
-    size_t size = 0;
 
-    if (!target_flag(&request->target, "children", &with_children, &fault)) {
-        response_fault(request, &fault);
-        return;
-    }
+    if (!request_flag(request, "children", &with_children)) return;
     GString *out = g_string_sized_new(8192);
     const struct server_status *status = http_thread_status(request->thread);
     append_state(out, request);
-    if (with_children) child_metrics_append(out, request);
+    if (with_children) append_children(out, request);
     append_servers(out, request);
     append_raft(out, status);
     append_value(out, "brood_queue_length", "gauge", "Proposals that wait for the loop.",
                  proposals_waiting(request->thread->plane->proposals));
     append_answers(out, request->thread->server);
     append_durations(out, request->thread->server);
-    size = out->len;
+    size_t size = out->len;
     response_text(request, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
                   g_string_free(out, FALSE), size);
 }

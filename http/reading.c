@@ -47,15 +47,15 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
 {
     const struct events *ring = state_events(state);
     uint64_t end = events_end_position(ring);
-    const struct child_record *child = NULL;
 
     if (index >= state_revision(state)) return false;
     switch (interest->kind) { /* some answers are known without looking at events */
     case WAITER_ASSIGNMENTS: return state_node_wanted_index(state, interest->name) > index;
-    case WAITER_CHILD:
-        child = state_child(state, interest->name);
+    case WAITER_CHILD: {
+        const struct child_record *child = state_child(state, interest->name);
         if (child != NULL) return child->modify_index > index;
         break;
+    }
     case WAITER_CHILDREN:
         if (state_children_index(state) <= index) return false;
         break;
@@ -69,8 +69,7 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
 
 /* ------------------------------------------------------------------ an index from elsewhere */
 
-#define BEHIND_MS                                                                                  \
-    5000 /* a follower that has not heard of an index for so long: an election is over */
+#define BEHIND_MS 5000 /* for a follower to catch up; longer than an election */
 
 struct index_check {
     uint64_t index;
@@ -78,21 +77,12 @@ struct index_check {
     void (*then)(struct request *request);
 };
 
-static struct index_check *take_check(struct request *request, struct index_check *check)
-{
-    *check = *(struct index_check *)request->data;
-    g_clear_pointer(&request->data, g_free);
-    request->data_free = NULL;
-    return check;
-}
-
 /* Only a leader knows that nothing is there yet: others may be behind. */
 static void settle_index(struct request *request)
 {
-    struct index_check check;
-    uint64_t revision = state_revision(request_read_lock(request));
-    request_read_unlock(request);
-    take_check(request, &check);
+    struct index_check check = *(struct index_check *)request->data;
+    request_clear_data(request);
+    uint64_t revision = request_revision(request);
     if (check.index <= revision) {
         check.then(request);
         return;
@@ -112,44 +102,32 @@ static void settle_index(struct request *request)
 /* A leader that was just elected may still be applying what was committed before. */
 static void index_applied(struct request *request, struct operation *operation)
 {
-    if (operation->result.fault.code == FAULT_NONE) {
-        settle_index(request);
-        return;
-    }
-    response_fault(request, &operation->result.fault);
+    if (operation->result.fault.code == FAULT_NONE) settle_index(request);
+    else response_fault(request, &operation->result.fault);
 }
 
 /* Woken early, too: when events were missed, everybody is. */
 static void index_heard(struct request *request, enum wake_reason reason)
 {
     const struct index_check *check = request->data;
-    uint64_t revision = state_revision(request_read_lock(request));
-    request_read_unlock(request);
+    uint64_t revision = request_revision(request);
     if (reason != WAKE_TIME && revision < check->index) request_wait(request, index_heard);
     else if (revision < check->index && http_thread_status(request->thread)->leads)
         request_barrier(request, index_applied); /* elected meanwhile */
     else settle_index(request);
 }
 
-static void free_check(struct request *request)
-{
-    g_free(request->data);
-}
-
 void reading_check_index(struct request *request, uint64_t index, const char *field,
                          void (*then)(struct request *request))
 {
-    uint64_t revision = state_revision(request_read_lock(request));
-    request_read_unlock(request);
+    uint64_t revision = request_revision(request);
     if (index <= revision) {
         then(request);
         return;
     }
     struct index_check *check = g_new(struct index_check, 1);
     *check = (struct index_check){index, field, then};
-    g_assert(request->data == NULL);
-    request->data = check;
-    request->data_free = free_check;
+    request_set_data(request, check, g_free);
     if (http_thread_status(request->thread)->leads) {
         request_barrier(request, index_applied);
         return;
@@ -215,13 +193,7 @@ static void look_again(struct request *request, enum wake_reason reason)
 /* Until waiter.deadline_ms. */
 static void look_for_revision(struct request *request)
 {
-    uint64_t revision = 0;
-
-    if (request->min_index > 0) {
-        revision = state_revision(request_read_lock(request));
-        request_read_unlock(request);
-    }
-    if (revision >= request->min_index) {
+    if (request->min_index == 0 || request_revision(request) >= request->min_index) {
         block(request);
         return;
     }
@@ -249,11 +221,8 @@ static void wait_for_revision(struct request *request)
 
 static void barrier_passed(struct request *request, struct operation *operation)
 {
-    if (operation->result.fault.code != FAULT_NONE) {
-        response_fault(request, &operation->result.fault);
-        return;
-    }
-    wait_for_revision(request);
+    if (operation->result.fault.code == FAULT_NONE) wait_for_revision(request);
+    else response_fault(request, &operation->result.fault);
 }
 
 /* Here, and where it was forwarded from: who asks another leader for it does not begin anew. */
@@ -313,21 +282,16 @@ void reading_begin(struct request *request)
 
 bool list_open(struct list *list, struct request *request)
 {
-    struct fault fault = {.code = FAULT_NONE};
     const char *cursor = request_parameter(request, "cursor");
     uint64_t limit = LIMIT_LIST_DEFAULT;
 
-    if (!target_number(&request->target, "limit", 1, LIMIT_LIST_MAX, &limit, &fault)) {
-        response_fault(request, &fault);
-        return false;
-    }
+    if (!request_number(request, "limit", 1, LIMIT_LIST_MAX, &limit)) return false;
     *list = (struct list){.request = request, .limit = limit};
     if (cursor != NULL && *cursor != '\0') {
         list->after = cursor_decode(cursor);
         if (list->after == NULL) {
-            response_problem(request, FAULT_INVALID, "/cursor",
-                             "query parameter 'cursor' must be a next_cursor of this list");
-            return false;
+            return response_problem(request, FAULT_INVALID, "/cursor",
+                                    "query parameter 'cursor' must be a next_cursor of this list");
         }
     }
     list->text = g_string_sized_new(4096);
@@ -335,7 +299,7 @@ bool list_open(struct list *list, struct request *request)
     return true;
 }
 
-void list_call(struct list *list, const char *key, const char *name)
+void list_set_key(struct list *list, const char *key, const char *name)
 {
     g_string_printf(list->text, "{\"name\":\"%s\",\"%s\":[", name, key);
 }
@@ -348,6 +312,7 @@ bool list_has_room(struct list *list)
 
 void list_add(struct list *list, const char *name, const char *text, size_t size)
 {
+    g_assert(list->count < list->limit);
     if (list->count > 0) g_string_append_c(list->text, ',');
     g_string_append_len(list->text, text, (gssize)size);
     g_free(list->last);
@@ -365,7 +330,6 @@ void list_clear(struct list *list)
 
 void list_answer(struct list *list)
 {
-    size_t size = 0;
     GString *text = list->text;
 
     g_string_append(text, "],\"next_cursor\":");
@@ -375,8 +339,6 @@ void list_answer(struct list *list)
     } else {
         g_string_append(text, "null}");
     }
-    size = text->len;
-    list->text = NULL;
-    response_json(list->request, MHD_HTTP_OK, g_string_free(text, FALSE), size);
+    response_string(list->request, MHD_HTTP_OK, g_steal_pointer(&list->text));
     list_clear(list);
 }

@@ -29,7 +29,7 @@ struct list {
 /* Reads ?limit and ?cursor; false after the problem has been answered. */
 bool list_open(struct list *list, struct request *request);
 /* The list stands under `key`, beside the name of what it belongs to, in place of "items". */
-void list_call(struct list *list, const char *key, const char *name);
+void list_set_key(struct list *list, const char *key, const char *name);
 /* Is there room for one more? False also notes that there is more to come. */
 bool list_has_room(struct list *list);
 /* Adds the JSON text of the item called `name`. */

@@ -1,11 +1,10 @@
 #include "http/request.h"
 
-#include "http/api/delivery.h"
 #include "http/connections.h"
+#include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/writing.h"
 #include "model/json.h"
 #include "model/limits.h"
 
@@ -55,8 +54,7 @@ static void set_id(struct request *request)
     char *out = request->id;
 
     if (given != NULL && *given != '\0' && strlen(given) < sizeof request->id &&
-        strspn(given, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-") ==
-            strlen(given)) {
+        strspn(given, G_CSET_A_2_Z G_CSET_a_2_z G_CSET_DIGITS "._-") == strlen(given)) {
         g_strlcpy(request->id, given, sizeof request->id);
         return;
     }
@@ -72,13 +70,11 @@ static void set_id(struct request *request)
  * where from. */
 static bool check_origin(struct request *request, struct fault *fault)
 {
-    const char *origin = NULL, *host = NULL, *name = NULL;
-
     if (request->method == HTTP_GET) return true;
-    origin = request_header(request, "Origin");
+    const char *origin = request_header(request, "Origin");
     if (origin == NULL) return true;
-    host = request_header(request, "Host");
-    name = strstr(origin, "://");
+    const char *host = request_header(request, "Host");
+    const char *name = strstr(origin, "://");
     if (name != NULL && host != NULL && g_ascii_strcasecmp(name + 3, host) == 0) return true;
     return fault_set(fault, FAULT_FORBIDDEN, "", "a page of '%s' may not change anything here",
                      origin);
@@ -178,26 +174,62 @@ static void take_body(struct request *request, const char *bytes, size_t size)
     g_string_append_len(request->body, bytes, (gssize)size);
 }
 
+static bool take_idempotency_key(struct request *request, struct fault *fault)
+{
+    const char *key =
+        request->method == HTTP_POST ? request_header(request, "Idempotency-Key") : NULL;
+    const char *taken = request->forwarded ? request_header(request, FORWARD_TAKEN_HEADER) : NULL;
+
+    if (key == NULL) return true;
+    if (*key == '\0' || strlen(key) > LIMIT_IDEMPOTENCY_KEY_BYTES || !g_str_is_ascii(key)) {
+        return fault_set(fault, FAULT_INVALID, "",
+                         "Idempotency-Key must be 1 to %d ASCII characters",
+                         LIMIT_IDEMPOTENCY_KEY_BYTES);
+    }
+    if (taken != NULL) request->taken_revision = g_ascii_strtoull(taken, NULL, 10);
+    else if (request->idempotency_key == NULL) /* else it waited here for the next leader */
+        request->taken_revision = request_revision(request);
+    request->idempotency_key = key;
+    return true;
+}
+
+/* False after answering with a problem. */
+static bool admit_write(struct request *request)
+{
+    /* The key comes first: a client that is still connected after `taken_revision` was read has not
+     * repeated the request at any earlier revision. */
+    struct fault fault = {.code = FAULT_NONE};
+    if (!take_idempotency_key(request, &fault)) return response_fault(request, &fault);
+    if (!connections_is_closed(request->connection)) return true;
+    /* This server or the network may have stalled for so long that the client gave up, repeated the
+     * write elsewhere, and has undone it since. */
+    return response_problem(request, FAULT_UNAVAILABLE, "",
+                            "nothing was done: the client closed its side before this was read");
+}
+
 void request_dispatch(struct request *request)
 {
+    const struct route *route = request->route;
     request->begun = true;
     if (request->thread->closing) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the server is stopping");
-        return;
+    } else if (route->interest != NULL || route->where == HERE_CAUGHT_UP) {
+        reading_begin(request);
+    } else if (route->where == HERE) {
+        route->handle(request);
+    } else if (request_flag(request, "stale", &request->stale) &&
+               request_flag(request, "dry_run", &request->dry_run) &&
+               request_flag(request, "redirect", &request->redirect)) {
+        if (route->where == ON_LEADER && !admit_write(request)) return;
+        if (request->stale || !forward_unless_leader(request)) route->handle(request);
     }
-    const struct route *route = request->route;
-    if (route->interest != NULL || route->where == HERE_CAUGHT_UP) reading_begin(request);
-    else if (route->where == HERE) route->handle(request);
-    else if (route->where == ON_LEADER) writing_begin(request);
-    else delivery_begin(request);
 }
 
 static enum MHD_Result queue(struct request *request)
 {
-    enum MHD_Result queued = MHD_NO;
-
     if (request->head && request->answered_with_stream) response_leave_stream_out(request);
-    queued = MHD_queue_response(request->connection, request->status, request->response);
+    enum MHD_Result queued =
+        MHD_queue_response(request->connection, request->status, request->response);
     MHD_destroy_response(request->response);
     request->response = NULL;
     request->begun = true;
@@ -231,16 +263,43 @@ enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, con
     }
     if (!request->begun && !request->refused) request_dispatch(request);
     if (request->response != NULL) return queue(request);
-    request->suspended = true;
-    MHD_suspend_connection(request->connection);
+    request_suspend(request);
     return MHD_YES;
 }
 
-void request_keep_argument(struct request *request, size_t i, const char *text)
+/* ------------------------------------------------------------------ for handlers */
+
+bool request_flag(struct request *request, const char *name, bool *value)
 {
-    g_assert(request->kept_argument == NULL);
-    request->kept_argument = g_strdup(text);
-    request->arguments[i] = request->kept_argument;
+    struct fault fault;
+    return target_flag(&request->target, name, value, &fault) || response_fault(request, &fault);
+}
+
+bool request_number(struct request *request, const char *name, uint64_t min, uint64_t max,
+                    uint64_t *value)
+{
+    struct fault fault;
+    return target_number(&request->target, name, min, max, value, &fault) ||
+           response_fault(request, &fault);
+}
+
+void request_set_data(struct request *request, void *data, GDestroyNotify data_free)
+{
+    g_assert(request->data == NULL && data != NULL && data_free != NULL);
+    request->data = data;
+    request->data_free = data_free;
+}
+
+void request_clear_data(struct request *request)
+{
+    g_clear_pointer(&request->data, request->data_free);
+    request->data_free = NULL;
+}
+
+void request_set_name(struct request *request, const char *name)
+{
+    g_assert(request->owned_name == NULL);
+    request->arguments[0] = request->owned_name = g_strdup(name);
 }
 
 typedef ProtobufCMessage *(*decoder)(const ProtobufCMessageDescriptor *type, const char *text,
@@ -266,18 +325,21 @@ void *request_decode_tolerant(struct request *request, const ProtobufCMessageDes
     return decode_by(json_decode_tolerant, request, type);
 }
 
-void *request_decode_sent(struct request *request, const ProtobufCMessageDescriptor *type)
+cJSON *request_parse_body(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
     cJSON *body = json_parse(request->body == NULL ? "" : request->body->str,
                              request->body == NULL ? 0 : request->body->len, &fault);
+    if (body == NULL) response_fault(request, &fault);
+    return body;
+}
 
-    if (body == NULL) {
-        response_fault(request, &fault);
-        return NULL;
-    }
+bool request_check_json(struct request *request)
+{
+    cJSON *body = request_parse_body(request);
+    if (body == NULL) return false;
     cJSON_Delete(body);
-    return request_decode(request, type);
+    return true;
 }
 
 uint64_t request_age_ms(const struct request *request)
@@ -287,16 +349,12 @@ uint64_t request_age_ms(const struct request *request)
 
 bool request_check_empty(struct request *request)
 {
-    struct fault fault = {.code = FAULT_NONE};
-    cJSON *body = NULL;
-
     if (request->body == NULL) return true;
-    body = json_parse(request->body->str, request->body->len, &fault);
-    if (body != NULL && (!cJSON_IsObject(body) || body->child != NULL))
-        fault_set(&fault, FAULT_INVALID, "", "this takes no body");
+    cJSON *body = request_parse_body(request);
+    if (body == NULL) return false;
+    bool empty = cJSON_IsObject(body) && body->child == NULL;
     cJSON_Delete(body);
-    if (fault.code != FAULT_NONE) response_fault(request, &fault);
-    return fault.code == FAULT_NONE;
+    return empty || response_problem(request, FAULT_INVALID, "", "this takes no body");
 }
 
 const struct state *request_read_lock(struct request *request)
@@ -311,6 +369,13 @@ void request_read_unlock(struct request *request)
     shared_state_done(request->thread->plane->state);
 }
 
+uint64_t request_revision(struct request *request)
+{
+    uint64_t revision = state_revision(request_read_lock(request));
+    request_read_unlock(request);
+    return revision;
+}
+
 /* ------------------------------------------------------------------ answering */
 
 void request_answer(struct request *request, unsigned status, struct MHD_Response *response)
@@ -318,20 +383,16 @@ void request_answer(struct request *request, unsigned status, struct MHD_Respons
     g_assert(request->response == NULL);
     request->status = status;
     request->response = response;
-    if (request->suspended) {
-        request->suspended = false;
-        MHD_resume_connection(request->connection);
-        http_thread_want_turn(request->thread);
-    }
+    request_resume(request);
 }
 
-void request_suspend_stream(struct request *request)
+void request_suspend(struct request *request)
 {
     request->suspended = true;
     MHD_suspend_connection(request->connection);
 }
 
-void request_resume_stream(struct request *request)
+void request_resume(struct request *request)
 {
     if (!request->suspended) return;
     request->suspended = false;
@@ -344,6 +405,7 @@ void request_resume_stream(struct request *request)
 void request_wait(struct request *request,
                   void (*woken)(struct request *request, enum wake_reason reason))
 {
+    g_assert(woken != NULL);
     request->woken = woken;
     request->waited = true;
     waiters_add(request->thread->waiters, &request->waiter);
@@ -387,12 +449,6 @@ static struct operation *start_operation(struct request *request, operation_fini
     return &pending->operation;
 }
 
-void request_propose(struct request *request, Brood__Command *command, operation_finished finished)
-{
-    proposals_submit(request->thread->plane->proposals, start_operation(request, finished),
-                     command);
-}
-
 void request_barrier(struct request *request, operation_finished finished)
 {
     proposals_barrier(request->thread->plane->proposals, start_operation(request, finished));
@@ -405,7 +461,91 @@ void request_renew(struct request *request, const char *node, const Brood__Lease
                     asked);
 }
 
+/* ------------------------------------------------------------------ writes */
+
+/* "17" with its quotes, or 17. */
+static bool parse_etag(const char *text, uint64_t *index)
+{
+    g_autofree char *bare = g_strstrip(g_strdup(text));
+    char *digits = bare, *end = NULL;
+    size_t size = strlen(bare);
+
+    if (size >= 2 && bare[0] == '"' && bare[size - 1] == '"') {
+        bare[size - 1] = '\0';
+        digits++;
+    }
+    if (!g_ascii_isdigit(*digits) || strlen(digits) > 19) return false;
+    *index = g_ascii_strtoull(digits, &end, 10);
+    return *end == '\0';
+}
+
+bool request_condition(struct request *request, Brood__Condition *storage,
+                       Brood__Condition **condition)
+{
+    const char *match = request_header(request, MHD_HTTP_HEADER_IF_MATCH);
+    const char *none_match = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
+    uint64_t index = 0;
+
+    *condition = NULL;
+    brood__condition__init(storage);
+    if (none_match != NULL) {
+        if (strcmp(none_match, "*") != 0) {
+            return response_problem(request, FAULT_INVALID, "",
+                                    "If-None-Match on a write can only be '*': create it only");
+        }
+        storage->has_absent = storage->absent = true;
+        *condition = storage;
+    }
+    if (match == NULL) return true;
+    if (strcmp(match, "*") == 0) {
+        storage->has_present = storage->present = true;
+    } else if (parse_etag(match, &index)) {
+        storage->has_modify_index = true;
+        storage->modify_index = index;
+    } else {
+        return response_problem(request, FAULT_INVALID, "",
+                                "If-Match must be '*' or one ETag of the object, such as \"17\"");
+    }
+    *condition = storage;
+    return true;
+}
+
+static void finish_write(struct request *request, struct apply_result *result)
+{
+    request->shown_index = result->revision;
+    if (result->fault.code == FAULT_NONE) request->written(request, result);
+    else response_refusal(request, result);
+}
+
+static void on_applied(struct request *request, struct operation *operation)
+{
+    finish_write(request, &operation->result);
+}
+
+void request_write(struct request *request, Brood__Command *command, write_done done)
+{
+    g_assert(request->route->where == ON_LEADER && request->route->who != READER);
+    request->written = done;
+    command->idempotency_key = (char *)request->idempotency_key;
+    command->has_taken_revision = request->idempotency_key != NULL;
+    command->taken_revision = request->taken_revision;
+    if (request->dry_run) {
+        struct apply_result result = {0};
+        shared_state_try(request->thread->plane->state, command, &result);
+        finish_write(request, &result);
+        apply_result_clear(&result);
+    } else {
+        proposals_submit(request->thread->plane->proposals, start_operation(request, on_applied),
+                         command);
+    }
+}
+
 /* ------------------------------------------------------------------ ending */
+
+void request_cancel_call(struct request *request)
+{
+    if (request->call != NULL) client_cancel(g_steal_pointer(&request->call));
+}
 
 /* Lets go of everything that would call back. */
 static void stop_waiting(struct request *request)
@@ -416,11 +556,7 @@ static void stop_waiting(struct request *request)
         request->pending->request = NULL;
         request->pending = NULL;
     }
-    if (request->call != NULL) {
-        struct client_call *call = request->call;
-        request->call = NULL; /* so that its end means nothing */
-        client_cancel(call);
-    }
+    request_cancel_call(request);
     if (request->cancel != NULL) {
         void (*cancel)(struct request *) = request->cancel;
         request->cancel = NULL;
@@ -437,7 +573,7 @@ void request_abort(struct request *request)
 
     stop_waiting(request);
     if (request->answered_with_stream) {
-        request_resume_stream(request);
+        request_resume(request);
     } else if (request->suspended && request->response == NULL) {
         response_problem(request, unknown ? FAULT_UNKNOWN_OUTCOME : FAULT_UNAVAILABLE, "",
                          unknown ? "the server is stopping; this may or may not have happened"
@@ -452,7 +588,7 @@ void request_client_gone(struct request *request)
      * have closed one direction alone; an operation comes back by itself. */
     request->client_gone = true;
     if (request->answered_with_stream) {
-        request_resume_stream(request);
+        request_resume(request);
     } else if ((request->call != NULL && (request->endless || request->method == HTTP_GET)) ||
                request->cancel != NULL) {
         stop_waiting(request);
@@ -480,10 +616,10 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
         metrics_count(&thread->metrics, request->route, request->status,
                       request->waited ? UINT64_MAX : (uv_hrtime() - request->started_ns) / 1000);
     }
-    if (request->data_free != NULL) request->data_free(request);
+    request_clear_data(request);
     if (request->response != NULL) MHD_destroy_response(request->response);
     if (request->body != NULL) g_string_free(request->body, TRUE);
-    g_free(request->kept_argument);
+    g_free(request->owned_name);
     if (request->next != NULL) request->next->previous = request->previous;
     if (request->previous != NULL) request->previous->next = request->next;
     else thread->requests = request->next;

@@ -10,6 +10,7 @@
 #include "http/routes.h"
 #include "http/target.h"
 #include "model/fault.h"
+#include <cjson/cJSON.h>
 #include <glib.h>
 #include <microhttpd.h>
 #include <protobuf-c/protobuf-c.h>
@@ -20,6 +21,8 @@ struct http_thread;
 struct pending_operation;
 struct client_call;
 
+struct request;
+typedef void (*write_done)(struct request *request, struct apply_result *result);
 enum wake_reason { WAKE_EVENT, WAKE_TIME };
 
 struct request {
@@ -62,17 +65,17 @@ struct request {
     struct waiter waiter;
     void (*woken)(struct request *request, enum wake_reason reason);
     struct pending_operation *pending;
-    struct client_call *call; /* a forwarded request, or a proxied stream */
-    void (*cancel)(
-        struct request *request); /* ends whatever else it waits for, without an answer */
+    write_done written;
+    struct client_call *call;                /* a forwarded request, or a proxied stream */
+    void (*cancel)(struct request *request); /* ends any other wait, without answering */
 
     /* Its handler's own. */
     uint64_t number;
-    void *data;
-    void (*data_free)(struct request *request);
+    void *data; /* see request_set_data */
+    GDestroyNotify data_free;
 
-    char *kept_argument; /* see request_keep_argument */
-    char *raw;           /* the target as it came, for forwarding */
+    char *owned_name; /* see request_set_name */
+    char *raw;        /* the target as it came, for forwarding */
     char parsed[];
 };
 
@@ -91,20 +94,29 @@ void request_dispatch(struct request *request);
 const char *request_header(const struct request *request, const char *name);
 const char *request_parameter(const struct request *request, const char *name);
 
-/* Sets an argument to a copy of `text` that lives as long as the request; once. */
-void request_keep_argument(struct request *request, size_t i, const char *text);
+/* As target_flag and target_number; false after answering with a problem. */
+bool request_flag(struct request *request, const char *name, bool *value);
+bool request_number(struct request *request, const char *name, uint64_t min, uint64_t max,
+                    uint64_t *value);
+
+/* Attaches a handler's data, one at a time. It is freed when it is cleared or the request ends. */
+void request_set_data(struct request *request, void *data, GDestroyNotify data_free);
+void request_clear_data(struct request *request);
+/* Replaces arguments[0] with a copy of `name`, for a request whose body names its subject. Once. */
+void request_set_name(struct request *request, const char *name);
 
 /* Reads the body as a message of `type`; no body is taken as {}. NULL after the problem has been
- * answered. The caller frees it with protobuf_c_message_free_unpacked(…, NULL). */
+ * answered. The caller frees it with message_free. */
 void *request_decode(struct request *request, const ProtobufCMessageDescriptor *type);
 
 /* The same for what another part of brood sends: see json_decode_tolerant. */
 void *request_decode_tolerant(struct request *request, const ProtobufCMessageDescriptor *type);
 
-/* As request_decode, but no body is a fault rather than {}: for an object that is replaced whole,
- * whose every field may be left out, so that a body that got lost would put all of it back to the
- * defaults. */
-void *request_decode_sent(struct request *request, const ProtobufCMessageDescriptor *type);
+/* The body as a tree for cJSON_Delete; a missing body is an error. NULL after answering with a
+ * problem. */
+cJSON *request_parse_body(struct request *request);
+/* The same, without keeping the tree. */
+bool request_check_json(struct request *request);
 
 /* Since its first line was read. */
 uint64_t request_age_ms(const struct request *request);
@@ -115,26 +127,42 @@ bool request_check_empty(struct request *request);
 /* The state for reading; notes its revision as what the answer shows. */
 const struct state *request_read_lock(struct request *request);
 void request_read_unlock(struct request *request);
+/* Takes the read lock just to read the revision. */
+uint64_t request_revision(struct request *request);
 
 /* Waits for `request->waiter.interest` (with .after and .deadline_ms set), then calls `woken`. */
 void request_wait(struct request *request,
                   void (*woken)(struct request *request, enum wake_reason reason));
 
-/* Proposes, or asks for a barrier or a lease; `finished` is called in this thread. The operation is
- * cleared after it returns. */
+/* Asks the control plane for a barrier or a lease. `finished` is called in this thread, and the
+ * operation is cleared when it returns. */
 typedef void (*operation_finished)(struct request *request, struct operation *operation);
-void request_propose(struct request *request, Brood__Command *command, operation_finished finished);
 void request_barrier(struct request *request, operation_finished finished);
 void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *asked,
                    operation_finished finished);
 
+/* Reads If-Match and If-None-Match: sets `*condition` to `storage`, or to NULL if there is neither.
+ * The state machine evaluates it. False after answering with a problem. */
+bool request_condition(struct request *request, Brood__Condition *storage,
+                       Brood__Condition **condition);
+/* Proposes the command, which stays the caller's, with the request's Idempotency-Key; with ?dry_run
+ * only tries it. Then answers a refusal, or calls `done`, which borrows the result. */
+void request_write(struct request *request, Brood__Command *command, write_done done);
+/* A command on the stack that borrows its one member: COMMAND(PUT_CHILD, .put_child = &put). */
+#define COMMAND(KIND, member)                                                                      \
+    (&(Brood__Command){.base = PROTOBUF_C_MESSAGE_INIT(&brood__command__descriptor),               \
+                       .kind_case = BROOD__COMMAND__KIND_##KIND,                                   \
+                       member})
+
 /* Gives the answer (response.h makes it): takes `response` over. */
 void request_answer(struct request *request, unsigned status, struct MHD_Response *response);
 /* A stream has nothing to send for now: called from its content reader, which then returns 0. */
-void request_suspend_stream(struct request *request);
+void request_suspend(struct request *request);
 /* Lets a suspended stream's content reader be called again. */
-void request_resume_stream(struct request *request);
+void request_resume(struct request *request);
 
+/* Cancels request->call, if any. Its `done` callback then finds request->call NULL. */
+void request_cancel_call(struct request *request);
 /* The server is closing: ends whatever the request waits for. */
 void request_abort(struct request *request);
 /* The client has closed its side while the request was answered or waited. */

@@ -39,11 +39,7 @@ void response_add_headers(struct request *request, struct MHD_Response *response
 {
     struct http_thread *thread = request->thread;
 
-    if (request->shown_index == 0) {
-        const struct state *state = request_read_lock(request);
-        (void)state;
-        request_read_unlock(request);
-    }
+    if (request->shown_index == 0) request->shown_index = request_revision(request);
     refresh_texts(thread, request->shown_index);
     MHD_add_response_header(response, "X-Brood-Index", thread->index_text);
     /* libmicrohttpd refuses an empty value; a space is read as one. */
@@ -63,11 +59,10 @@ void response_add_headers(struct request *request, struct MHD_Response *response
 /* Does the If-None-Match of a read name what would be shown? */
 static bool is_known(const struct request *request)
 {
-    const char *known = NULL;
     char etag[32];
 
     if (request->etag == 0 || request->method != HTTP_GET) return false;
-    known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
+    const char *known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
     if (known == NULL) return false;
     g_snprintf(etag, sizeof etag, "\"%" G_GUINT64_FORMAT "\"", request->etag);
     return strcmp(known, "*") == 0 || strstr(known, etag) != NULL;
@@ -143,18 +138,51 @@ static void release_child(void *child)
     child_unref(child);
 }
 
-void response_child_text(struct request *request, unsigned status, struct child_record *child,
-                         const char *text, size_t size)
+void response_child(struct request *request, unsigned status, struct child_view view,
+                    child_renderer *render)
 {
-    if (request->pretty || is_known(request)) {
-        char *copy = g_strndup(text, size);
-        child_unref(child);
-        response_json(request, status, copy, size);
-        return;
+    g_assert(view.child != NULL);
+    size_t size;
+    bool kept;
+    char *text = (char *)render(view.child, view.node, &size, &kept);
+    request->etag = view.child->modify_index;
+    if (kept && !request->pretty && !is_known(request)) { /* sent from the record, without a copy */
+        finish(request, status, "application/json",
+               MHD_create_response_from_buffer_with_free_callback_cls(
+                   size, text, release_child, g_steal_pointer(&view.child)));
+    } else {
+        response_json(request, status, kept ? g_strndup(text, size) : text, size);
     }
-    finish(request, status, "application/json",
-           MHD_create_response_from_buffer_with_free_callback_cls(size, (void *)text, release_child,
-                                                                  child));
+    child_view_clear(&view);
+}
+
+void response_string(struct request *request, unsigned status, GString *text)
+{
+    size_t size = text->len;
+    response_json(request, status, g_string_free(text, FALSE), size);
+}
+
+void response_format(struct request *request, unsigned status, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    char *text = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    response_json(request, status, text, strlen(text));
+}
+
+void response_action(struct request *request, unsigned status, const char *action)
+{
+    response_format(request, status, "{\"name\":\"%s\",\"action\":\"%s\"}", request->arguments[0],
+                    action);
+}
+
+void response_stream(struct request *request, const char *type, size_t block_size,
+                     MHD_ContentReaderCallback reader)
+{
+    request->answered_with_stream = request->waited = true;
+    finish(request, MHD_HTTP_OK, type,
+           MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, block_size, reader, request, NULL));
 }
 
 /* ------------------------------------------------------------------ problems */
@@ -164,24 +192,22 @@ void response_fault_with(struct request *request, const struct fault *fault, con
 {
     size_t size = 0;
     char *text = problem_render(fault, request->id, member, value, &size);
-    struct MHD_Response *response = NULL;
-    unsigned status = fault_http_status(fault->code);
 
     if (request->pretty) {
         char *laid_out = json_lay_out(text, size, &size);
         g_free(text);
         text = laid_out;
     }
-    response = MHD_create_response_from_buffer_with_free_callback(size, text, g_free);
-    finish(request, status, "application/problem+json", response);
+    response_text(request, fault_http_status(fault->code), "application/problem+json", text, size);
 }
 
-void response_fault(struct request *request, const struct fault *fault)
+bool response_fault(struct request *request, const struct fault *fault)
 {
     response_fault_with(request, fault, NULL, NULL);
+    return false;
 }
 
-void response_problem(struct request *request, enum fault_code code, const char *field,
+bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...)
 {
     struct fault fault = {.code = code};
@@ -191,5 +217,43 @@ void response_problem(struct request *request, enum fault_code code, const char 
     va_start(arguments, format);
     g_vsnprintf(fault.detail, sizeof fault.detail, format, arguments);
     va_end(arguments);
-    response_fault(request, &fault);
+    return response_fault(request, &fault);
+}
+
+void response_refusal(struct request *request, const struct apply_result *result)
+{
+    g_autofree char *text = NULL;
+    const char *member = NULL;
+    size_t size = 0;
+
+    if (result->child != NULL) {
+        struct child_view view = child_view_take(request_read_lock(request), result->child);
+        request_read_unlock(request);
+        text = render_child_text(view.child, view.node, &size);
+        child_view_clear(&view);
+        member = "child";
+        request->etag = result->child->modify_index;
+    } else if (result->supervisor != NULL) {
+        struct supervisor_counts counts =
+            state_supervisor_counts(request_read_lock(request), result->supervisor->name);
+        text = render_supervisor(result->supervisor, &counts, &size);
+        request_read_unlock(request); /* not sooner: `counts` points into the state */
+        member = "supervisor";
+        request->etag = result->supervisor->modify_index;
+    } else if (result->node != NULL) {
+        const struct state *state = request_read_lock(request);
+        const char *name = state_node_state_name(state, result->node);
+        size_t children = state_node_child_count(state, result->node->name);
+        uint32_t penalty = state_node_penalty(state, result->node->name, NULL, state_at_ms(state));
+        request_read_unlock(request);
+        text = render_node(result->node, name, NULL, children, penalty, -1, &size);
+        member = "node";
+        request->etag = result->node->modify_index;
+    } else if (result->name != NULL) {
+        text = render_external_name(result->name, &size);
+        member = "name";
+        request->etag = result->name->modify_index;
+    }
+    request->shown_index = result->revision; /* what was looked at besides is newer */
+    response_fault_with(request, &result->fault, member, text);
 }

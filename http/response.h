@@ -3,6 +3,7 @@
 #ifndef BROOD_HTTP_RESPONSE_H
 #define BROOD_HTTP_RESPONSE_H
 
+#include "http/api/render.h"
 #include "http/request.h"
 #include "raft_fsm/state.h"
 
@@ -11,21 +12,35 @@
 void response_json(struct request *request, unsigned status, char *text, size_t size);
 /* A message as JSON. */
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message);
-/* JSON text that belongs to `child`, whose reference is taken over. */
-void response_child_text(struct request *request, unsigned status, struct child_record *child,
-                         const char *text, size_t size);
+/* JSON text from a format. Strings are not escaped: pass only validated names and literals. */
+void response_format(struct request *request, unsigned status, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* JSON text in a GString, taken over. */
+void response_string(struct request *request, unsigned status, GString *text);
+/* {"name","action"}: what a write does, or would do, to the object in the path. */
+void response_action(struct request *request, unsigned status, const char *action);
+/* A child with its ETag. Takes the view's references over. */
+void response_child(struct request *request, unsigned status, struct child_view view,
+                    child_renderer *render);
+/* 200 with a body of unknown length: `reader` gets the request, and is asked for up to `block_size`
+ * bytes at a time. The caller may still add headers to request->response. */
+void response_stream(struct request *request, const char *type, size_t block_size,
+                     MHD_ContentReaderCallback reader);
 /* No body: 204, or 304. */
 void response_empty(struct request *request, unsigned status);
 /* Text of any type, taken over. */
 void response_text(struct request *request, unsigned status, const char *type, char *text,
                    size_t size);
 
-void response_fault(struct request *request, const struct fault *fault);
+/* The fault of a refused command, with the object concerned as a member of the problem. */
+void response_refusal(struct request *request, const struct apply_result *result);
+/* Returns false, so that a check can end with `return response_fault(…)`. */
+bool response_fault(struct request *request, const struct fault *fault);
 /* With one more member, such as the child that has the name; `value` is JSON text. */
 void response_fault_with(struct request *request, const struct fault *fault, const char *member,
                          const char *value);
-/* Makes the fault on the way. */
-void response_problem(struct request *request, enum fault_code code, const char *field,
+/* fault_set and response_fault in one. */
+bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /* A response that `request_answer` takes, with the headers that all have; for those who make their

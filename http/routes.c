@@ -57,7 +57,7 @@ const struct route routes[] = {
     {HTTP_PUT, SUPERVISOR, .where = ON_LEADER, .who = OPERATOR, .handle = supervisors_put},
     {HTTP_DELETE, SUPERVISOR, .where = ON_LEADER, .who = OPERATOR, .handle = supervisors_delete},
     {HTTP_POST, SUPERVISOR "/children", .where = ON_LEADER, .who = OPERATOR,
-     .handle = supervisors_start_child, .parameters = {WAIT}},
+     .handle = children_create, .parameters = {WAIT}},
 
     {HTTP_GET, "/v1/groups", .where = ON_LEADER_OR_STALE, .who = READER, .handle = groups_list,
      .interest = groups_interest, .parameters = {PAGES}},
@@ -72,7 +72,7 @@ const struct route routes[] = {
     {HTTP_POST, GROUP "/call", .where = ON_LEADER_OR_STALE, .who = OPERATOR, .handle = groups_call,
      .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}},
 
-    {HTTP_POST, "/v1/apply", .where = ON_LEADER, .who = OPERATOR, .handle = apply_post,
+    {HTTP_POST, "/v1/apply", .where = ON_LEADER, .who = OPERATOR, .handle = manifests_apply,
      .body_max = LIMIT_MANIFEST_BYTES, .parameters = {"if_index"}},
 
     {HTTP_GET, "/v1/nodes", .where = ON_LEADER_OR_STALE, .who = READER, .handle = nodes_list,
@@ -86,7 +86,7 @@ const struct route routes[] = {
     {HTTP_POST, NODE "/confirm-dead", .where = ON_LEADER, .who = OPERATOR,
      .handle = nodes_confirm_dead},
 
-    {HTTP_POST, "/v1/rebalance", .where = ON_LEADER, .who = OPERATOR, .handle = rebalance_post},
+    {HTTP_POST, "/v1/rebalance", .where = ON_LEADER, .who = OPERATOR, .handle = nodes_rebalance},
 
     {HTTP_GET, "/v1/cluster", .where = ON_LEADER_OR_STALE, .who = READER, .handle = cluster_get,
      .interest = cluster_interest},

@@ -128,11 +128,10 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
 {
     const char *text = target_parameter(target, name);
     char *end = NULL;
-    guint64 number = 0;
 
     if (text == NULL) return true;
     errno = 0;
-    number = g_ascii_isdigit(*text) ? g_ascii_strtoull(text, &end, 10) : 0;
+    guint64 number = g_ascii_isdigit(*text) ? g_ascii_strtoull(text, &end, 10) : 0;
     if (end == NULL || *end != '\0' || errno != 0 || number < min || number > max) {
         g_autofree char *what =
             max == UINT64_MAX ? g_strdup("must be a whole number")
@@ -225,16 +224,15 @@ char *cursor_encode(const char *name)
 char *cursor_decode(const char *cursor)
 {
     size_t size = strlen(cursor), decoded_size = 0;
-    g_autofree char *padded = NULL;
-    g_autofree guchar *decoded = NULL;
 
     if (size == 0 || size > 128 || size % 4 == 1) return NULL;
-    padded = g_strdup_printf("%s%s", cursor, &"==="[size % 4 == 0 ? 3 : size % 4 - 1]);
+    g_autofree char *padded =
+        g_strdup_printf("%s%s", cursor, &"==="[size % 4 == 0 ? 3 : size % 4 - 1]);
     for (char *c = padded; *c != '\0'; c++)
         if (*c == '-') *c = '+';
         else if (*c == '_') *c = '/';
         else if (!g_ascii_isalnum(*c) && (*c != '=' || c < padded + size)) return NULL;
-    decoded = g_base64_decode(padded, &decoded_size);
+    g_autofree guchar *decoded = g_base64_decode(padded, &decoded_size);
     if (decoded == NULL || decoded_size == 0 || memchr(decoded, 0, decoded_size) != NULL)
         return NULL;
     return g_strndup((const char *)decoded, decoded_size);

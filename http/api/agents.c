@@ -1,9 +1,9 @@
 /* agents.c — the agents' own routes: register, renew, what to run, and how it goes. */
+#include "base/message.h"
 #include "controlplane/decide/agent_answers.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "http/writing.h"
 #include "model/limits.h"
 #include "model/spec.h"
 
@@ -13,8 +13,7 @@ static bool check_name(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
     if (name_check(request->arguments[0], "", &fault)) return true;
-    response_fault(request, &fault);
-    return false;
+    return response_fault(request, &fault);
 }
 
 /* ------------------------------------------------------------------ registration */
@@ -22,18 +21,15 @@ static bool check_name(struct request *request)
 static void register_done(struct request *request, struct apply_result *result)
 {
     Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
-    const struct state *state = NULL;
-    struct cluster_settings settings;
-    g_auto(GStrv) servers = NULL;
 
     if (request->dry_run) {
         response_empty(request, MHD_HTTP_NO_CONTENT);
         return;
     }
     if (result->registered != NULL) answer = *result->registered;
-    state = shared_state_read(request->thread->plane->state);
-    settings = state_settings(state);
-    servers = agent_answers_servers(state);
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    struct cluster_settings settings = state_settings(state);
+    g_auto(GStrv) servers = agent_answers_servers(state);
     shared_state_done(request->thread->plane->state);
     answer.has_index = true;
     answer.index = result->revision;
@@ -75,7 +71,6 @@ static bool check_registration(const Brood__AgentRegistration *registration, str
 
 void agents_register(struct request *request)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__RegisterNode registration = BROOD__REGISTER_NODE__INIT;
     struct fault fault = {.code = FAULT_NONE};
 
@@ -90,11 +85,10 @@ void agents_register(struct request *request)
         registration.has_heard_since_boot = true;
         registration.heard_since_boot =
             heard_since_boot(request, registration.registration->uptime_ms);
-        command.kind_case = BROOD__COMMAND__KIND_REGISTER_NODE;
-        command.register_node = &registration;
-        writing_propose(request, &command, register_done);
+        request_write(request, COMMAND(REGISTER_NODE, .register_node = &registration),
+                      register_done);
     }
-    brood__agent_registration__free_unpacked(registration.registration, NULL);
+    message_free(registration.registration);
 }
 
 /* ------------------------------------------------------------------ leases */
@@ -102,13 +96,12 @@ void agents_register(struct request *request)
 static void lease_done(struct request *request, struct operation *operation)
 {
     Brood__LeaseGrant answer = BROOD__LEASE_GRANT__INIT;
-    g_auto(GStrv) servers = NULL;
 
     if (operation->result.fault.code != FAULT_NONE) {
         response_fault(request, &operation->result.fault);
         return;
     }
-    servers = agent_answers_servers(shared_state_read(request->thread->plane->state));
+    g_auto(GStrv) servers = agent_answers_servers(shared_state_read(request->thread->plane->state));
     shared_state_done(request->thread->plane->state);
     answer.has_lease_ms = answer.has_kill_budget_ms = answer.has_assignments_index = true;
     answer.lease_ms = operation->lease_ms;
@@ -121,15 +114,13 @@ static void lease_done(struct request *request, struct operation *operation)
 
 void agents_lease(struct request *request)
 {
-    Brood__LeaseRequest *body = NULL;
-
     if (!check_name(request)) return;
-    body = request_decode_tolerant(request, &brood__lease_request__descriptor);
+    message_autofree Brood__LeaseRequest *body =
+        request_decode_tolerant(request, &brood__lease_request__descriptor);
     if (body == NULL) return;
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
     else request_renew(request, request->arguments[0], body, lease_done);
-    brood__lease_request__free_unpacked(body, NULL);
 }
 
 /* ------------------------------------------------------------------ assignments */
@@ -151,7 +142,7 @@ void agents_assignments(struct request *request)
     if (taken.known) {
         Brood__Assignments *answer = agent_assignments_answer(&taken);
         response_message(request, MHD_HTTP_OK, &answer->base);
-        brood__assignments__free_unpacked(answer, NULL);
+        message_free(answer);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "this server knows no node '%s'",
                          request->arguments[0]);
@@ -163,13 +154,11 @@ void agents_assignments(struct request *request)
 
 static void report_done(struct request *request, struct apply_result *result)
 {
-    char *text = g_strdup_printf("{\"index\":%" G_GUINT64_FORMAT "}", result->revision);
-    response_json(request, MHD_HTTP_OK, text, strlen(text));
+    response_format(request, MHD_HTTP_OK, "{\"index\":%" G_GUINT64_FORMAT "}", result->revision);
 }
 
 void agents_report(struct request *request)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__Report report = BROOD__REPORT__INIT;
 
     if (!check_name(request)) return;
@@ -182,9 +171,7 @@ void agents_report(struct request *request)
         response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
     } else {
         report.node = (char *)request->arguments[0];
-        command.kind_case = BROOD__COMMAND__KIND_REPORT;
-        command.report = &report;
-        writing_propose(request, &command, report_done);
+        request_write(request, COMMAND(REPORT, .report = &report), report_done);
     }
-    brood__agent_report__free_unpacked(report.report, NULL);
+    message_free(report.report);
 }

@@ -17,14 +17,20 @@
 /* What ends sooner was not started well: a setting is wrong, or a file is missing. */
 #define STABLE_DEFAULT_MS 1000
 
+enum child_wait_until { CHILD_WAIT_RUNNING, CHILD_WAIT_STOPPED, CHILD_WAIT_GONE };
+
 struct waiting {
-    struct child_wait wait;
+    enum child_wait_until until;
+    uint64_t timeout_ms;
+    bool patient; /* no timeout was given: the child's own time to stop and to get ready is added */
+    uint64_t stable_ms; /* how long a child without a readiness check must have run */
+
     const char *name;
-    uint64_t create_index; /* of the child waited for: another one may take its name */
-    uint64_t generation;   /* of its spec as this request wrote it; 0: it wrote nothing */
-    uint64_t over_epoch;   /* in which it had ended before this was asked; 0: it had not */
-    uint64_t fence;        /* of the process that was seen running last … */
-    uint64_t running_ms;   /* … since when; so by the clock of its node at the first look */
+    uint64_t create_index;  /* of the child waited for: another one may take its name */
+    uint64_t generation;    /* of its spec as this request wrote it; 0: it wrote nothing */
+    uint64_t over_epoch;    /* in which it had ended before this was asked; 0: it had not */
+    uint64_t fencing_token; /* of the process that was seen running last … */
+    uint64_t running_ms;    /* … since when; so by the clock of its node at the first look */
     bool looked;
     uint64_t readied; /* the process that was given time to become ready */
     uint64_t began_ms, deadline_ms;
@@ -34,47 +40,44 @@ struct waiting {
     void (*reached)(struct request *request, unsigned status);
 };
 
-bool child_wait_parse(struct request *request, struct child_wait *wait)
+bool child_wait_parse(struct request *request)
 {
-    struct fault fault = {.code = FAULT_NONE};
+    struct waiting waiting = {.timeout_ms = TIMEOUT_DEFAULT_MS,
+                              .patient = request_parameter(request, "timeout_ms") == NULL,
+                              .stable_ms = request->method == HTTP_GET ? 0 : STABLE_DEFAULT_MS};
+    if (!request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &waiting.timeout_ms) ||
+        !request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &waiting.stable_ms))
+        return false;
     const char *until = request_parameter(request, "wait");
-
-    *wait = (struct child_wait){.until = CHILD_WAIT_NOT,
-                                .timeout_ms = TIMEOUT_DEFAULT_MS,
-                                .patient = request_parameter(request, "timeout_ms") == NULL,
-                                .stable_ms = STABLE_DEFAULT_MS};
-    if (!target_number(&request->target, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms,
-                       &fault) ||
-        !target_number(&request->target, "stable_ms", 0, LIMIT_WAIT_MS, &wait->stable_ms, &fault)) {
-        response_fault(request, &fault);
-        return false;
-    }
     if (until == NULL) return true;
-    if (request->method == HTTP_DELETE) {
-        wait->until = CHILD_WAIT_GONE;
-    } else if (strcmp(until, "running") == 0) {
-        wait->until = CHILD_WAIT_RUNNING;
-    } else if (strcmp(until, "stopped") == 0) {
-        wait->until = CHILD_WAIT_STOPPED;
-    } else {
-        response_problem(request, FAULT_INVALID, "/wait",
-                         "query parameter 'wait' must be 'running' or 'stopped'");
-        return false;
-    }
+    if (request->method == HTTP_DELETE) waiting.until = CHILD_WAIT_GONE;
+    else if (strcmp(until, "running") == 0) waiting.until = CHILD_WAIT_RUNNING;
+    else if (strcmp(until, "stopped") == 0) waiting.until = CHILD_WAIT_STOPPED;
+    else
+        return response_problem(request, FAULT_INVALID, "/wait",
+                                "query parameter 'wait' must be 'running' or 'stopped'");
+    if (request->method == HTTP_GET && waiting.until != CHILD_WAIT_RUNNING)
+        return response_problem(request, FAULT_INVALID, "/wait",
+                                "query parameter 'wait' can only be 'running' here");
+    request_set_data(request, g_memdup2(&waiting, sizeof waiting), g_free);
     return true;
+}
+
+bool child_wait_is_asked(const struct request *request)
+{
+    return request->data != NULL && !request->dry_run;
 }
 
 enum verdict { VERDICT_NOT_YET, VERDICT_UNPLACED, VERDICT_REACHED, VERDICT_NEVER };
 
 static enum verdict judge(const struct waiting *waiting, const struct child_record *child)
 {
-    enum child_wait_until until = waiting->wait.until;
+    enum child_wait_until until = waiting->until;
     bool over = child->state == BROOD__CHILD_STATE__STOPPED ||
                 child->state == BROOD__CHILD_STATE__COMPLETED ||
                 child->state == BROOD__CHILD_STATE__FAILED;
 
     switch (until) {
-    case CHILD_WAIT_NOT: return VERDICT_REACHED;
     case CHILD_WAIT_RUNNING:
         if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&
             child->handoff_index == 0) { /* one that is asked for its state is about to move */
@@ -119,14 +122,14 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
         g_snprintf(fault.detail, sizeof fault.detail,
                    "'%s' is running, but had not done so for %" G_GUINT64_FORMAT
                    " ms (stable_ms) after %" G_GUINT64_FORMAT " ms",
-                   waiting->name, waiting->wait.stable_ms, waiting->wait.timeout_ms);
+                   waiting->name, waiting->stable_ms, waiting->timeout_ms);
     } else if (never) {
         g_snprintf(fault.detail, sizeof fault.detail, "'%s' is %s: %s", waiting->name,
                    render_child_state(child->state), reason);
     } else {
         g_snprintf(fault.detail, sizeof fault.detail,
                    "'%s' is still %s after %" G_GUINT64_FORMAT " ms: %s", waiting->name,
-                   render_child_state(child->state), waiting->wait.timeout_ms, reason);
+                   render_child_state(child->state), waiting->timeout_ms, reason);
     }
     request->etag = child->modify_index;
     response_fault_with(request, &fault, "child", text);
@@ -134,7 +137,7 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
 
 static void answer_gone(struct request *request, const struct waiting *waiting)
 {
-    if (waiting->wait.until == CHILD_WAIT_GONE) waiting->reached(request, MHD_HTTP_NO_CONTENT);
+    if (waiting->until == CHILD_WAIT_GONE) waiting->reached(request, MHD_HTTP_NO_CONTENT);
     else children_answer_none(request, waiting->name);
 }
 
@@ -157,15 +160,16 @@ static enum verdict weigh(struct request *request, struct waiting *waiting, enum
 static void be_patient(const struct request *request, struct waiting *waiting,
                        const struct child_record *child)
 {
-    uint64_t fence = child_fencing_token(child), last_ms = waiting->began_ms + LIMIT_WAIT_MS;
-    uint64_t until_ms = http_thread_now_ms(request->thread) + waiting->wait.timeout_ms;
+    uint64_t fencing_token = child_fencing_token(child),
+             last_ms = waiting->began_ms + LIMIT_WAIT_MS;
+    uint64_t until_ms = http_thread_now_ms(request->thread) + waiting->timeout_ms;
     bool starts = child->state == BROOD__CHILD_STATE__STARTING && child->pid > 0;
     bool stops = child->state == BROOD__CHILD_STATE__STOPPING && !child->unkillable;
 
-    if (starts && waiting->readied == 0) waiting->readied = fence;
-    if (waiting->wait.patient && stops && waiting->readied == 0)
+    if (starts && waiting->readied == 0) waiting->readied = fencing_token;
+    if (waiting->patient && stops && waiting->readied == 0)
         waiting->deadline_ms = MIN(until_ms, last_ms);
-    bool is_own = waiting->wait.patient && starts && fence == waiting->readied;
+    bool is_own = waiting->patient && starts && fencing_token == waiting->readied;
     waiting->limit_ms = is_own ? last_ms : waiting->deadline_ms;
 }
 
@@ -173,17 +177,17 @@ static void be_patient(const struct request *request, struct waiting *waiting,
 static enum verdict settle(struct request *request, struct waiting *waiting,
                            const struct child_record *child)
 {
-    uint64_t now_ms = http_thread_now_ms(request->thread), stable_ms = waiting->wait.stable_ms;
-    if (waiting->wait.until != CHILD_WAIT_RUNNING || child->spec->has_readiness ||
+    uint64_t now_ms = http_thread_now_ms(request->thread), stable_ms = waiting->stable_ms;
+    if (waiting->until != CHILD_WAIT_RUNNING || child->spec->has_readiness ||
         child->state != BROOD__CHILD_STATE__RUNNING) {
         return VERDICT_REACHED;
     }
-    if (waiting->fence != child_fencing_token(child)) {
+    if (waiting->fencing_token != child_fencing_token(child)) {
         uint64_t wall_ms = clock_wall_ms();
         uint64_t before_ms = waiting->looked || wall_ms < child->started_at_ms
                                  ? 0
                                  : MIN(wall_ms - child->started_at_ms, stable_ms);
-        waiting->fence = child_fencing_token(child);
+        waiting->fencing_token = child_fencing_token(child);
         waiting->running_ms = now_ms - MIN(before_ms, now_ms);
     }
     if (now_ms >= waiting->running_ms + stable_ms) return VERDICT_REACHED;
@@ -205,29 +209,22 @@ static void look(struct request *request, enum wake_reason reason)
     (void)reason;
     const struct state *state = request_read_lock(request);
     const struct child_record *found = state_child(state, waiting->name);
-    const struct node_record *place = NULL;
-    struct child_record *child = NULL;
-    struct node_record *node = NULL;
-    enum verdict verdict = VERDICT_NOT_YET;
-    bool held = false;
 
     if (found != NULL && waiting->create_index == 0) {
         waiting->create_index = found->create_index;
         waiting->over_epoch = found->ended_at_ms != 0 ? found->epoch : 0;
     }
-    if (found != NULL && found->create_index == waiting->create_index) {
-        child = child_ref(found);
-        held = !state_may_place(state, found, NULL, 0); /* that passes */
-        place = child->node == NULL ? NULL : state_node(state, child->node);
-        node = place == NULL ? NULL : node_ref(place);
-    }
+    bool same = found != NULL && found->create_index == waiting->create_index;
+    bool held = same && !state_may_place(state, found, NULL, 0); /* which is temporary */
+    struct child_view view = child_view_take(state, same ? found : NULL);
     request_read_unlock(request);
+    struct child_record *child = view.child;
     if (child == NULL) {
         answer_gone(request, waiting);
         return;
     }
     be_patient(request, waiting, child);
-    verdict = judge(waiting, child);
+    enum verdict verdict = judge(waiting, child);
     if (held && verdict == VERDICT_UNPLACED) verdict = VERDICT_NOT_YET;
     verdict = weigh(request, waiting, verdict);
     if (verdict == VERDICT_REACHED) verdict = settle(request, waiting, child);
@@ -238,41 +235,30 @@ static void look(struct request *request, enum wake_reason reason)
         waiting->reached(request, waiting->status);
     } else if (verdict == VERDICT_NEVER ||
                http_thread_now_ms(request->thread) >= waiting->limit_ms) {
-        answer_not_reached(request, waiting, child, node, verdict == VERDICT_NEVER);
+        answer_not_reached(request, waiting, child, view.node, verdict == VERDICT_NEVER);
     } else {
         request->waiter.after = request->shown_index;
         request_wait(request, look);
     }
-    child_unref(child);
-    if (node != NULL) node_unref(node);
+    child_view_clear(&view);
 }
 
-static void free_waiting(struct request *request)
-{
-    g_free(request->data);
-}
-
-void child_wait_start(struct request *request, const struct child_wait *wait, const char *name,
-                      const struct child_record *written, unsigned status,
+void child_wait_start(struct request *request, const struct child_record *written, unsigned status,
                       void (*reached)(struct request *request, unsigned status))
 {
-    struct waiting *waiting = g_new0(struct waiting, 1);
-
-    g_assert(request->data == NULL);
-    waiting->wait = *wait;
-    waiting->name = name;
+    g_assert(child_wait_is_asked(request));
+    struct waiting *waiting = request->data;
+    waiting->name = request->arguments[0];
     waiting->status = status;
     waiting->reached = reached;
     if (written != NULL) {
         waiting->create_index = written->create_index;
-        waiting->generation = wait->until == CHILD_WAIT_RUNNING ? written->generation : 0;
+        waiting->generation = waiting->until == CHILD_WAIT_RUNNING ? written->generation : 0;
         waiting->over_epoch = written->ended_at_ms != 0 ? written->epoch : 0;
     }
-    request->data = waiting;
-    request->data_free = free_waiting;
     request->waiter.interest =
-        (struct waiter_interest){.kind = WAITER_CHILD, .name = name, .state = -1};
+        (struct waiter_interest){.kind = WAITER_CHILD, .name = waiting->name, .state = -1};
     waiting->began_ms = http_thread_now_ms(request->thread);
-    waiting->deadline_ms = waiting->began_ms + wait->timeout_ms;
+    waiting->deadline_ms = waiting->began_ms + waiting->timeout_ms;
     look(request, WAKE_EVENT);
 }

@@ -1,5 +1,6 @@
-/* children.c — children: list, read, write, remove, and their own timeline. */
+/* children.c — children: read, list, write, remove; start, stop, restart, move, signal. */
 #include "http/api/children.h"
+#include "base/message.h"
 #include "controlplane/decide/scheduler.h"
 #include "http/api/child_wait.h"
 #include "http/api/handlers.h"
@@ -7,7 +8,6 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/writing.h"
 #include "model/limits.h"
 #include "model/spec.h"
 
@@ -22,39 +22,6 @@ bool child_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
-struct child_record *children_take(struct request *request, const char *name,
-                                   struct node_record **node)
-{
-    const struct state *state = request_read_lock(request);
-    const struct child_record *found = state_child(state, name);
-    struct child_record *child = found == NULL ? NULL : child_ref(found);
-    const struct node_record *place =
-        found == NULL || found->node == NULL ? NULL : state_node(state, found->node);
-
-    *node = place == NULL ? NULL : node_ref(place);
-    request_read_unlock(request);
-    return child;
-}
-
-/* Takes over the references. */
-static void answer_with(struct request *request, unsigned status, struct child_record *child,
-                        struct node_record *node)
-{
-    const char *text = NULL;
-    size_t size = 0;
-    bool kept = false;
-
-    request->etag = child->modify_index;
-    text = render_child(child, node, &size, &kept);
-    if (node != NULL) node_unref(node);
-    if (kept) {
-        response_child_text(request, status, child, text, size);
-    } else {
-        child_unref(child);
-        response_json(request, status, (char *)text, size);
-    }
-}
-
 void children_answer_none(struct request *request, const char *name)
 {
     struct fault fault = {.code = FAULT_NONE};
@@ -64,42 +31,13 @@ void children_answer_none(struct request *request, const char *name)
     response_fault(request, &fault);
 }
 
-void children_answer(struct request *request, unsigned status, const char *name)
-{
-    struct node_record *node = NULL;
-    struct child_record *child = children_take(request, name, &node);
-
-    if (child == NULL) {
-        children_answer_none(request, name);
-        return;
-    }
-    answer_with(request, status, child, node);
-}
-
-struct node_record *children_node(struct request *request, const struct child_record *child)
+static void answer_current(struct request *request, unsigned status)
 {
     const struct state *state = request_read_lock(request);
-    const struct node_record *place = child->node == NULL ? NULL : state_node(state, child->node);
-    struct node_record *node = place == NULL ? NULL : node_ref(place);
-
+    struct child_view view = child_view_take(state, state_child(state, request->arguments[0]));
     request_read_unlock(request);
-    return node;
-}
-
-void children_answer_result(struct request *request, unsigned status,
-                            const struct apply_result *result)
-{
-    struct node_record *node = NULL;
-
-    if (result->child == NULL) { /* a repeated request, whose child has gone since */
-        request->shown_index = result->revision;
-        response_problem(request, FAULT_NOT_FOUND, "", "there is no child '%s' any more",
-                         request->arguments[0]);
-        return;
-    }
-    node = children_node(request, result->child);
-    request->shown_index = result->revision;
-    answer_with(request, status, child_ref(result->child), node);
+    if (view.child == NULL) children_answer_none(request, request->arguments[0]);
+    else response_child(request, status, view, render_child);
 }
 
 /* Per node: would it be placed there, or why not? */
@@ -107,7 +45,7 @@ static void explain(struct request *request)
 {
     const struct state *state = request_read_lock(request);
     const struct child_record *child = state_child(state, request->arguments[0]);
-    Brood__Placing *placing = NULL;
+    message_autofree Brood__Placing *placing = NULL;
 
     if (child != NULL) {
         struct scheduler *scheduler = scheduler_new(state);
@@ -115,28 +53,16 @@ static void explain(struct request *request)
         scheduler_free(scheduler);
     }
     request_read_unlock(request);
-    if (placing == NULL) {
-        children_answer_none(request, request->arguments[0]);
-        return;
-    }
-    response_message(request, MHD_HTTP_OK, &placing->base);
-    brood__placing__free_unpacked(placing, NULL);
+    if (placing == NULL) children_answer_none(request, request->arguments[0]);
+    else response_message(request, MHD_HTTP_OK, &placing->base);
 }
 
 void children_get(struct request *request)
 {
-    struct fault fault = {.code = FAULT_NONE};
     bool explained = false;
-
-    if (!target_flag(&request->target, "explain", &explained, &fault)) {
-        response_fault(request, &fault);
-        return;
-    }
-    if (explained) {
-        explain(request);
-        return;
-    }
-    children_answer(request, MHD_HTTP_OK, request->arguments[0]);
+    if (!request_flag(request, "explain", &explained)) return;
+    if (explained) explain(request);
+    else answer_current(request, MHD_HTTP_OK);
 }
 
 /* ------------------------------------------------------------------ all */
@@ -144,15 +70,10 @@ void children_get(struct request *request)
 /* So many records at most are looked at in one hold of the lock. */
 #define LOOK_AT_ONCE 1000
 
-struct place {
-    struct child_record *child;
-    struct node_record *node;
-};
-
 struct scan {
     const struct state *state;
     const struct waiter_interest *filter;
-    GArray *found; /* struct place */
+    GArray *found; /* struct child_view */
     size_t looked_at;
     const char *last; /* borrowed from the state; copied before the lock is given up */
     bool end;
@@ -162,7 +83,6 @@ static bool scan_child(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
     const struct waiter_interest *filter = scan->filter;
-    struct place place = {.node = NULL};
 
     if (scan->looked_at++ == LOOK_AT_ONCE) {
         scan->end = false;
@@ -179,56 +99,45 @@ static bool scan_child(const struct child_record *child, void *data)
         (filter->group != NULL && !child_in_group(child, filter->group))) {
         return true;
     }
-    place.child = child_ref(child);
-    if (child->node != NULL) {
-        const struct node_record *node = state_node(scan->state, child->node);
-        place.node = node == NULL ? NULL : node_ref(node);
-    }
-    g_array_append_val(scan->found, place);
+    struct child_view view = child_view_take(scan->state, child);
+    g_array_append_val(scan->found, view);
     return true;
-}
-
-static void clear_place(void *data)
-{
-    struct place *place = data;
-    child_unref(place->child);
-    if (place->node != NULL) node_unref(place->node);
 }
 
 /* False: the list is full. */
-static bool add_places(struct list *list, const GArray *places)
+static bool add_views(struct list *list, const GArray *views)
 {
-    for (guint i = 0; i < places->len; i++) {
-        const struct place *place = &g_array_index(places, struct place, i);
-        g_autofree char *text = NULL;
+    for (guint i = 0; i < views->len; i++) {
+        const struct child_view *view = &g_array_index(views, struct child_view, i);
         size_t size = 0;
 
         if (!list_has_room(list)) return false;
-        text = render_child_text(place->child, place->node, &size);
-        list_add(list, place->child->name, text, size);
+        g_autofree char *text = render_child_text(view->child, view->node, &size);
+        list_add(list, view->child->name, text, size);
     }
     return true;
+}
+
+bool children_parse_state(struct request *request, int *state)
+{
+    const char *name = request_parameter(request, "state");
+    *state = name == NULL ? -1 : render_child_state_from_name(name);
+    if (name == NULL || *state >= 0) return true;
+    return response_problem(
+        request, FAULT_INVALID, "/state",
+        "query parameter 'state' must be a child's state, such as 'running', not '%s'", name);
 }
 
 bool children_interest(struct request *request, struct waiter_interest *interest)
 {
-    const char *state = request_parameter(request, "state");
-
     *interest = (struct waiter_interest){
         .kind = WAITER_CHILDREN,
         .supervisor = request_parameter(request, "supervisor"),
         .prefix = request_parameter(request, "prefix"),
         .node = request_parameter(request, "node"),
         .group = request_parameter(request, "group"),
-        .state = -1,
     };
-    if (state == NULL) return true;
-    interest->state = render_child_state_from_name(state);
-    if (interest->state >= 0) return true;
-    response_problem(request, FAULT_INVALID, "/state",
-                     "query parameter 'state' must be a child's state, such as 'running', not '%s'",
-                     state);
-    return false;
+    return children_parse_state(request, &interest->state);
 }
 
 void children_list(struct request *request)
@@ -241,8 +150,7 @@ void children_list(struct request *request)
     if (!children_interest(request, &filter) || !list_open(&list, request)) return;
     g_autofree char *after = g_strdup(list.after);
     for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
-        GArray *found = g_array_new(FALSE, FALSE, sizeof(struct place));
-        g_array_set_clear_func(found, clear_place);
+        GArray *found = child_views_new();
         scan = (struct scan){.filter = &filter, .found = found, .end = true};
         scan.state = request_read_lock(request);
         if (first) index = request->shown_index;
@@ -250,7 +158,7 @@ void children_list(struct request *request)
         g_free(after);
         after = g_strdup(scan.last);
         request_read_unlock(request);
-        room = add_places(&list, found);
+        room = add_views(&list, found);
         g_array_unref(found);
     }
     request->shown_index = index; /* what came later may be missing from the first part */
@@ -259,31 +167,28 @@ void children_list(struct request *request)
 
 /* ------------------------------------------------------------------ write */
 
-static void child_reached(struct request *request, unsigned status)
+/* Without ?wait, the body, the ETag and the index are those that this write left, whatever others
+ * have changed since. */
+static void answer_written(struct request *request, unsigned status,
+                           const struct apply_result *result)
 {
-    children_answer(request, status, request->arguments[0]);
-}
-
-void children_answer_plan(struct request *request, const struct apply_result *result)
-{
-    const Brood__PlanStep *step = g_ptr_array_index(result->plan, 0);
-    response_message(request, MHD_HTTP_OK, &step->base);
+    if (child_wait_is_asked(request)) {
+        child_wait_start(request, result->child, status, answer_current);
+    } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
+        response_problem(request, FAULT_NOT_FOUND, "", "there is no child '%s' any more",
+                         request->arguments[0]);
+    } else {
+        struct child_view view = child_view_take(request_read_lock(request), result->child);
+        request_read_unlock(request);
+        request->shown_index = result->revision;
+        response_child(request, status, view, render_child);
+    }
 }
 
 static void put_done(struct request *request, struct apply_result *result)
 {
-    unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
-    struct child_wait wait;
-
-    if (!child_wait_parse(request, &wait)) return;
-    if (request->dry_run) {
-        children_answer_plan(request, result);
-    } else if (wait.until != CHILD_WAIT_NOT) {
-        child_wait_start(request, &wait, request->arguments[0], result->child, status,
-                         child_reached);
-    } else {
-        children_answer_result(request, status, result);
-    }
+    if (request->dry_run) response_message(request, MHD_HTTP_OK, result->plan->pdata[0]);
+    else answer_written(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
 /* Before it is brought into its form, which leaves out a supervisor that is named and the default:
@@ -299,10 +204,14 @@ static bool check_supervisor(const Brood__ChildSpec *spec, const char *superviso
                      "the supervisor in the body is not '%s', as in the path", supervisor);
 }
 
-Brood__ChildSpec *children_decode(struct request *request, const char *name, const char *supervisor)
+/* The body as a valid, canonical spec. `name` and `supervisor` are what the path says, or NULL.
+ * Returns NULL after answering with a problem. */
+static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
+                                     const char *supervisor)
 {
     struct fault fault = {.code = FAULT_NONE};
-    Brood__ChildSpec *spec = request_decode(request, &brood__child_spec__descriptor);
+    message_autofree Brood__ChildSpec *spec =
+        request_decode(request, &brood__child_spec__descriptor);
 
     if (spec == NULL) return NULL;
     if (name != NULL && spec->name == NULL) spec->name = g_strdup(name);
@@ -310,70 +219,124 @@ Brood__ChildSpec *children_decode(struct request *request, const char *name, con
         fault_set(&fault, FAULT_INVALID, "/name",
                   "the name in the body is not '%s', as in the path", name);
     } else if (spec_check(spec, "", &fault) && check_supervisor(spec, supervisor, &fault)) {
+        /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap.
+         */
+        if (supervisor != NULL && spec->supervisor == brood__child_spec__supervisor__default_value)
+            spec->supervisor = g_strdup(supervisor);
         spec_canonicalise(spec);
-        return spec;
+        return g_steal_pointer(&spec);
     }
-    brood__child_spec__free_unpacked(spec, NULL);
     response_fault(request, &fault);
     return NULL;
 }
 
-void children_set_supervisor(Brood__ChildSpec *spec, const char *supervisor)
-{
-    /* protobuf-c marks an unset string by the very pointer of its default, which is not on the
-     * heap. */
-    if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
-    spec->supervisor = g_strdup(supervisor);
-    spec_canonicalise(spec);
-}
-
 void children_put(struct request *request)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__PutChild put = BROOD__PUT_CHILD__INIT;
     Brood__Condition condition;
-    struct child_wait wait;
-
-    if (!child_wait_parse(request, &wait)) {
+    if (!child_wait_parse(request) || !request_condition(request, &condition, &put.condition))
         return;
-    } /* before anything happens */
-    if (!writing_condition(request, &condition, &put.condition)) return;
-    put.spec = children_decode(request, request->arguments[0], NULL);
+    put.spec = decode_spec(request, request->arguments[0], NULL);
     if (put.spec == NULL) return;
-    command.kind_case = BROOD__COMMAND__KIND_PUT_CHILD;
-    command.put_child = &put;
-    writing_propose(request, &command, put_done);
-    brood__child_spec__free_unpacked(put.spec, NULL);
+    request_write(request, COMMAND(PUT_CHILD, .put_child = &put), put_done);
+    message_free(put.spec);
 }
 
-static void child_gone(struct request *request, unsigned status)
+static void create_done(struct request *request, struct apply_result *result)
 {
-    response_empty(request, status);
+    if (request->dry_run) {
+        put_done(request, result);
+    } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
+        response_problem(request, FAULT_NOT_FOUND, "", "the child '%s' was started, and has gone",
+                         request->arguments[0]);
+    } else {
+        answer_written(request, MHD_HTTP_CREATED, result);
+    }
+}
+
+/* POST /v1/supervisors/{name}/children */
+void children_create(struct request *request)
+{
+    if (!child_wait_parse(request)) return;
+    Brood__PutChild put = BROOD__PUT_CHILD__INIT;
+    put.spec = decode_spec(request, NULL, request->arguments[0]);
+    if (put.spec == NULL) return;
+    request_set_name(request, put.spec->name);
+    put.has_create_only = put.create_only = true;
+    request_write(request, COMMAND(PUT_CHILD, .put_child = &put), create_done);
+    message_free(put.spec);
+}
+
+/* ------------------------------------------------------------------ actions */
+
+static void action_done(struct request *request, struct apply_result *result)
+{
+    answer_written(request, MHD_HTTP_OK, result);
 }
 
 static void delete_done(struct request *request, struct apply_result *result)
 {
-    struct child_wait wait;
-    char *text = NULL;
+    if (!child_wait_is_asked(request))
+        response_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, "delete");
+    else if (result->child == NULL) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else child_wait_start(request, NULL, MHD_HTTP_NO_CONTENT, response_empty);
+}
 
-    if (!child_wait_parse(request, &wait)) return;
-    if (wait.until == CHILD_WAIT_GONE && !request->dry_run) {
-        if (result->child == NULL) {
-            response_empty(request, MHD_HTTP_NO_CONTENT);
-        } else {
-            child_wait_start(request, &wait, request->arguments[0], NULL, MHD_HTTP_NO_CONTENT,
-                             child_gone);
-        }
-        return;
-    }
-    text = g_strdup_printf("{\"name\":\"%s\",\"action\":\"delete\"}", request->arguments[0]);
-    response_json(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, text, strlen(text));
+static void act(struct request *request, Brood__ChildRequest__Kind kind, char *node, char *signal)
+{
+    Brood__ChildRequest asked = BROOD__CHILD_REQUEST__INIT;
+    Brood__Condition condition;
+    if (!request_condition(request, &condition, &asked.condition)) return;
+    asked.name = (char *)request->arguments[0];
+    asked.kind = kind;
+    asked.node = node;
+    asked.signal = signal;
+    request_write(request, COMMAND(CHILD_REQUEST, .child_request = &asked),
+                  kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? delete_done : action_done);
 }
 
 void children_delete(struct request *request)
 {
-    struct child_wait wait;
+    if (child_wait_parse(request)) act(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL);
+}
 
-    if (!child_wait_parse(request, &wait)) return;
-    children_request(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL, delete_done);
+void children_start(struct request *request)
+{
+    if (child_wait_parse(request) && request_check_empty(request))
+        act(request, BROOD__CHILD_REQUEST__KIND__START, NULL, NULL);
+}
+
+void children_stop(struct request *request)
+{
+    if (child_wait_parse(request) && request_check_empty(request))
+        act(request, BROOD__CHILD_REQUEST__KIND__STOP, NULL, NULL);
+}
+
+void children_restart(struct request *request)
+{
+    if (child_wait_parse(request) && request_check_empty(request))
+        act(request, BROOD__CHILD_REQUEST__KIND__RESTART, NULL, NULL);
+}
+
+void children_move(struct request *request)
+{
+    if (!child_wait_parse(request)) return;
+    message_autofree Brood__MoveRequest *body =
+        request_decode(request, &brood__move_request__descriptor);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, body->node, NULL);
+}
+
+void children_signal(struct request *request)
+{
+    message_autofree Brood__SignalRequest *body =
+        request_decode(request, &brood__signal_request__descriptor);
+    if (body == NULL) return;
+    if (body->signal == NULL) {
+        response_problem(request, FAULT_INVALID, "/signal", "'signal' is missing");
+    } else if (signal_from_name(body->signal) == 0) {
+        response_problem(request, FAULT_INVALID, "/signal",
+                         "there is no signal '%s'; give its name, such as SIGHUP", body->signal);
+    } else {
+        act(request, BROOD__CHILD_REQUEST__KIND__SIGNAL, NULL, body->signal);
+    }
 }

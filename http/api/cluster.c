@@ -5,11 +5,10 @@
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
-#include "http/problem.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/writing.h"
 #include "raft_fsm/era.h"
+#include "raft_fsm/format.h"
 
 #include <string.h>
 
@@ -102,6 +101,31 @@ void cluster_get(struct request *request)
     response_message(request, MHD_HTTP_OK, &cluster->base);
 }
 
+static void patch_done(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    cluster_get(request);
+}
+
+void cluster_patch(struct request *request)
+{
+    Brood__PutCluster put = BROOD__PUT_CLUSTER__INIT;
+    message_autofree Brood__ClusterPatch *patch =
+        request_decode(request, &brood__cluster_patch__descriptor);
+
+    if (patch == NULL) return;
+    if (patch->format > STATE_FORMAT) { /* whatever the servers are said to run */
+        response_problem(request, FAULT_CONFLICT, "/format",
+                         "this server leads, and understands format %d at most", STATE_FORMAT);
+        return;
+    }
+    put.has_rebalance = patch->has_rebalance;
+    put.rebalance = patch->rebalance;
+    put.has_format = patch->has_format;
+    put.format = patch->format;
+    request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = &put), patch_done);
+}
+
 void cluster_self(struct request *request)
 {
     const struct http_options *options = &request->thread->server->options;
@@ -156,17 +180,13 @@ static bool check_server(struct request *request, const Brood__ServerRequest *as
     } else {
         return true;
     }
-    response_fault(request, &fault);
-    return false;
+    return response_fault(request, &fault);
 }
 
 static void add_done(struct request *request, struct apply_result *result)
 {
-    if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
-        return;
-    }
-    server_answer(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, request->number);
+    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else server_answer(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, request->number);
 }
 
 /* A server that joins says its token, and may be of a later release than this one. */
@@ -175,15 +195,14 @@ static Brood__ServerRequest *decode_server_request(struct request *request)
     const ProtobufCMessageDescriptor *type = &brood__server_request__descriptor;
     Brood__ServerRequest *asked = request_decode_tolerant(request, type);
     if (asked == NULL || asked->token != NULL) return asked;
-    brood__server_request__free_unpacked(asked, NULL);
+    message_free(asked);
     return request_decode(request, type);
 }
 
 void cluster_add_server(struct request *request)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__AddServer add = BROOD__ADD_SERVER__INIT;
-    Brood__ServerRequest *asked = decode_server_request(request);
+    message_autofree Brood__ServerRequest *asked = decode_server_request(request);
 
     if (asked == NULL) return;
     if (check_server(request, asked)) {
@@ -193,11 +212,8 @@ void cluster_add_server(struct request *request)
         add.token = asked->token;
         add.has_replaces = asked->replaces != 0;
         add.replaces = asked->replaces;
-        command.kind_case = BROOD__COMMAND__KIND_ADD_SERVER;
-        command.add_server = &add;
-        writing_propose(request, &command, add_done);
+        request_write(request, COMMAND(ADD_SERVER, .add_server = &add), add_done);
     }
-    brood__server_request__free_unpacked(asked, NULL);
 }
 
 static bool read_server_id(struct request *request)
@@ -206,9 +222,8 @@ static bool read_server_id(struct request *request)
                                    NULL)) {
         return true;
     }
-    response_problem(request, FAULT_NOT_FOUND, "", "there is no server '%s'",
-                     request->arguments[0]);
-    return false;
+    return response_problem(request, FAULT_NOT_FOUND, "", "there is no server '%s'",
+                            request->arguments[0]);
 }
 
 /* It goes into the log, and is shown on terminals. */
@@ -227,7 +242,6 @@ static void release_done(struct request *request, struct apply_result *result)
 
 void cluster_put_release(struct request *request)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__PutServerRelease put = BROOD__PUT_SERVER_RELEASE__INIT;
 
     if (!read_server_id(request)) return;
@@ -237,39 +251,31 @@ void cluster_put_release(struct request *request)
     if (!is_version(put.release->version)) {
         response_problem(request, FAULT_INVALID, "/version",
                          "'version' is a release such as 0.1.0, of at most %d bytes", VERSION_MAX);
-        brood__server_release__free_unpacked(put.release, NULL);
-        return;
+    } else {
+        request_write(request, COMMAND(PUT_SERVER_RELEASE, .put_server_release = &put),
+                      release_done);
     }
-    command.kind_case = BROOD__COMMAND__KIND_PUT_SERVER_RELEASE;
-    command.put_server_release = &put;
-    writing_propose(request, &command, release_done);
-    brood__server_release__free_unpacked(put.release, NULL);
+    message_free(put.release);
 }
 
 static void remove_done(struct request *request, struct apply_result *result)
 {
     (void)result;
-    if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
-        return;
-    }
-    server_answer(request, MHD_HTTP_ACCEPTED, request->number);
+    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else server_answer(request, MHD_HTTP_ACCEPTED, request->number);
 }
 
 void cluster_remove_server(struct request *request)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__RemoveServer remove = BROOD__REMOVE_SERVER__INIT;
 
     if (!request_check_empty(request) || !read_server_id(request)) return;
     remove.id = request->number;
-    command.kind_case = BROOD__COMMAND__KIND_REMOVE_SERVER;
-    command.remove_server = &remove;
-    writing_propose(request, &command, remove_done);
+    request_write(request, COMMAND(REMOVE_SERVER, .remove_server = &remove), remove_done);
 }
 
 /* Another voter that would be heard: only the leader knows, and it is the one that is asked. */
-static bool has_heir(struct http_thread *thread)
+static bool has_other_voter(struct http_thread *thread)
 {
     struct server_peer peers[PEERS_MAX];
     size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
@@ -290,7 +296,7 @@ void cluster_transfer(struct request *request)
         response_problem(request, FAULT_CONFLICT, "", "this server cannot hand leadership over");
         return;
     }
-    if (!has_heir(request->thread)) {
+    if (!has_other_voter(request->thread)) {
         response_problem(request, FAULT_CONFLICT, "",
                          "nobody can take over: no other server that votes can be reached");
         return;

@@ -7,7 +7,6 @@
 #include "http/api/handlers.h"
 #include "http/api/render.h"
 #include "http/http_thread.h"
-#include "http/problem.h"
 #include "http/reading.h"
 #include "http/response.h"
 #include "model/json.h"
@@ -91,7 +90,7 @@ static void stream_woken(struct request *request, enum wake_reason reason)
 {
     struct stream *stream = request->data;
     if (reason == WAKE_TIME && stream->sse) g_string_append(stream->out, ": still here\n\n");
-    request_resume_stream(request);
+    request_resume(request);
 }
 
 static void wait_for_events(struct request *request, struct stream *stream)
@@ -102,19 +101,18 @@ static void wait_for_events(struct request *request, struct stream *stream)
     /* Also without a word: what does not concern this reader goes by, and out of the ring. */
     request->waiter.deadline_ms = http_thread_now_ms(request->thread) + HEARTBEAT_MS;
     request_wait(request, stream_woken);
-    request_suspend_stream(request);
+    request_suspend(request);
 }
 
 static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size_max)
 {
     struct request *request = data;
     struct stream *stream = request->data;
-    size_t size = 0;
     (void)position;
 
     if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (stream->sent == stream->out->len && !stream->over) fill(request, stream);
-    size = MIN(size_max, stream->out->len - stream->sent);
+    size_t size = MIN(size_max, stream->out->len - stream->sent);
     if (size > 0) {
         memcpy(out, stream->out->str + stream->sent, size);
         stream->sent += size;
@@ -132,13 +130,12 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
     /* In the order of Event.Topic; of deployments nothing is told yet. */
     static const char *const names[] = {"child",      "node",       "cluster",
                                         "supervisor", "deployment", "name"};
-    g_auto(GStrv) words = NULL;
 
     if (text == NULL || *text == '\0') {
         *topics = ~0u;
         return true;
     }
-    words = g_strsplit(text, ",", -1);
+    g_auto(GStrv) words = g_strsplit(text, ",", -1);
     for (char **word = words; *word != NULL; word++) {
         size_t i = 0;
         while (i < G_N_ELEMENTS(names) && strcmp(names[i], *word) != 0)
@@ -176,9 +173,9 @@ static bool parse(struct request *request, struct stream *stream, uint64_t *afte
     return true;
 }
 
-static void free_stream(struct request *request)
+static void free_stream(void *data)
 {
-    struct stream *stream = request->data;
+    struct stream *stream = data;
     g_string_free(stream->out, TRUE);
     g_free(stream);
 }
@@ -186,19 +183,12 @@ static void free_stream(struct request *request)
 static void answer_stream(struct request *request, const struct stream *asked)
 {
     struct stream *stream = g_memdup2(asked, sizeof *asked);
-    struct MHD_Response *response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, BLOCK_BYTES,
-                                                                      read_stream, request, NULL);
 
     stream->out = g_string_sized_new(1024);
     if (stream->sse) g_string_append(stream->out, "retry: 1000\n\n");
-    request->data = stream;
-    request->data_free = free_stream;
-    request->answered_with_stream = true;
-    request->waited = true;
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE,
-                            stream->sse ? "text/event-stream" : "application/x-ndjson");
-    response_add_headers(request, response);
-    request_answer(request, MHD_HTTP_OK, response);
+    request_set_data(request, stream, free_stream);
+    response_stream(request, stream->sse ? "text/event-stream" : "application/x-ndjson",
+                    BLOCK_BYTES, read_stream);
 }
 
 /* `after` is none that is still to come. */
@@ -246,28 +236,17 @@ void events_get(struct request *request)
 void children_events(struct request *request)
 {
     const char *name = request->arguments[0];
-    struct fault fault = {.code = FAULT_NONE};
     g_autoptr(GPtrArray) events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
-    GString *out = g_string_new("{\"items\":[");
     uint64_t after = 0, limit = LIMIT_LIST_DEFAULT;
     size_t size = 0;
-    const struct state *state = NULL;
-    const struct events *ring = NULL;
-    bool known = false;
 
-    if (!target_number(&request->target, "after", 0, UINT64_MAX, &after, &fault) ||
-        !target_number(&request->target, "limit", 1, LIMIT_LIST_MAX, &limit, &fault)) {
-        g_string_free(out, TRUE);
-        response_fault(request, &fault);
+    if (!request_number(request, "after", 0, UINT64_MAX, &after) ||
+        !request_number(request, "limit", 1, LIMIT_LIST_MAX, &limit))
         return;
-    }
-    if (reading_refuses_lost(request, after, "/after")) {
-        g_string_free(out, TRUE);
-        return;
-    }
-    state = request_read_lock(request);
-    ring = state_events(state);
-    known = state_child(state, name) != NULL;
+    if (reading_refuses_lost(request, after, "/after")) return;
+    const struct state *state = request_read_lock(request);
+    const struct events *ring = state_events(state);
+    bool known = state_child(state, name) != NULL;
     for (uint64_t end = events_end_position(ring), first = events_after(ring, after);
          end > first && events->len < limit; end--) {
         const struct event *event = events_at(ring, end - 1);
@@ -276,16 +255,15 @@ void children_events(struct request *request)
     }
     request_read_unlock(request);
     if (!known && events->len == 0) {
-        g_string_free(out, TRUE);
         children_answer_none(request, name);
         return;
     }
+    GString *out = g_string_new("{\"items\":[");
     for (guint i = events->len; i > 0; i--) {
         g_autofree char *text = render_event(events->pdata[i - 1], &size);
         g_string_append_len(out, text, (gssize)size);
         if (i > 1) g_string_append_c(out, ',');
     }
     g_string_append(out, "],\"next_cursor\":null}");
-    size = out->len;
-    response_json(request, MHD_HTTP_OK, g_string_free(out, FALSE), size);
+    response_string(request, MHD_HTTP_OK, out);
 }

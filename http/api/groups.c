@@ -1,10 +1,10 @@
 /* groups.c — named sets of children: list, members with their places, join, leave. */
+#include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/writing.h"
 #include "model/spec.h"
 
 #include <string.h>
@@ -34,12 +34,11 @@ struct listing {
 static bool list_one(const char *group, size_t members, void *data)
 {
     struct listing *listing = data;
-    g_autofree char *text = NULL;
     size_t running = 0, size = 0;
 
     if (!list_has_room(listing->list)) return false;
     state_each_member(listing->state, group, NULL, count_running, &running);
-    text = render_group(group, members, running, &size);
+    g_autofree char *text = render_group(group, members, running, &size);
     list_add(listing->list, group, text, size);
     return true;
 }
@@ -60,34 +59,13 @@ void groups_list(struct request *request)
 
 bool group_interest(struct request *request, struct waiter_interest *interest)
 {
-    const char *state = request_parameter(request, "state");
-
-    *interest = (struct waiter_interest){
-        .kind = WAITER_CHILDREN, .group = request->arguments[0], .state = -1};
-    if (state == NULL) return true;
-    interest->state = render_child_state_from_name(state);
-    if (interest->state >= 0) return true;
-    response_problem(request, FAULT_INVALID, "/state",
-                     "query parameter 'state' must be a child's state, such as 'running', not '%s'",
-                     state);
-    return false;
-}
-
-struct member {
-    struct child_record *child;
-    struct node_record *node; /* NULL: it has none */
-};
-
-static void clear_member(void *data)
-{
-    struct member *member = data;
-    child_unref(member->child);
-    node_unref(member->node);
+    *interest = (struct waiter_interest){.kind = WAITER_CHILDREN, .group = request->arguments[0]};
+    return children_parse_state(request, &interest->state);
 }
 
 struct scan {
     const struct state *state;
-    GArray *found; /* struct member */
+    GArray *found; /* struct child_view */
     int wanted;    /* Brood__ChildState, -1: any */
     size_t room;   /* with one more, which tells that there are more */
 };
@@ -95,14 +73,9 @@ struct scan {
 static bool scan_member(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
-    struct member member = {.node = NULL};
 
     if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
-    member.child = child_ref(child);
-    if (child->node != NULL) {
-        const struct node_record *node = state_node(scan->state, child->node);
-        member.node = node == NULL ? NULL : node_ref(node);
-    }
+    struct child_view member = child_view_take(scan->state, child);
     g_array_append_val(scan->found, member);
     return scan->found->len < scan->room;
 }
@@ -110,34 +83,28 @@ static bool scan_member(const struct child_record *child, void *data)
 void groups_get(struct request *request)
 {
     const char *group = request->arguments[0];
-    struct waiter_interest interest;
+    g_autoptr(GArray) found = child_views_new();
+    struct scan scan = {.found = found};
     struct list list;
-    struct scan scan = {.found = g_array_new(FALSE, FALSE, sizeof(struct member))};
-    size_t members = 0;
-
-    g_array_set_clear_func(scan.found, clear_member);
-    if (group_interest(request, &interest) && list_open(&list, request)) {
-        list_call(&list, "members", group);
-        scan.wanted = interest.state;
-        scan.room = list.limit + 1;
-        scan.state = request_read_lock(request);
-        members = state_member_count(scan.state, group);
-        state_each_member(scan.state, group, list.after, scan_member, &scan);
-        request_read_unlock(request);
-        for (guint i = 0; i < scan.found->len && list_has_room(&list); i++) {
-            const struct member *member = &g_array_index(scan.found, struct member, i);
-            size_t size = 0;
-            g_autofree char *text = render_name_text(member->child, member->node, &size);
-            list_add(&list, member->child->name, text, size);
-        }
-        if (members > 0) {
-            list_answer(&list);
-        } else {
-            list_clear(&list);
-            response_problem(request, FAULT_NOT_FOUND, "", "the group '%s' has no members", group);
-        }
+    if (!children_parse_state(request, &scan.wanted) || !list_open(&list, request)) return;
+    list_set_key(&list, "members", group);
+    scan.room = list.limit + 1;
+    scan.state = request_read_lock(request);
+    size_t members = state_member_count(scan.state, group);
+    state_each_member(scan.state, group, list.after, scan_member, &scan);
+    request_read_unlock(request);
+    for (guint i = 0; i < scan.found->len && list_has_room(&list); i++) {
+        const struct child_view *member = &g_array_index(scan.found, struct child_view, i);
+        size_t size = 0;
+        g_autofree char *text = render_name_text(member->child, member->node, &size);
+        list_add(&list, member->child->name, text, size);
     }
-    g_array_unref(scan.found);
+    if (members > 0) {
+        list_answer(&list);
+    } else {
+        list_clear(&list);
+        response_problem(request, FAULT_NOT_FOUND, "", "the group '%s' has no members", group);
+    }
 }
 
 /* ------------------------------------------------------------------ join, leave */
@@ -145,9 +112,9 @@ void groups_get(struct request *request)
 static void joined(struct request *request, struct apply_result *result)
 {
     unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
-    char *text = g_strdup_printf("{\"group\":\"%s\",\"name\":\"%s\"}", request->arguments[0],
-                                 request->arguments[1]);
-    response_json(request, request->dry_run ? MHD_HTTP_OK : status, text, strlen(text));
+    response_format(request, request->dry_run ? MHD_HTTP_OK : status,
+                    "{\"group\":\"%s\",\"name\":\"%s\"}", request->arguments[0],
+                    request->arguments[1]);
 }
 
 static void left(struct request *request, struct apply_result *result)
@@ -158,7 +125,6 @@ static void left(struct request *request, struct apply_result *result)
 
 static void change(struct request *request, bool leave)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__PutMember member = BROOD__PUT_MEMBER__INIT;
 
     if (!request_check_empty(request)) return;
@@ -166,9 +132,7 @@ static void change(struct request *request, bool leave)
     member.name = (char *)request->arguments[1];
     member.has_leave = leave;
     member.leave = leave;
-    command.kind_case = BROOD__COMMAND__KIND_PUT_MEMBER;
-    command.put_member = &member;
-    writing_propose(request, &command, leave ? left : joined);
+    request_write(request, COMMAND(PUT_MEMBER, .put_member = &member), leave ? left : joined);
 }
 
 void groups_join(struct request *request)

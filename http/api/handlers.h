@@ -12,33 +12,30 @@ route_handler groups_list, groups_get, groups_join, groups_leave;
 route_interest groups_interest, group_interest;
 
 /* supervisors.c */
-route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete,
-    supervisors_start_child;
+route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete;
 route_interest supervisors_interest, supervisor_interest;
-/* children.c, child_actions.c */
-route_handler children_list, children_get, children_put, children_delete, children_events;
+/* children.c */
+route_handler children_list, children_get, children_put, children_create, children_delete;
 route_handler children_start, children_stop, children_restart, children_move, children_signal;
 route_interest children_interest, child_interest;
 /* names.c */
 route_handler names_get, names_check, names_put, names_delete;
 /* messages.c */
 route_handler names_send, names_call, groups_send, groups_call;
-/* apply.c */
-route_handler apply_post;
+/* manifests.c */
+route_handler manifests_apply;
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_drain, nodes_undrain,
-    nodes_confirm_dead;
+    nodes_confirm_dead, nodes_rebalance;
 route_interest nodes_interest, node_interest;
-/* rebalance.c */
-route_handler rebalance_post, cluster_patch;
 /* cluster.c */
-route_handler cluster_get, cluster_self, cluster_transfer, cluster_add_server, cluster_put_release,
-    cluster_remove_server;
+route_handler cluster_get, cluster_patch, cluster_self, cluster_transfer, cluster_add_server,
+    cluster_put_release, cluster_remove_server;
 route_interest cluster_interest;
 /* snapshot.c */
 route_handler snapshot_get;
 /* events.c */
-route_handler events_get;
+route_handler events_get, children_events;
 /* agents.c */
 route_handler agents_register, agents_lease, agents_assignments, agents_report;
 route_interest agents_assignments_interest;

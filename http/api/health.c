@@ -20,18 +20,12 @@ static bool append_check(GString *out, const char *name, bool good, const char *
 
 void health_ready(struct request *request)
 {
-    struct fault fault = {.code = FAULT_NONE};
     const struct server_status *status = http_thread_status(request->thread);
-    GString *out = g_string_new(NULL);
-    bool without_leader = false, ready = true;
-    size_t size = 0;
+    bool without_leader = false;
 
-    if (!target_flag(&request->target, "noleader", &without_leader, &fault)) {
-        g_string_free(out, TRUE);
-        response_fault(request, &fault);
-        return;
-    }
-    ready = append_check(out, "disk", !status->failed, status->failure);
+    if (!request_flag(request, "noleader", &without_leader)) return;
+    GString *out = g_string_new(NULL);
+    bool ready = append_check(out, "disk", !status->failed, status->failure);
     if (status->disk.level != DISK_ENOUGH) {
         char why[200]; /* reads and leases go on: it stays ready */
         server_status_describe_disk(&status->disk, why, sizeof why);
@@ -46,7 +40,7 @@ void health_ready(struct request *request)
             ready;
     }
     g_string_append(out, ready ? "ready\n" : "not ready\n");
-    size = out->len;
+    size_t size = out->len;
     response_text(request, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
                   "text/plain; charset=utf-8", g_string_free(out, FALSE), size);
 }

@@ -39,9 +39,7 @@ enum log_turn log_place_next(const struct state *state, const char *name, uint64
     const struct events *ring = state_events(state);
     bool same = child != NULL && child->create_index == created;
 
-    if (same && child->epoch <= epoch) {
-        return LOG_TURN_NONE;
-    } /* as nearly always */
+    if (same && child->epoch <= epoch) return LOG_TURN_NONE; /* as nearly always */
     for (uint64_t position = events_after(ring, MAX(created, epoch));
          position < events_end_position(ring); position++) {
         const struct event *event = events_at(ring, position);
@@ -52,9 +50,7 @@ enum log_turn log_place_next(const struct state *state, const char *name, uint64
         }
         if (event->state < 0) return LOG_TURN_REMOVED;
     }
-    if (!same) {
-        return LOG_TURN_REMOVED;
-    } /* and the event has gone from the ring */
+    if (!same) return LOG_TURN_REMOVED; /* and the event has gone from the ring */
     if (child->incarnation == 0 || node_of_child(child) == NULL) return LOG_TURN_NONE;
     *next = (struct log_place){child->epoch, node_of_child(child)};
     return LOG_TURN_EPOCH;

@@ -11,9 +11,7 @@
 #include <string.h>
 
 #define BUFFER_BYTES ((size_t)256 * 1024) /* held here before the agent is made to wait */
-#define LINE_BYTES                                                                                 \
-    ((size_t)16 * 1024) /* of one server-sent event; a longer line is cut in parts                 \
-                         */
+#define LINE_BYTES ((size_t)16 * 1024)    /* of one server-sent event; longer lines are split */
 #define BLOCK_BYTES 16384
 #define CONNECT_MS 2000
 #define SILENCE_MS 2000 /* of an agent whose child has moved on, until it is taken for lost */
@@ -90,7 +88,7 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
     if (log->broken) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (log->over) return MHD_CONTENT_READER_END_OF_STREAM;
     if (request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
-    request_suspend_stream(request);
+    request_suspend(request);
     return 0;
 }
 
@@ -98,16 +96,10 @@ static void go_on(struct request *request, enum wake_reason reason);
 
 static void start_answer(struct request *request, struct log_stream *log)
 {
-    struct MHD_Response *response =
-        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, BLOCK_BYTES, read_log, request, NULL);
-
     log->started = true;
-    request->answered_with_stream = true;
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE,
-                            log->sse ? "text/event-stream" : "text/plain; charset=utf-8");
-    MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
-    response_add_headers(request, response);
-    request_answer(request, MHD_HTTP_OK, response);
+    response_stream(request, log->sse ? "text/event-stream" : "text/plain; charset=utf-8",
+                    BLOCK_BYTES, read_log);
+    MHD_add_response_header(request->response, "X-Content-Type-Options", "nosniff");
     if (log->goes_on) go_on(request, WAKE_EVENT);
 }
 
@@ -121,7 +113,7 @@ static void on_header(struct client_call *call, const char *line, void *data)
     if (request->call == NULL || client_call_status(call) != MHD_HTTP_OK) return;
     if (log->lost && log->told) { /* it is back, and does not know what we have of it */
         log->broken = true;
-        request_resume_stream(request);
+        request_resume(request);
     }
     log->lost = false;
     if (!log->started && log->may_be_empty) start_answer(request, log);
@@ -147,7 +139,7 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
     log->in_line = bytes[size - 1] != '\n';
     log->heard_ms = http_thread_now_ms(request->thread);
     append(log, bytes, size);
-    request_resume_stream(request);
+    request_resume(request);
     return true;
 }
 
@@ -193,13 +185,13 @@ static void log_done(const struct client_answer *answer, void *data)
     if (log->line->len > 0) append_line(log);
     if (log->goes_on) {
         log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
-        request_resume_stream(request);
+        request_resume(request);
         go_on(request, WAKE_EVENT);
         return;
     }
     log->over = true;
     log->broken = log->lost;
-    request_resume_stream(request);
+    request_resume(request);
 }
 
 /* An agent that was started again may listen elsewhere. False: its node is not known any more. */
@@ -292,9 +284,7 @@ static void go_on(struct request *request, enum wake_reason reason)
     request->waiter.deadline_ms = UINT64_MAX;
     if (turn != LOG_TURN_NONE && request->call != NULL) {
         if (is_silent(log, now_ms)) {
-            struct client_call *call = request->call;
-            request->call = NULL; /* so that its end means nothing */
-            client_cancel(call);
+            request_cancel_call(request);
             turn = take_turn(request, log);
         } else {
             request->waiter.deadline_ms = log->heard_ms + SILENCE_MS;
@@ -302,7 +292,7 @@ static void go_on(struct request *request, enum wake_reason reason)
     }
     if (request->call == NULL && turn == LOG_TURN_REMOVED) {
         log->over = true;
-        request_resume_stream(request);
+        request_resume(request);
         return;
     }
     if (request->call == NULL && turn == LOG_TURN_EPOCH) {
@@ -319,9 +309,9 @@ static void go_on(struct request *request, enum wake_reason reason)
     request_wait(request, go_on);
 }
 
-static void free_log(struct request *request)
+static void free_log(void *data)
 {
-    struct log_stream *log = request->data;
+    struct log_stream *log = data;
     g_string_free(log->out, TRUE);
     g_string_free(log->line, TRUE);
     g_string_free(log->problem, TRUE);
@@ -432,13 +422,12 @@ void logs_get(struct request *request)
     const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
     struct fault fault = {.code = FAULT_NONE};
     struct log_question question = {.tail = TAIL_DEFAULT};
-    struct log_stream *log = NULL;
 
     if (!parse(request, &question, &fault)) {
         response_fault(request, &fault);
         return;
     }
-    log = g_new0(struct log_stream, 1);
+    struct log_stream *log = g_new0(struct log_stream, 1);
     log->sse = accept != NULL && strstr(accept, "text/event-stream") != NULL;
     log->out = g_string_new(NULL);
     log->line = g_string_new(NULL);
@@ -447,8 +436,7 @@ void logs_get(struct request *request)
     log->goes_on = question.follow && question.epoch == 0;
     log->timestamps = question.timestamps;
     log->positions = question.positions;
-    request->data = log;
-    request->data_free = free_log;
+    request_set_data(request, log, free_log);
     request->waited = request->endless = true;
     ask_first(request, &question, log);
 }

@@ -1,7 +1,6 @@
 /* manifests.c — POST /v1/apply: a manifest of many children as one command, all or nothing. */
 #include "http/api/handlers.h"
 #include "http/response.h"
-#include "http/writing.h"
 #include "model/json.h"
 #include "model/spec.h"
 
@@ -26,34 +25,27 @@ static void apply_done(struct request *request, struct apply_result *result)
     g_string_append_printf(text, "],\"supervisor_action\":\"%s\",\"index\":%" G_GUINT64_FORMAT "}",
                            result->supervisor_action != NULL ? result->supervisor_action : "none",
                            result->revision);
-    size = text->len;
-    response_json(request, MHD_HTTP_OK, g_string_free(text, FALSE), size);
+    response_string(request, MHD_HTTP_OK, text);
 }
 
 static bool read_manifest(struct request *request, struct manifest *manifest)
 {
     struct fault fault = {.code = FAULT_NONE};
-    cJSON *body = json_parse(request->body == NULL ? "" : request->body->str,
-                             request->body == NULL ? 0 : request->body->len, &fault);
-    bool read = body != NULL && manifest_from_json(body, manifest, &fault);
+    cJSON *body = request_parse_body(request);
+    if (body == NULL) return false;
+    bool read = manifest_from_json(body, manifest, &fault);
 
     cJSON_Delete(body);
-    if (!read) response_fault(request, &fault);
-    return read;
+    return read || response_fault(request, &fault);
 }
 
-void apply_post(struct request *request)
+void manifests_apply(struct request *request)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
-    struct fault fault = {.code = FAULT_NONE};
     struct manifest manifest;
     uint64_t if_index = 0;
 
-    if (!target_number(&request->target, "if_index", 0, UINT64_MAX, &if_index, &fault)) {
-        response_fault(request, &fault);
-        return;
-    }
+    if (!request_number(request, "if_index", 0, UINT64_MAX, &if_index)) return;
     if (!read_manifest(request, &manifest)) return;
     apply.supervisor = manifest.supervisor;
     apply.supervisor_spec = manifest.supervisor_spec;
@@ -65,8 +57,6 @@ void apply_post(struct request *request)
     apply.adopt = manifest.adopt;
     apply.has_if_index = request_parameter(request, "if_index") != NULL;
     apply.if_index = if_index;
-    command.kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
-    command.apply_manifest = &apply;
-    writing_propose(request, &command, apply_done);
+    request_write(request, COMMAND(APPLY_MANIFEST, .apply_manifest = &apply), apply_done);
     manifest_clear(&manifest);
 }

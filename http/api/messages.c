@@ -1,12 +1,350 @@
-/* messages.c — messages and calls to a name, and to all members of a group. */
-#include "http/api/delivery.h"
+/* messages.c — messages and calls to a name, or to all members of a group.
+ *
+ * They bypass the log: the server sends one request to the agent of each node concerned. Each
+ * child's epoch goes along, so that an agent that no longer runs it can say so. */
+
 #include "http/api/handlers.h"
+#include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "model/json.h"
+#include "model/json_text.h"
 #include "model/limits.h"
 
 #include <string.h>
+
+#define CONNECT_MS 2000
+#define GRACE_MS 250        /* for an agent to tell of its children's time limits */
+#define ENVELOPE_DEPTH 4    /* what stands around a body in an agent's answer */
+#define DELIVERIES_MAX 1024 /* under way in one thread; each holds a message and its replies */
+#define ANSWER_BYTES ((size_t)LIMIT_REPLIES_BYTES + LIMIT_CALL_MEMBERS * (size_t)1024)
+
+struct recipient {
+    struct child_record *child;
+    char *agent;            /* its HTTP address; NULL: the reply is known already */
+    struct json_text reply; /* owned, as in an agent's answer; text NULL: none yet */
+};
+
+/* What one agent is asked. */
+struct batch {
+    struct delivery *delivery;
+    const char *agent;
+    GPtrArray *members; /* struct recipient, borrowed */
+    struct client_call *call;
+};
+
+struct delivery {
+    struct request *request;
+    bool call;
+    uint64_t timeout_ms, started_ms;
+    char *body; /* one line */
+    size_t body_size;
+    GArray *recipients; /* struct recipient */
+    GPtrArray *batches;
+    size_t awaited; /* batches */
+    size_t reply_bytes;
+    void (*finished)(struct delivery *delivery);
+};
+
+/* ------------------------------------------------------------------ opening and closing */
+
+static struct recipient *recipient_at(const struct delivery *delivery, size_t i)
+{
+    return &g_array_index(delivery->recipients, struct recipient, i);
+}
+
+static void clear_recipient(void *data)
+{
+    struct recipient *recipient = data;
+    child_unref(recipient->child);
+    g_free(recipient->agent);
+    g_free((char *)recipient->reply.text);
+}
+
+static void free_batch(void *data)
+{
+    struct batch *batch = data;
+    g_ptr_array_unref(batch->members);
+    g_free(batch);
+}
+
+static void free_delivery(void *data)
+{
+    struct delivery *delivery = data;
+
+    delivery->request->thread->deliveries--;
+    g_ptr_array_unref(delivery->batches);
+    g_array_unref(delivery->recipients);
+    g_free(delivery->body);
+    g_free(delivery);
+}
+
+/* Nobody waits for it any more. */
+static void cancel(struct request *request)
+{
+    struct delivery *delivery = request->data;
+
+    for (guint i = 0; i < delivery->batches->len; i++) {
+        struct batch *batch = g_ptr_array_index(delivery->batches, i);
+        if (batch->call != NULL) client_cancel(g_steal_pointer(&batch->call));
+    }
+}
+
+/* Reads ?timeout_ms and the body; the delivery becomes the request's data. `call`: replies are
+ * awaited. NULL after answering with a problem. */
+static struct delivery *delivery_open(struct request *request, bool call)
+{
+    if (request->thread->deliveries >= DELIVERIES_MAX) {
+        response_problem(request, FAULT_THROTTLED, "", "too many messages are under way");
+        return NULL;
+    }
+    uint64_t timeout_ms = LIMIT_CALL_DEFAULT_MS;
+    if (!request_number(request, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms) ||
+        !request_check_json(request))
+        return NULL;
+    struct delivery *delivery = g_new0(struct delivery, 1);
+    delivery->request = request;
+    delivery->call = call;
+    delivery->timeout_ms = timeout_ms;
+    delivery->started_ms = http_thread_now_ms(request->thread);
+    delivery->body =
+        json_text_compact(request->body->str, request->body->len, &delivery->body_size);
+    delivery->recipients = g_array_new(FALSE, TRUE, sizeof(struct recipient));
+    g_array_set_clear_func(delivery->recipients, clear_recipient);
+    delivery->batches = g_ptr_array_new_with_free_func(free_batch);
+    request->thread->deliveries++;
+    request_set_data(request, delivery, free_delivery);
+    return delivery;
+}
+
+/* ------------------------------------------------------------------ replies */
+
+static void fail(struct delivery *delivery, struct recipient *recipient, const char *status,
+                 enum fault_code code, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
+static void fail(struct delivery *delivery, struct recipient *recipient, const char *status,
+                 enum fault_code code, const char *format, ...)
+{
+    uint64_t now_ms = http_thread_now_ms(delivery->request->thread);
+    cJSON *reply = cJSON_CreateObject();
+    va_list arguments;
+
+    va_start(arguments, format);
+    g_autofree char *detail = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    cJSON_AddStringToObject(reply, "name", recipient->child->name);
+    cJSON_AddStringToObject(reply, "status", status);
+    cJSON_AddStringToObject(reply, "code", fault_code_name(code));
+    cJSON_AddStringToObject(reply, "detail", detail);
+    cJSON_AddNumberToObject(reply, "ms", (double)(now_ms - delivery->started_ms));
+    char *text = cJSON_PrintUnformatted(reply);
+    g_free((char *)recipient->reply.text);
+    recipient->reply.text = g_strdup(text);
+    recipient->reply.size = strlen(text);
+    cJSON_free(text);
+    cJSON_Delete(reply);
+}
+
+/* With the read lock held. A child that cannot be reached gets its reply at once. */
+static void delivery_add(struct delivery *delivery, const struct state *state,
+                         const struct child_record *child)
+{
+    const struct node_record *node = child->node == NULL ? NULL : state_node(state, child->node);
+    struct recipient recipient = {.child = child_ref(child)};
+
+    if (!child->spec->channel) {
+        fail(delivery, &recipient, "error", FAULT_CONFLICT,
+             "it has no channel: its spec does not say \"channel\": true");
+    } else if (child->state != BROOD__CHILD_STATE__RUNNING || node == NULL) {
+        fail(delivery, &recipient, "not_running", FAULT_UNAVAILABLE, "it is not running but %s%s%s",
+             render_child_state(child->state), child->reason[0] == '\0' ? "" : ": ", child->reason);
+    } else if (node->http == NULL || node->http[0] == '\0') {
+        fail(delivery, &recipient, "error", FAULT_UNAVAILABLE,
+             "the agent of node '%s' has no HTTP address", node->name);
+    } else {
+        recipient.agent = g_strdup(node->http);
+    }
+    g_array_append_val(delivery->recipients, recipient);
+}
+
+/* Takes the reply that stands in an agent's answer. */
+static void take_reply(struct delivery *delivery, struct recipient *recipient,
+                       struct json_text reply)
+{
+    struct json_text name = {NULL, 0}, plain = {NULL, 0};
+    const char *wanted = recipient->child->name;
+
+    if (!json_text_member(reply, "name", &name) || !json_text_plain_string(name, &plain) ||
+        plain.size != strlen(wanted) || memcmp(plain.text, wanted, plain.size) != 0) {
+        fail(delivery, recipient, "error", FAULT_INTERNAL, "the agent answered for another child");
+        return;
+    }
+    delivery->reply_bytes += reply.size;
+    if (delivery->reply_bytes > ANSWER_BYTES) {
+        fail(delivery, recipient, "error", FAULT_TOO_LARGE, "all replies together are too large");
+        return;
+    }
+    recipient->reply = (struct json_text){g_strndup(reply.text, reply.size), reply.size};
+}
+
+static void take_replies(struct batch *batch, struct json_text replies)
+{
+    struct delivery *delivery = batch->delivery;
+    size_t position = 0;
+
+    for (guint i = 0; i < batch->members->len; i++) {
+        struct recipient *recipient = batch->members->pdata[i];
+        struct json_text reply;
+
+        if (json_text_element(replies, &position, &reply)) take_reply(delivery, recipient, reply);
+        else fail(delivery, recipient, "error", FAULT_INTERNAL, "the agent left it out");
+    }
+}
+
+static void fail_all(struct batch *batch, const char *status, enum fault_code code,
+                     const char *detail)
+{
+    for (guint i = 0; i < batch->members->len; i++)
+        fail(batch->delivery, batch->members->pdata[i], status, code, "%s", detail);
+}
+
+static void take_answer(struct batch *batch, const struct client_answer *answer)
+{
+    struct json_text whole = {answer->body, answer->size}, replies;
+    struct fault fault = {.code = FAULT_NONE};
+    char detail[160];
+
+    g_snprintf(detail, sizeof detail, "the agent of its node answered %u", answer->status);
+    if (answer->status != MHD_HTTP_OK) {
+        bool busy = answer->status == 429;
+        fail_all(batch, "error", busy ? FAULT_THROTTLED : FAULT_UNAVAILABLE, detail);
+        return;
+    }
+    cJSON *tree =
+        json_parse_within(whole.text, whole.size, LIMIT_JSON_DEPTH + ENVELOPE_DEPTH, &fault);
+    if (tree == NULL || !json_text_member(whole, "replies", &replies))
+        fail_all(batch, "error", FAULT_INTERNAL, "the agent's answer is not understood");
+    else take_replies(batch, replies);
+    cJSON_Delete(tree);
+}
+
+static void fail_broken(struct batch *batch, const struct client_answer *answer)
+{
+    const struct delivery *delivery = batch->delivery;
+    uint64_t passed_ms = http_thread_now_ms(delivery->request->thread) - delivery->started_ms;
+    char detail[300];
+
+    if (answer->outcome == CLIENT_UNREACHABLE) {
+        g_snprintf(detail, sizeof detail, "the agent of its node cannot be reached: %.200s",
+                   answer->error);
+        fail_all(batch, "error", FAULT_UNAVAILABLE, detail);
+    } else if (passed_ms >= delivery->timeout_ms) {
+        fail_all(batch, "timeout", FAULT_TIMEOUT, "the agent of its node has not answered in time");
+    } else {
+        g_snprintf(detail, sizeof detail,
+                   "the agent of its node did not answer, so it may or may not have been "
+                   "delivered: %.200s",
+                   answer->error);
+        fail_all(batch, "error", FAULT_UNKNOWN_OUTCOME, detail);
+    }
+}
+
+static void batch_done(const struct client_answer *answer, void *data)
+{
+    struct batch *batch = data;
+    struct delivery *delivery = batch->delivery;
+
+    if (batch->call == NULL) return; /* cancelled */
+    batch->call = NULL;
+    if (answer->outcome == CLIENT_ANSWERED) take_answer(batch, answer);
+    else fail_broken(batch, answer);
+    delivery->awaited--;
+    if (delivery->awaited > 0) return;
+    delivery->request->cancel = NULL;
+    delivery->finished(delivery);
+}
+
+/* ------------------------------------------------------------------ asking the agents */
+
+static void make_batches(struct delivery *delivery)
+{
+    g_autoptr(GHashTable) by_agent = g_hash_table_new(g_str_hash, g_str_equal);
+
+    for (guint i = 0; i < delivery->recipients->len; i++) {
+        struct recipient *recipient = recipient_at(delivery, i);
+
+        if (recipient->agent == NULL) continue;
+        struct batch *batch = g_hash_table_lookup(by_agent, recipient->agent);
+        if (batch == NULL) {
+            batch = g_new0(struct batch, 1);
+            batch->delivery = delivery;
+            batch->agent = recipient->agent;
+            batch->members = g_ptr_array_new();
+            g_hash_table_insert(by_agent, recipient->agent, batch);
+            g_ptr_array_add(delivery->batches, batch);
+        }
+        g_ptr_array_add(batch->members, recipient);
+    }
+}
+
+static void start_batch(struct batch *batch)
+{
+    static const char *const headers[] = {"Content-Type: application/json", "Expect:", NULL};
+    struct delivery *delivery = batch->delivery;
+    g_autofree char *url = g_strdup_printf("http://%s/v1/messages", batch->agent);
+    GString *text = g_string_sized_new(delivery->body_size + 256);
+
+    g_string_append_printf(text, "{\"call\":%s,\"timeout_ms\":%" G_GUINT64_FORMAT ",\"to\":[",
+                           delivery->call ? "true" : "false", delivery->timeout_ms);
+    for (guint i = 0; i < batch->members->len; i++) {
+        const struct child_record *child = ((struct recipient *)batch->members->pdata[i])->child;
+        g_string_append_printf(text, "%s{\"name\":\"%s\",\"epoch\":%" G_GUINT64_FORMAT "}",
+                               i == 0 ? "" : ",", child->name, child->epoch);
+    }
+    g_string_append(text, "],\"body\":");
+    g_string_append_len(text, delivery->body, (gssize)delivery->body_size);
+    g_string_append_c(text, '}');
+    batch->call =
+        client_send(delivery->request->thread->client,
+                    &(struct client_request){
+                        .method = "POST",
+                        .url = url,
+                        .headers = headers,
+                        .body = text->str,
+                        .body_size = text->len,
+                        .connect_timeout_ms = MIN((uint64_t)CONNECT_MS, delivery->timeout_ms),
+                        .timeout_ms = delivery->timeout_ms + GRACE_MS,
+                        .body_size_max = ANSWER_BYTES,
+                        .data = batch,
+                        .done = batch_done,
+                    });
+    g_string_free(text, TRUE);
+}
+
+/* Calls `finished` once every recipient has a reply, which may be at once. */
+static void delivery_start(struct delivery *delivery, void (*finished)(struct delivery *delivery))
+{
+    struct request *request = delivery->request;
+
+    delivery->finished = finished;
+    make_batches(delivery);
+    delivery->awaited = delivery->batches->len;
+    if (delivery->awaited == 0) {
+        finished(delivery);
+        return;
+    }
+    request->waited = true;
+    request->cancel = cancel;
+    for (guint i = 0; i < delivery->batches->len; i++)
+        start_batch(g_ptr_array_index(delivery->batches, i));
+}
+
+static bool delivery_succeeded(const struct delivery *delivery, size_t i)
+{
+    struct json_text status;
+    return json_text_member(recipient_at(delivery, i)->reply, "status", &status) &&
+           status.size == 4 && memcmp(status.text, "\"ok\"", 4) == 0;
+}
 
 /* ------------------------------------------------------------------ to one */
 
@@ -19,28 +357,27 @@ static enum fault_code code_from_name(const char *name)
 
 static void answer_failure(struct delivery *delivery)
 {
-    struct json_text reply = delivery_reply(delivery, 0);
+    struct json_text reply = recipient_at(delivery, 0)->reply;
     cJSON *tree = cJSON_ParseWithLength(reply.text, reply.size);
     const char *code = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "code"));
     const char *detail = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "detail"));
 
-    response_problem(delivery_request(delivery), code_from_name(code), "", "'%s': %s",
-                     delivery_child(delivery, 0)->name, detail == NULL ? "it failed" : detail);
+    response_problem(delivery->request, code_from_name(code), "", "'%s': %s",
+                     recipient_at(delivery, 0)->child->name, detail == NULL ? "it failed" : detail);
     cJSON_Delete(tree);
 }
 
 static void one_finished(struct delivery *delivery)
 {
-    struct request *request = delivery_request(delivery);
+    struct request *request = delivery->request;
     struct json_text body;
-    char *text = NULL;
 
     if (!delivery_succeeded(delivery, 0)) {
         answer_failure(delivery);
-    } else if (!delivery_is_call(delivery)) {
-        text = g_strdup_printf("{\"name\":\"%s\"}", delivery_child(delivery, 0)->name);
-        response_json(request, MHD_HTTP_ACCEPTED, text, strlen(text));
-    } else if (json_text_member(delivery_reply(delivery, 0), "body", &body)) {
+    } else if (!delivery->call) {
+        response_format(request, MHD_HTTP_ACCEPTED, "{\"name\":\"%s\"}",
+                        recipient_at(delivery, 0)->child->name);
+    } else if (json_text_member(recipient_at(delivery, 0)->reply, "body", &body)) {
         response_json(request, MHD_HTTP_OK, g_strndup(body.text, body.size), body.size);
     } else {
         response_json(request, MHD_HTTP_OK, g_strdup("null"), 4);
@@ -51,16 +388,12 @@ static void to_one(struct request *request, bool call)
 {
     const char *name = request->arguments[0];
     struct delivery *delivery = delivery_open(request, call);
-    const struct state *state = NULL;
-    const struct child_record *child = NULL;
-    bool registered = false;
 
     if (delivery == NULL) return;
-    state = request_read_lock(request);
-    child = state_child(state, name);
-    registered = state_name(state, name) != NULL;
-    if (child != NULL)
-        delivery_add(delivery, child, child->node == NULL ? NULL : state_node(state, child->node));
+    const struct state *state = request_read_lock(request);
+    const struct child_record *child = state_child(state, name);
+    bool registered = state_name(state, name) != NULL;
+    if (child != NULL) delivery_add(delivery, state, child);
     request_read_unlock(request);
     if (registered) {
         response_problem(request, FAULT_CONFLICT, "",
@@ -89,8 +422,8 @@ static void append_replies(const struct delivery *delivery, bool failed_only, GS
 {
     bool first = true;
 
-    for (size_t i = 0; i < delivery_count(delivery); i++) {
-        struct json_text reply = delivery_reply(delivery, i);
+    for (size_t i = 0; i < delivery->recipients->len; i++) {
+        struct json_text reply = recipient_at(delivery, i)->reply;
 
         if (failed_only && delivery_succeeded(delivery, i)) continue;
         if (!first) g_string_append_c(text, ',');
@@ -102,22 +435,19 @@ static void append_replies(const struct delivery *delivery, bool failed_only, GS
 static void group_finished(struct delivery *delivery)
 {
     GString *text = g_string_new(NULL);
-    size_t count = 0, size = 0;
+    size_t count = 0;
 
-    if (delivery_is_call(delivery)) {
+    if (delivery->call) {
         g_string_append(text, "{\"replies\":[");
         append_replies(delivery, false, text);
     } else {
-        for (size_t i = 0; i < delivery_count(delivery); i++)
+        for (size_t i = 0; i < delivery->recipients->len; i++)
             count += delivery_succeeded(delivery, i);
         g_string_append_printf(text, "{\"count\":%zu,\"failed\":[", count);
         append_replies(delivery, true, text);
     }
     g_string_append(text, "]}");
-    size = text->len;
-    response_json(delivery_request(delivery),
-                  delivery_is_call(delivery) ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
-                  g_string_free(text, FALSE), size);
+    response_string(delivery->request, delivery->call ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, text);
 }
 
 struct scan {
@@ -129,8 +459,7 @@ static bool add_member(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
 
-    delivery_add(scan->delivery, child,
-                 child->node == NULL ? NULL : state_node(scan->state, child->node));
+    delivery_add(scan->delivery, scan->state, child);
     return true;
 }
 
@@ -138,11 +467,10 @@ static void to_group(struct request *request, bool call)
 {
     const char *group = request->arguments[0];
     struct scan scan = {.delivery = delivery_open(request, call)};
-    size_t members = 0;
 
     if (scan.delivery == NULL) return;
     scan.state = request_read_lock(request);
-    members = state_member_count(scan.state, group);
+    size_t members = state_member_count(scan.state, group);
     if (members <= LIMIT_CALL_MEMBERS)
         state_each_member(scan.state, group, NULL, add_member, &scan);
     request_read_unlock(request);

@@ -1,10 +1,11 @@
-/* nodes.c — the machines: list, read, labels, drain, and proof that one is dead. */
+/* nodes.c — nodes: list, read, label, drain, confirm dead, rebalance. */
+#include "base/message.h"
+#include "controlplane/decide/rebalance.h"
 #include "http/api/handlers.h"
 #include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/writing.h"
 #include "model/limits.h"
 #include "model/spec.h"
 
@@ -46,11 +47,10 @@ static char *render(struct controlplane *plane, const struct state *state,
 static bool list_one(const struct node_record *node, void *data)
 {
     struct listing *listing = data;
-    g_autofree char *text = NULL;
     size_t size = 0;
 
     if (!list_has_room(listing->list)) return false;
-    text = render(listing->plane, listing->state, node, &size);
+    g_autofree char *text = render(listing->plane, listing->state, node, &size);
     list_add(listing->list, node->name, text, size);
     return true;
 }
@@ -95,14 +95,11 @@ static void change_done(struct request *request, struct apply_result *result)
 
 static void change(struct request *request, Brood__NodeChange *asked)
 {
-    Brood__Command command = BROOD__COMMAND__INIT;
     Brood__Condition condition;
 
-    if (!writing_condition(request, &condition, &asked->condition)) return;
+    if (!request_condition(request, &condition, &asked->condition)) return;
     asked->name = (char *)request->arguments[0];
-    command.kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
-    command.node_change = asked;
-    writing_propose(request, &command, change_done);
+    request_write(request, COMMAND(NODE_CHANGE, .node_change = asked), change_done);
 }
 
 void nodes_patch(struct request *request)
@@ -116,7 +113,7 @@ void nodes_patch(struct request *request)
     if (labels_check(asked.patch->labels, asked.patch->n_labels, "/labels", &fault))
         change(request, &asked);
     else response_fault(request, &fault);
-    brood__node_patch__free_unpacked(asked.patch, NULL);
+    message_free(asked.patch);
 }
 
 void nodes_delete(struct request *request)
@@ -129,7 +126,8 @@ void nodes_delete(struct request *request)
 void nodes_drain(struct request *request)
 {
     Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
-    Brood__DrainRequest *body = request_decode(request, &brood__drain_request__descriptor);
+    message_autofree Brood__DrainRequest *body =
+        request_decode(request, &brood__drain_request__descriptor);
 
     if (body == NULL) return;
     if (body->has_deadline_ms && body->deadline_ms < 0) {
@@ -141,7 +139,6 @@ void nodes_drain(struct request *request)
         asked.deadline_ms = body->deadline_ms;
         change(request, &asked);
     }
-    brood__drain_request__free_unpacked(body, NULL);
 }
 
 void nodes_undrain(struct request *request)
@@ -154,15 +151,14 @@ void nodes_undrain(struct request *request)
 static bool check_words(struct request *request, const char *field, const char *words)
 {
     if (words == NULL || strlen(words) <= LIMIT_TEXT_BYTES) return true;
-    response_problem(request, FAULT_INVALID, field, "'%s' has at most %d bytes", field + 1,
-                     LIMIT_TEXT_BYTES);
-    return false;
+    return response_problem(request, FAULT_INVALID, field, "'%s' has at most %d bytes", field + 1,
+                            LIMIT_TEXT_BYTES);
 }
 
 void nodes_confirm_dead(struct request *request)
 {
     Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
-    Brood__ConfirmDeadRequest *body =
+    message_autofree Brood__ConfirmDeadRequest *body =
         request_decode(request, &brood__confirm_dead_request__descriptor);
 
     if (body == NULL) return;
@@ -171,5 +167,31 @@ void nodes_confirm_dead(struct request *request)
         asked.confirmed = body;
         change(request, &asked);
     }
-    brood__confirm_dead_request__free_unpacked(body, NULL);
+}
+
+/* ------------------------------------------------------------------ rebalancing */
+
+/* The moves as of now; the leader computes them again as it goes. */
+static void answer_moves(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    Brood__RebalancePlan message = BROOD__REBALANCE_PLAN__INIT;
+    const struct state *state = request_read_lock(request);
+    struct rebalance_moves *found = rebalance_moves_new(state, NULL, NULL, LIMIT_REBALANCE_MOVES);
+
+    request_read_unlock(request);
+    message.n_moves = found->moves->len;
+    message.moves = (Brood__Move **)found->moves->pdata;
+    message.has_complete = true;
+    message.complete = found->after == NULL && !found->cut_short;
+    response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, &message.base);
+    rebalance_moves_free(found);
+}
+
+void nodes_rebalance(struct request *request)
+{
+    Brood__Rebalance rebalance = BROOD__REBALANCE__INIT;
+
+    if (!request_check_empty(request)) return;
+    request_write(request, COMMAND(REBALANCE, .rebalance = &rebalance), answer_moves);
 }

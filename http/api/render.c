@@ -1,9 +1,30 @@
 #include "http/api/render.h"
 
+#include "base/message.h"
 #include "model/json.h"
 #include "model/spec.h"
 
 #include <string.h>
+
+struct child_view child_view_take(const struct state *state, const struct child_record *child)
+{
+    if (child == NULL) return (struct child_view){NULL, NULL};
+    const struct node_record *node = child->node == NULL ? NULL : state_node(state, child->node);
+    return (struct child_view){child_ref(child), node == NULL ? NULL : node_ref(node)};
+}
+
+void child_view_clear(struct child_view *view)
+{
+    g_clear_pointer(&view->child, child_unref);
+    g_clear_pointer(&view->node, node_unref);
+}
+
+GArray *child_views_new(void)
+{
+    GArray *views = g_array_new(FALSE, FALSE, sizeof(struct child_view));
+    g_array_set_clear_func(views, (GDestroyNotify)child_view_clear);
+    return views;
+}
 
 /* What a record keeps of its rendering, in one piece of memory that g_free takes back with it. A
  * child shows its node's address and containment, which may change without it: `place` tells
@@ -30,18 +51,15 @@ static const char *render_kept(char *const *slot, const struct child_record *chi
     char **place = (char **)slot; /* the record is constant but for what it keeps */
     const struct kept *known = (const void *)g_atomic_pointer_get(place);
     struct kept *next = NULL;
-    char *text = NULL;
 
     *kept = true;
     if (known != NULL && known->place == place_of(node)) {
         *size = known->size;
         return known->text;
     }
-    text = render(child, node, size);
+    char *text = render(child, node, size);
     *kept = false;
-    if (known != NULL) {
-        return text;
-    } /* others may be reading what is kept */
+    if (known != NULL) return text; /* others may be reading what is kept */
     next = g_malloc(sizeof *next + *size + 1);
     next->size = *size;
     next->place = place_of(node);
@@ -113,7 +131,6 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     g_autoptr(GPtrArray) groups = child_groups(child);
     g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
     g_autofree Brood__PortEntry **pointers = g_new(Brood__PortEntry *, child->port_count + 1);
-    char *text = NULL;
 
     spec_fill_defaults(spec);
     fill_ports(child, ports, pointers);
@@ -155,8 +172,8 @@ char *render_child_text(const struct child_record *child, const struct node_reco
                                : child->handoff_state != NULL ? "exported"
                                                               : NULL);
     message.handoff_reason = child->handoff_trouble;
-    text = json_encode_text(&message.base, size);
-    brood__child_spec__free_unpacked(spec, NULL);
+    char *text = json_encode_text(&message.base, size);
+    message_free(spec);
     return text;
 }
 
@@ -187,7 +204,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
     char *text = json_encode_text(&message.base, size);
-    brood__child_spec__free_unpacked(spec, NULL);
+    message_free(spec);
     return text;
 }
 

@@ -1,18 +1,28 @@
-/* render.h — records as the JSON that the API shows. Any thread; needs no lock. */
+/* render.h — records as the JSON that the API shows. Any thread. */
 #ifndef BROOD_HTTP_API_RENDER_H
 #define BROOD_HTTP_API_RENDER_H
 
 #include "controlplane/controlplane.h"
 #include "raft_fsm/state.h"
 
-/* The text is kept in the record where it can be: `*kept` says so, and then it lives as long as the
- * child; otherwise the caller frees it with g_free. `node` is the child's, NULL: it has none. */
-const char *render_child(const struct child_record *child, const struct node_record *node,
-                         size_t *size, bool *kept);
-const char *render_name(const struct child_record *child, const struct node_record *node,
-                        size_t *size, bool *kept);
-/* New text, for g_free. For lists, which would make every record keep a kilobyte that nobody asks
- * for again. */
+/* References to a child and its node, which can be rendered after the read lock is released. */
+struct child_view {
+    struct child_record *child;
+    struct node_record *node; /* NULL: it has none */
+};
+/* With the read lock held. A NULL child gives an empty view. */
+struct child_view child_view_take(const struct state *state, const struct child_record *child);
+void child_view_clear(struct child_view *view);
+/* An empty array of views, which clears them when they are removed. */
+GArray *child_views_new(void);
+
+/* With `*kept` the text is cached in the record and lives as long as that; otherwise the caller
+ * frees it with g_free. `node` is the child's, or NULL. */
+typedef const char *child_renderer(const struct child_record *child, const struct node_record *node,
+                                   size_t *size, bool *kept);
+child_renderer render_child, render_name;
+/* New text, for g_free. For lists, which would otherwise leave a kilobyte cached in every record.
+ */
 char *render_child_text(const struct child_record *child, const struct node_record *node,
                         size_t *size);
 char *render_name_text(const struct child_record *child, const struct node_record *node,
@@ -23,6 +33,7 @@ char *render_external_name(const struct name_record *record, size_t *size);
  * NULL; `lease_remaining_ms` -1: not known; `penalty` of all its children together. */
 char *render_node(const struct node_record *node, const char *state_name, const char *trouble,
                   size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size);
+/* With the read lock held, because `counts` points into the state. */
 char *render_supervisor(const struct supervisor_record *supervisor,
                         const struct supervisor_counts *counts, size_t *size);
 char *render_group(const char *name, size_t members, size_t running, size_t *size);

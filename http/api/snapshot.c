@@ -36,9 +36,9 @@ static ssize_t read_snapshot(void *data, uint64_t position, char *out, size_t si
     return (ssize_t)size;
 }
 
-static void free_download(struct request *request)
+static void free_download(void *data)
 {
-    struct download *download = request->data;
+    struct download *download = data;
     snapshot_file_free(download->file);
     g_byte_array_unref(download->piece);
     g_free(download);
@@ -50,20 +50,13 @@ void snapshot_get(struct request *request)
     struct snapshot_origin origin = {
         .version = options->version, .server_id = options->server_id, .at_ms = clock_wall_ms()};
     struct download *download = g_new0(struct download, 1);
-    struct MHD_Response *response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, PIECE_BYTES,
-                                                                      read_snapshot, request, NULL);
 
     struct snapshot *snapshot = snapshot_take(request_read_lock(request));
     request_read_unlock(request);
     download->file = snapshot_file_new(snapshot, &origin);
     download->piece = g_byte_array_sized_new(PIECE_BYTES * 2);
-    request->data = download;
-    request->data_free = free_download;
-    request->answered_with_stream = true;
-    request->waited = true;
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, "application/octet-stream");
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_DISPOSITION,
+    request_set_data(request, download, free_download);
+    response_stream(request, "application/octet-stream", PIECE_BYTES, read_snapshot);
+    MHD_add_response_header(request->response, MHD_HTTP_HEADER_CONTENT_DISPOSITION,
                             "attachment; filename=\"brood.snapshot\"");
-    response_add_headers(request, response);
-    request_answer(request, MHD_HTTP_OK, response);
 }
