@@ -1,8 +1,9 @@
 #include "cli/api.h"
+#include "base/message.h"
 #include "cli/command.h"
 #include "client/client.h"
 #include "client/endpoints.h"
-#include <math.h>
+#include "model/json.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +30,6 @@ struct attempt {
     enum client_outcome outcome;
     bool done;
     bool reads; /* nothing is changed by it */
-    struct client_call *call;
     void (*on_bytes)(const char *bytes, size_t size, void *data);
     void *data;
     bool begun;    /* a good answer was, by this or an earlier server */
@@ -92,6 +92,11 @@ void api_close(struct api *api)
     uv_loop_close(&api->loop);
     endpoints_free(api->endpoints);
     g_free(api);
+}
+
+void api_cleanup(struct api **api)
+{
+    api_close(*api);
 }
 
 void api_limit(struct api *api, int64_t limit_ms)
@@ -191,7 +196,7 @@ static void reply_conclude(const struct api *api, struct reply *reply,
     }
     reply->exit_code = exit_code_of_problem(json_text(reply->json, "code"), reply->status);
     reply->error = problem_sentence(reply, json_text(reply->json, "field"));
-    if (g_strcmp0(json_text(reply->json, "code"), "no_leader") == 0) {
+    if (json_is(reply->json, "code", "no_leader")) {
         g_autofree char *sentence = g_steal_pointer(&reply->error);
         reply->error = g_strdup_printf("%s answers: %s", url, sentence);
     }
@@ -206,7 +211,8 @@ static void attempt_begin(struct api *api, const char *server, const struct ques
         .url = url,
         .headers = question->headers,
         .body = question->body,
-        .body_size = question->body_size,
+        .body_size = question->body != NULL && question->body_size == 0 ? strlen(question->body)
+                                                                        : question->body_size,
         .timeout_ms = within_limit(api, question->wait_ms +
                                             (attempt->on_bytes == NULL ? ANSWER_LIMIT_MS : 0)),
         .data = attempt,
@@ -219,7 +225,7 @@ static void attempt_begin(struct api *api, const char *server, const struct ques
     attempt->done = false;
     attempt->reads = strcmp(question->method, "GET") == 0;
     attempt->problem = attempt->on_bytes == NULL ? NULL : g_byte_array_new();
-    attempt->call = client_send(api->client, &request);
+    client_send(api->client, &request);
 }
 
 static void attempt_await(struct api *api, const char *server, struct attempt *attempt)
@@ -269,7 +275,7 @@ static bool is_repeatable(const struct question *question)
 static bool is_unknown(const struct attempt *attempt, const struct reply *reply)
 {
     if (attempt->outcome != CLIENT_ANSWERED) return attempt->outcome != CLIENT_UNREACHABLE;
-    return g_strcmp0(json_text(reply->json, "code"), "unknown_outcome") == 0;
+    return json_is(reply->json, "code", "unknown_outcome");
 }
 
 /* What is in the way goes by itself. */
@@ -309,8 +315,7 @@ static bool try_in_turn(struct api *api, const struct question *question, struct
                         struct reply *reply, struct reply *refusal)
 {
     int64_t started = monotonic_ms();
-    bool any_answered =
-        false; /* in this round: then the cluster is there, and may elect a leader */
+    bool any_answered = false; /* in this round; if so, a leader may yet be elected */
     bool perhaps_done = false;
     for (;;) {
         api_try(api, question, attempt, reply);
@@ -379,6 +384,27 @@ bool api_get(struct api *api, const char *path, struct reply *reply)
     return api_ask(api, &(struct question){.method = "GET", .path = path}, reply);
 }
 
+bool reply_decode_cluster(struct reply *reply)
+{
+    g_assert(reply->cluster == NULL);
+    if (reply->exit_code != EXIT_DONE) return false;
+    struct fault fault;
+    /* An earlier release may cut an alarm's text within a character. */
+    g_autofree char *text = g_utf8_make_valid(reply->body, -1);
+    reply->cluster = (Brood__Cluster *)json_decode_tolerant(&brood__cluster__descriptor, text,
+                                                            strlen(text), &fault);
+    if (reply->cluster != NULL) return true;
+    reply->exit_code = EXIT_FAILED;
+    reply->error = g_strdup_printf("the server's answer is not understood: %s", fault.detail);
+    return false;
+}
+
+bool api_get_cluster(struct api *api, bool stale, struct reply *reply)
+{
+    api_get(api, stale ? "/v1/cluster?stale" : "/v1/cluster", reply);
+    return reply_decode_cluster(reply);
+}
+
 static bool is_of_this_machine(const char *address)
 {
     return strstr(address, "127.0.0.1:") != NULL || strstr(address, "localhost:") != NULL ||
@@ -387,18 +413,14 @@ static bool is_of_this_machine(const char *address)
 
 void api_learn_servers(struct api *api)
 {
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     bool here = is_of_this_machine(endpoints_current(api->endpoints));
-    const cJSON *server = NULL;
-    api_get(api, "/v1/cluster?stale", &reply); /* without an answer, those that were given remain */
-    cJSON_ArrayForEach(server, cJSON_GetObjectItemCaseSensitive(reply.json, "servers"))
-    {
-        const char *http = json_text(server, "http");
-        /* What another machine calls its own is not ours. */
-        if (http != NULL && (here || !is_of_this_machine(http)))
-            endpoints_add(api->endpoints, http);
+    if (!api_get_cluster(api, true, &reply)) return; /* the given servers remain */
+    for (size_t i = 0; i < reply.cluster->n_servers; i++) {
+        const char *http = reply.cluster->servers[i]->http;
+        /* Another machine's loopback address would lead to this one. */
+        if (here || !is_of_this_machine(http)) endpoints_add(api->endpoints, http);
     }
-    reply_clear(&reply);
 }
 
 void api_stream(struct api *api, const struct question *question,
@@ -415,6 +437,7 @@ void api_stream(struct api *api, const struct question *question,
 void reply_clear(struct reply *reply)
 {
     cJSON_Delete(reply->json);
+    message_free(reply->cluster);
     g_free(reply->body);
     g_free(reply->error);
     memset(reply, 0, sizeof *reply);
@@ -422,6 +445,7 @@ void reply_clear(struct reply *reply)
 
 int reply_fail(const struct reply *reply)
 {
+    g_assert(reply->error != NULL);
     return command_fail(reply->exit_code, "%s", reply->error);
 }
 
@@ -430,19 +454,34 @@ char *encoded(const char *text)
     return g_uri_escape_bytes((const guint8 *)text, strlen(text), NULL);
 }
 
+char *api_path(const char *prefix, const char *name, const char *suffix)
+{
+    g_autofree char *part = encoded(name);
+    return g_strconcat(prefix, part, suffix, NULL);
+}
+
+cJSON *json_member(const cJSON *json, const char *field)
+{
+    return cJSON_GetObjectItemCaseSensitive(json, field);
+}
+
+bool json_is(const cJSON *json, const char *field, const char *text)
+{
+    return g_strcmp0(json_text(json, field), text) == 0;
+}
+
 const char *json_text(const cJSON *json, const char *field)
 {
-    return json == NULL ? NULL
-                        : cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, field));
+    return cJSON_GetStringValue(json_member(json, field));
 }
 
 double json_number(const cJSON *json, const char *field)
 {
-    const cJSON *item = json == NULL ? NULL : cJSON_GetObjectItemCaseSensitive(json, field);
+    const cJSON *item = json_member(json, field);
     return cJSON_IsNumber(item) ? item->valuedouble : 0;
 }
 
 bool json_true(const cJSON *json, const char *field)
 {
-    return json != NULL && cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, field));
+    return cJSON_IsTrue(json_member(json, field));
 }

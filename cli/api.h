@@ -5,6 +5,7 @@
 #define BROOD_CLI_API_H
 
 #include "cli/exit_code.h"
+#include "model/brood.pb-c.h"
 #include <cjson/cJSON.h>
 #include <glib.h>
 #include <stdbool.h>
@@ -18,6 +19,9 @@ struct api;
  * is set. */
 struct api *api_open(int *exit_code);
 void api_close(struct api *api);
+/* As g_autofree, for a local `struct api *`. */
+#define api_autoclose __attribute__((cleanup(api_cleanup)))
+void api_cleanup(struct api **api);
 
 /* From now on all questions together may take so long; then they end as if no server answered. */
 void api_limit(struct api *api, int64_t limit_ms);
@@ -29,16 +33,19 @@ struct reply {
     uint64_t index;           /* X-Brood-Index */
     char *body;
     size_t size;
-    cJSON *json; /* of the body, where it is JSON; or NULL */
-    char *error; /* a sentence for stderr, without "brood: "; NULL when EXIT_DONE */
+    cJSON *json;             /* of the body, where it is JSON; or NULL */
+    char *error;             /* a sentence for stderr, without "brood: "; NULL when EXIT_DONE */
+    Brood__Cluster *cluster; /* set by reply_decode_cluster */
 };
 void reply_clear(struct reply *reply);
+/* Clears a local `struct reply` at the end of its scope. */
+#define reply_autoclear __attribute__((cleanup(reply_clear)))
 
 struct question {
     const char *method;
-    const char *path; /* "/v1/…?query", already encoded */
-    const char *body; /* may be NULL */
-    size_t body_size;
+    const char *path;           /* "/v1/…?query", already encoded */
+    const char *body;           /* may be NULL */
+    size_t body_size;           /* 0: `body` is a string */
     const char *const *headers; /* may be NULL */
     bool once;        /* a POST that may have been heard is not repeated, whatever its answer */
     bool outlives;    /* it goes on asking while all servers that it knows are away: for 30 s */
@@ -49,6 +56,12 @@ struct question {
 /* Fills `reply`, which the caller clears. True when EXIT_DONE. */
 bool api_ask(struct api *api, const struct question *question, struct reply *reply);
 bool api_get(struct api *api, const char *path, struct reply *reply);
+
+/* Decodes an answer to GET /v1/cluster, of any release. False: the request failed or its answer is
+ * not understood, and the reply says which. */
+bool reply_decode_cluster(struct reply *reply);
+/* api_get and reply_decode_cluster. `stale`: what one server knows, without a leader. */
+bool api_get_cluster(struct api *api, bool stale, struct reply *reply);
 
 /* Asks each of `servers` ("http://host:port") itself, all at the same time and once: `replies[i]`,
  * which the caller clears, is that of `servers[i]`. */
@@ -75,12 +88,16 @@ void api_stream(struct api *api, const struct question *question,
 
 /* A path's part or a query's value, percent-encoded. Newly allocated. */
 char *encoded(const char *text);
+/* `prefix`, then `name` percent-encoded, then `suffix`. Newly allocated. */
+char *api_path(const char *prefix, const char *name, const char *suffix);
 /* Milliseconds of a clock that only grows. */
 int64_t monotonic_ms(void);
 
 /* Fields of an object; NULL, 0 and false where there is none of that type. `json` may be NULL. */
+cJSON *json_member(const cJSON *json, const char *field);
 const char *json_text(const cJSON *json, const char *field);
 double json_number(const cJSON *json, const char *field);
 bool json_true(const cJSON *json, const char *field);
+bool json_is(const cJSON *json, const char *field, const char *text);
 
 #endif

@@ -85,10 +85,8 @@ int global_options_end(int argc, char *const *argv)
 {
     int words = 1;
     while (words < argc && argv[words][0] == '-' && argv[words][1] != '\0') {
-        static const char *const with_value[] = {"-s", "--server", "-o", "--output"};
-        bool takes_next = false;
-        for (size_t i = 0; i < G_N_ELEMENTS(with_value); i++)
-            takes_next = takes_next || strcmp(argv[words], with_value[i]) == 0;
+        static const char *const with_value[] = {"-s", "--server", "-o", "--output", NULL};
+        bool takes_next = g_strv_contains(with_value, argv[words]);
         words += takes_next && words + 1 < argc ? 2 : 1;
     }
     return words;
@@ -179,6 +177,15 @@ bool option_size(const char *option, const char *text, uint64_t *bytes)
     if (text == NULL || human_parse_size(text, bytes)) return true;
     command_fail(EXIT_USAGE, "--%s: '%s' is no size; write 4096, 64KiB or 10MiB", option, text);
     return false;
+}
+
+GString *read_standard_input(size_t size_max)
+{
+    GString *input = g_string_new(NULL);
+    char part[65536];
+    for (size_t size; input->len <= size_max && (size = fread(part, 1, sizeof part, stdin)) > 0;)
+        g_string_append_len(input, part, (gssize)size);
+    return input;
 }
 
 bool terminal_has_colours(void)

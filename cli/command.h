@@ -84,6 +84,10 @@ int command_fail(enum exit_code exit_code, const char *format, ...)
 bool option_duration(const char *option, const char *text, int64_t *ms);
 bool option_size(const char *option, const char *text, uint64_t *bytes);
 
+/* Reads standard input to its end, or until it has more than `size_max` bytes. The caller checks
+ * the length and ferror(stdin). */
+GString *read_standard_input(size_t size_max);
+
 /* Is stdout a terminal that shows colours? Its width, or 0. */
 bool terminal_has_colours(void);
 unsigned terminal_width(void);

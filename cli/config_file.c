@@ -8,7 +8,7 @@ char *config_file;
 char **config_file_merge(const char *file_text, int argc, char *const *argv, GError **error)
 {
     g_auto(GStrv) lines = g_strsplit(file_text, "\n", -1);
-    GPtrArray *flags = g_ptr_array_new_with_free_func(g_free);
+    g_autoptr(GPtrArray) flags = g_ptr_array_new_with_free_func(g_free);
     g_ptr_array_add(flags, g_strdup(argv[0]));
     for (guint i = 0; lines[i] != NULL; i++) {
         char *line = g_strstrip(lines[i]);
@@ -17,7 +17,6 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
         if (equals == NULL || equals == line) {
             g_set_error(error, CONFIG_FILE_ERROR, 0,
                         "line %u of the file is not of the form 'name = value': %s", i + 1, line);
-            g_ptr_array_unref(flags);
             return NULL;
         }
         *equals = '\0';
@@ -25,7 +24,6 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
             g_set_error(error, CONFIG_FILE_ERROR, 0,
                         "line %u of the file names another file: --config is for the command line",
                         i + 1);
-            g_ptr_array_unref(flags);
             return NULL;
         }
         g_ptr_array_add(flags, g_strdup_printf("--%s=%s", line, g_strchug(equals + 1)));
@@ -33,7 +31,7 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
     for (int i = 1; i < argc; i++)
         g_ptr_array_add(flags, g_strdup(argv[i]));
     g_ptr_array_add(flags, NULL);
-    return (char **)g_ptr_array_free(flags, FALSE);
+    return (char **)g_ptr_array_steal(flags, NULL);
 }
 
 /* The value of --config, which is needed before the options are parsed. */

@@ -152,17 +152,24 @@ pid_t dev_process_start(char *const *arguments, const char *log, GError **error)
     return pid;
 }
 
-pid_t dev_process_adopted(const char *pid_file)
+/* 0: the file holds no pid. */
+static pid_t read_pid(const char *path)
 {
     g_autofree char *text = NULL;
-    guint64 pid = 0;
+    guint64 pid;
+    if (!g_file_get_contents(path, &text, NULL, NULL)) return 0;
+    return g_ascii_string_to_unsigned(g_strchomp(text), 10, 2, G_MAXINT, &pid, NULL) ? (pid_t)pid
+                                                                                     : 0;
+}
+
+pid_t dev_process_adopted(const char *pid_file)
+{
+    pid_t pid = read_pid(pid_file);
+    if (pid == 0) return 0;
     siginfo_t info = {0};
-    if (!g_file_get_contents(pid_file, &text, NULL, NULL)) return 0;
-    g_strchomp(text);
-    if (!g_ascii_string_to_unsigned(text, 10, 2, G_MAXINT, &pid, NULL)) return 0;
     /* Only of a child of ours does this tell anything; an ended one shows its pid. */
     if (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0) return 0;
-    return info.si_pid == 0 ? (pid_t)pid : 0;
+    return info.si_pid == 0 ? pid : 0;
 }
 
 /* In the guard: nothing that allocates. */
@@ -195,16 +202,14 @@ void dev_process_guard(pid_t pid)
 
 pid_t dev_process_leftover(const char *pid_file, const char *word)
 {
-    g_autofree char *text = NULL, *line = NULL;
-    guint64 pid = 0;
+    pid_t pid = read_pid(pid_file);
+    if (pid == 0) return 0;
+    g_autofree char *line = NULL;
     gsize size = 0;
-    if (!g_file_get_contents(pid_file, &text, NULL, NULL)) return 0;
-    g_strchomp(text);
-    if (!g_ascii_string_to_unsigned(text, 10, 2, G_MAXINT, &pid, NULL)) return 0;
     g_autofree char *path = g_strdup_printf("/proc/%d/cmdline", (int)pid);
     if (!g_file_get_contents(path, &line, &size, NULL)) return 0;
     for (const char *at = line; at < line + size; at += strlen(at) + 1)
-        if (strcmp(at, word) == 0) return (pid_t)pid;
+        if (strcmp(at, word) == 0) return pid;
     return 0;
 }
 
@@ -239,26 +244,20 @@ bool dev_process_kill_rest(void)
 
 bool dev_secret_write(const struct dev_settings *settings, GError **error)
 {
-    uint8_t random[32];
-    GString *text = g_string_new(NULL);
     g_autofree char *path = dev_secret_path(settings);
-    if (g_file_test(path, G_FILE_TEST_EXISTS)) {
-        g_string_free(text, TRUE);
-        return true;
-    }
-    bool written = getrandom(random, sizeof random, 0) == (ssize_t)sizeof random;
-    if (written) {
-        for (size_t i = 0; i < sizeof random; i++)
-            g_string_append_printf(text, "%02x", random[i]);
-        g_string_append_c(text, '\n');
-        written = g_file_set_contents_full(path, text->str, (gssize)text->len,
-                                           G_FILE_SET_CONTENTS_CONSISTENT, 0600, error);
-    } else {
+    if (g_file_test(path, G_FILE_TEST_EXISTS)) return true;
+    uint8_t random[32];
+    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
         g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "random bytes: %s",
                     g_strerror(errno));
+        return false;
     }
-    g_string_free(text, TRUE);
-    return written;
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (size_t i = 0; i < sizeof random; i++)
+        g_string_append_printf(text, "%02x", random[i]);
+    g_string_append_c(text, '\n');
+    return g_file_set_contents_full(path, text->str, (gssize)text->len,
+                                    G_FILE_SET_CONTENTS_CONSISTENT, 0600, error);
 }
 
 static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *place)

@@ -6,10 +6,25 @@ static const struct {
     const char *code;
     enum exit_code exit_code;
 } of_codes[] = {
-    {"unauthorized", EXIT_DENIED},   {"forbidden", EXIT_DENIED},      {"not_found", EXIT_NOT_FOUND},
-    {"exists", EXIT_CONFLICT},       {"conflict", EXIT_CONFLICT},     {"limit", EXIT_CONFLICT},
-    {"ahead", EXIT_CONFLICT},        {"precondition", EXIT_CONFLICT}, {"no_leader", EXIT_NO_SERVER},
-    {"unavailable", EXIT_NO_SERVER}, {"timeout", EXIT_TIMED_OUT},
+    {"unauthorized", EXIT_DENIED},
+    {"forbidden", EXIT_DENIED},
+    {"not_found", EXIT_NOT_FOUND},
+    {"exists", EXIT_CONFLICT},
+    {"conflict", EXIT_CONFLICT},
+    {"limit", EXIT_CONFLICT},
+    {"ahead", EXIT_CONFLICT},
+    {"precondition", EXIT_CONFLICT},
+    {"no_leader", EXIT_NO_SERVER},
+    {"unavailable", EXIT_NO_SERVER},
+    {"timeout", EXIT_TIMED_OUT},
+    {"invalid", EXIT_FAILED},
+    {"gone", EXIT_FAILED},
+    {"not_allowed", EXIT_FAILED},
+    {"too_large", EXIT_FAILED},
+    {"unsupported", EXIT_FAILED},
+    {"throttled", EXIT_FAILED},
+    {"internal", EXIT_FAILED},
+    {"unknown_outcome", EXIT_FAILED},
 };
 
 static const struct {
@@ -20,22 +35,11 @@ static const struct {
     {412, EXIT_CONFLICT}, {503, EXIT_NO_SERVER}, {504, EXIT_TIMED_OUT},
 };
 
-static bool is_known_elsewhere(const char *code)
-{
-    static const char *const others[] = {"invalid",   "gone",           "not_allowed",
-                                         "too_large", "unsupported",    "throttled",
-                                         "internal",  "unknown_outcome"};
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
-        if (strcmp(code, others[i]) == 0) return true;
-    return false;
-}
-
 enum exit_code exit_code_of_problem(const char *code, unsigned status)
 {
     if (code != NULL) {
         for (size_t i = 0; i < sizeof of_codes / sizeof of_codes[0]; i++)
             if (strcmp(code, of_codes[i].code) == 0) return of_codes[i].exit_code;
-        if (is_known_elsewhere(code)) return EXIT_FAILED;
     }
     if (status >= 200 && status < 400) return EXIT_DONE;
     for (size_t i = 0; i < sizeof of_statuses / sizeof of_statuses[0]; i++)

@@ -10,30 +10,26 @@
 #define RESUME_LIMIT_MS 30000 /* without any server: the job goes on meanwhile */
 #define RESUME_PAUSE_MS 300
 
-static bool state_is(const cJSON *child, const char *state)
-{
-    return g_strcmp0(json_text(child, "state"), state) == 0;
-}
-
 static bool is_over(const cJSON *child)
 {
-    return state_is(child, "completed") || state_is(child, "failed") || state_is(child, "stopped");
+    return json_is(child, "state", "completed") || json_is(child, "state", "failed") ||
+           json_is(child, "state", "stopped");
 }
 
 bool job_epoch_is_over(const cJSON *child, uint64_t epoch)
 {
     return (uint64_t)json_number(child, "epoch") != epoch || is_over(child) ||
-           state_is(child, "backoff") || state_is(child, "pending");
+           json_is(child, "state", "backoff") || json_is(child, "state", "pending");
 }
 
 const char *job_last_end(const cJSON *child)
 {
-    return json_text(cJSON_GetObjectItemCaseSensitive(child, "last_exit"), "at");
+    return json_text(json_member(child, "last_exit"), "at");
 }
 
 int job_exit_code(const cJSON *child, const char *before)
 {
-    const cJSON *last = cJSON_GetObjectItemCaseSensitive(child, "last_exit");
+    const cJSON *last = json_member(child, "last_exit");
     if (job_last_end(child) == NULL || g_strcmp0(job_last_end(child), before) == 0) return -1;
     int signal = signal_from_name(json_text(last, "signal"));
     if (signal != 0) return 128 + signal;
@@ -41,8 +37,8 @@ int job_exit_code(const cJSON *child, const char *before)
     if (code != 0) return code;
     /* Somebody stopped it, or a failed check did: what it makes of that is not what became of it.
      */
-    if (state_is(child, "stopped")) return EXIT_CONFLICT;
-    return state_is(child, "failed") ? EXIT_FAILED : EXIT_DONE;
+    if (json_is(child, "state", "stopped")) return EXIT_CONFLICT;
+    return json_is(child, "state", "failed") ? EXIT_FAILED : EXIT_DONE;
 }
 
 /* ---------------------------------------------------------------- its output */
@@ -51,10 +47,9 @@ int job_exit_code(const cJSON *child, const char *before)
  * 0: it is not over, or nobody says so. */
 static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 {
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     bool answered = api_get(api, path, &reply) || reply.status == 404;
     uint64_t index = answered && job_epoch_is_over(reply.json, epoch) ? reply.index : 0;
-    reply_clear(&reply);
     return index;
 }
 
@@ -71,7 +66,7 @@ static void show_output(struct api *api, const char *path, uint64_t epoch, int64
     while (now_ms < deadline_ms && now_ms - heard_ms < RESUME_LIMIT_MS) {
         g_autofree char *query = log_follower_path(&follower, logs);
         struct question question = {.method = "GET", .path = query};
-        struct reply reply = {0};
+        reply_autoclear struct reply reply = {0};
         if (deadline_ms != INT64_MAX) question.wait_ms = (uint64_t)(deadline_ms - now_ms);
         api_stream(api, &question, log_follower_take, &follower, &reply);
         bool none = reply.status == 404 || reply.status == 409 ||
@@ -79,7 +74,6 @@ static void show_output(struct api *api, const char *path, uint64_t epoch, int64
         bool heard = reply.begun;
         bool again = reply.exit_code == EXIT_NO_SERVER ||
                      (none && (end_index == 0 || reply.index < end_index));
-        reply_clear(&reply);
         if (none && end_index == 0) end_index = index_of_end(api, path, epoch);
         now_ms = monotonic_ms();
         if (heard || (none && end_index == 0)) heard_ms = now_ms;
@@ -96,7 +90,7 @@ static int conclude(const struct job *job, const cJSON *child)
     int code = job_exit_code(child, job->former_end);
     g_autofree char *state = wait_describe(job->name, child);
     if (code == EXIT_DONE) return code;
-    if (code < 0) code = state_is(child, "stopped") ? EXIT_CONFLICT : EXIT_FAILED;
+    if (code < 0) code = json_is(child, "state", "stopped") ? EXIT_CONFLICT : EXIT_FAILED;
     return command_fail((enum exit_code)code, "%s", state);
 }
 
@@ -110,7 +104,7 @@ struct look {
 static bool has_begun(struct look *look, const cJSON *child)
 {
     uint64_t epoch = (uint64_t)json_number(child, "epoch");
-    if (epoch <= look->epoch || state_is(child, "pending")) return false;
+    if (epoch <= look->epoch || json_is(child, "state", "pending")) return false;
     look->epoch = epoch;
     look->place_deadline_ms = INT64_MAX;
     return true;
@@ -130,8 +124,7 @@ static int judge(const struct look *look, const cJSON *child)
 int job_await(struct api *api, const struct job *job, struct reply *reply)
 {
     int64_t now_ms = monotonic_ms(), heard_ms = now_ms;
-    g_autofree char *part = encoded(job->name);
-    g_autofree char *path = g_strconcat("/v1/children/", part, NULL);
+    g_autofree char *path = api_path("/v1/children/", job->name, "");
     struct look look = {.job = job,
                         .epoch = job->former_epoch,
                         .deadline_ms = INT64_MAX,

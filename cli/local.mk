@@ -9,8 +9,8 @@ cli_libcli_a_SOURCES = \
 	cli/command.c cli/command.h \
 	cli/config_file.c cli/config_file.h \
 	cli/dev_unit.c cli/dev_unit.h \
-	cli/commands/drain.c \
-	cli/earlier_logs.c cli/earlier_logs.h \
+	cli/commands/nodes.c \
+	cli/commands/supervisors.c \
 	cli/commands/events.c \
 	cli/exit_code.c cli/exit_code.h \
 	cli/commands/export.c \
@@ -21,7 +21,6 @@ cli_libcli_a_SOURCES = \
 	cli/log_follower.c cli/log_follower.h \
 	cli/commands/logs.c \
 	cli/manifest_file.c cli/manifest_file.h \
-	cli/members.c cli/members.h \
 	cli/commands/message.c \
 	cli/commands/names.c \
 	cli/pages.c cli/pages.h \
@@ -33,8 +32,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/status.c \
 	cli/table.c cli/table.h \
 	cli/wait.c cli/wait.h \
-	cli/yaml.c cli/yaml.h \
-	cli/yaml_write.c cli/yaml_write.h
+	cli/yaml.c cli/yaml.h
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
 
 bin_PROGRAMS += brood

@@ -1,5 +1,7 @@
 #include "cli/manifest_file.h"
 #include "base/compare.h"
+#include "cli/api.h"
+#include "cli/command.h"
 #include "cli/yaml.h"
 #include "model/json.h"
 #include "model/limits.h"
@@ -19,7 +21,7 @@ static cJSON *loose_manifest(const cJSON *manifests)
     cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, manifests)
     {
-        cJSON *children = cJSON_GetObjectItemCaseSensitive(manifest, "children");
+        cJSON *children = json_member(manifest, "children");
         if (cJSON_GetArraySize(manifest) == 1 && cJSON_IsArray(children)) return manifest;
     }
     return NULL;
@@ -28,7 +30,7 @@ static cJSON *loose_manifest(const cJSON *manifests)
 static cJSON *loose_children(cJSON *manifests)
 {
     cJSON *manifest = loose_manifest(manifests);
-    if (manifest != NULL) return cJSON_GetObjectItemCaseSensitive(manifest, "children");
+    if (manifest != NULL) return json_member(manifest, "children");
     manifest = cJSON_CreateObject();
     cJSON_AddItemToArray(manifests, manifest);
     return cJSON_AddArrayToObject(manifest, "children");
@@ -40,7 +42,7 @@ static cJSON *unwrap(cJSON *document)
 {
     static const char *const wrappings[] = {"spec", "items"};
     for (size_t i = 0; i < G_N_ELEMENTS(wrappings); i++) {
-        cJSON *inside = cJSON_GetObjectItemCaseSensitive(document, wrappings[i]);
+        cJSON *inside = json_member(document, wrappings[i]);
         bool wrapped = i == 0 ? cJSON_IsObject(inside) : cJSON_IsArray(inside);
         if (!wrapped || cJSON_HasObjectItem(document, "command")) continue;
         cJSON_DetachItemViaPointer(document, inside);
@@ -74,7 +76,7 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
         cJSON_Delete(document);
         return refuse(error, "%s", "neither an object nor a list");
     }
-    cJSON *children = cJSON_GetObjectItemCaseSensitive(document, "children");
+    cJSON *children = json_member(document, "children");
     bool is_loose = cJSON_GetArraySize(document) == 1 && cJSON_IsArray(children);
     if (children == NULL) {
         cJSON_AddItemToArray(loose_children(manifests), document);
@@ -130,13 +132,7 @@ static bool add_text(cJSON *manifests, const char *path, const char *text, size_
 
 static bool read_input(char **text, size_t *size, GError **error)
 {
-    GString *input = g_string_new(NULL);
-    char part[65536];
-    for (size_t got = fread(part, 1, sizeof part, stdin); got > 0;
-         got = fread(part, 1, sizeof part, stdin)) {
-        g_string_append_len(input, part, (gssize)got);
-        if (input->len > LIMIT_MANIFEST_BYTES) break;
-    }
+    GString *input = read_standard_input(LIMIT_MANIFEST_BYTES);
     bool failed = ferror(stdin) != 0;
     *size = input->len;
     *text = g_string_free(input, FALSE);
@@ -154,7 +150,7 @@ static bool note_file(const cJSON *manifests, GHashTable *files, const char *fil
         if (item == loose || g_hash_table_contains(files, item)) continue;
         g_hash_table_insert(files, (void *)item, g_strdup(file));
     }
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(loose, "children"))
+    cJSON_ArrayForEach(item, json_member(loose, "children"))
     {
         if (g_hash_table_contains(files, item)) continue;
         g_hash_table_insert(files, (void *)item, g_strdup(file));
@@ -202,13 +198,13 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
 
 static const char *supervisor_of(const cJSON *object)
 {
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, "supervisor"));
+    const char *name = json_text(object, "supervisor");
     return name != NULL ? name : "default";
 }
 
 static cJSON *children_of(const cJSON *manifest)
 {
-    cJSON *children = cJSON_GetObjectItemCaseSensitive(manifest, "children");
+    cJSON *children = json_member(manifest, "children");
     return cJSON_IsArray(children) ? children : NULL;
 }
 
@@ -218,7 +214,7 @@ static cJSON *find_manifest(const cJSON *manifests, const char *supervisor, cons
 {
     cJSON *manifest = manifests->child;
     for (; manifest != NULL && manifest != end; manifest = manifest->next) {
-        bool names_it = cJSON_GetObjectItemCaseSensitive(manifest, "supervisor") != NULL;
+        bool names_it = json_member(manifest, "supervisor") != NULL;
         if (names_it && strcmp(supervisor_of(manifest), supervisor) == 0 &&
             children_of(manifest) != NULL) {
             return manifest;
@@ -236,13 +232,11 @@ static bool may_join(const cJSON *to, const cJSON *from)
         const cJSON *child = NULL;
         cJSON_ArrayForEach(child, both[i])
         {
-            const cJSON *copies = cJSON_GetObjectItemCaseSensitive(child, "count");
+            const cJSON *copies = json_member(child, "count");
             count += cJSON_IsNumber(copies) ? copies->valuedouble : 1;
         }
     }
-    return count <= LIMIT_MANIFEST_CHILDREN ||
-           cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(to, "prune")) ||
-           cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(from, "prune"));
+    return count <= LIMIT_MANIFEST_CHILDREN || json_true(to, "prune") || json_true(from, "prune");
 }
 
 static void move_child(cJSON *from, cJSON *child, cJSON *to)
@@ -255,7 +249,7 @@ static bool take_settings(cJSON *to, cJSON *from, GError **error)
 {
     for (cJSON *item = from->child, *next = NULL; item != NULL; item = next) {
         next = item->next;
-        const cJSON *there = cJSON_GetObjectItemCaseSensitive(to, item->string);
+        const cJSON *there = json_member(to, item->string);
         if (strcmp(item->string, "children") == 0) continue;
         if (there == NULL) {
             cJSON_AddItemToObject(to, item->string, cJSON_DetachItemViaPointer(from, item));
@@ -315,7 +309,7 @@ static char *files_text(const cJSON *manifest, GHashTable *files)
     GString *text = g_string_new(g_hash_table_lookup(files, manifest));
     const cJSON *child = NULL;
     if (text->len > 0) g_hash_table_add(seen, g_hash_table_lookup(files, manifest));
-    cJSON_ArrayForEach(child, cJSON_GetObjectItemCaseSensitive(manifest, "children"))
+    cJSON_ArrayForEach(child, json_member(manifest, "children"))
     {
         char *file = g_hash_table_lookup(files, child);
         if (file == NULL || !g_hash_table_add(seen, file)) continue;
@@ -331,11 +325,11 @@ static char *files_text(const cJSON *manifest, GHashTable *files)
 static char *child_text(const cJSON *manifest, GHashTable *files, const cJSON *child)
 {
     const char *file = file_of(files, manifest, child);
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(child, "name"));
+    const char *name = json_text(child, "name");
     if (name != NULL) return g_strdup_printf("%s: child '%s'", file, name);
     unsigned place = 1;
     const cJSON *other = NULL;
-    cJSON_ArrayForEach(other, cJSON_GetObjectItemCaseSensitive(manifest, "children"))
+    cJSON_ArrayForEach(other, json_member(manifest, "children"))
     {
         if (other == child) break;
         place += strcmp(file_of(files, manifest, other), file) == 0;
@@ -346,7 +340,7 @@ static char *child_text(const cJSON *manifest, GHashTable *files, const cJSON *c
 char *manifest_place(const cJSON *manifest, GHashTable *files, const char **field)
 {
     static const char list[] = "/children/";
-    const cJSON *children = cJSON_GetObjectItemCaseSensitive(manifest, "children");
+    const cJSON *children = json_member(manifest, "children");
     if (*field != NULL && g_str_has_prefix(*field, list)) {
         char *end = NULL;
         guint64 position = g_ascii_strtoull(*field + strlen(list), &end, 10);

@@ -4,14 +4,14 @@
 
 const cJSON *pages_items(const struct reply *reply)
 {
-    return reply->json == NULL ? NULL : cJSON_GetObjectItemCaseSensitive(reply->json, "items");
+    return json_member(reply->json, "items");
 }
 
 /* Moves the next page's items to the end of `whole`, and its cursor over. */
 static void append_page(cJSON *whole, cJSON *page, const char *key)
 {
-    cJSON *items = cJSON_GetObjectItemCaseSensitive(whole, key);
-    cJSON *more = cJSON_GetObjectItemCaseSensitive(page, key);
+    cJSON *items = json_member(whole, key);
+    cJSON *more = json_member(page, key);
     for (cJSON *item = cJSON_DetachItemFromArray(more, 0); item != NULL;
          item = cJSON_DetachItemFromArray(more, 0)) {
         cJSON_AddItemToArray(items, item);

@@ -1,6 +1,9 @@
 #include "cli/show.h"
+#include "base/clock.h"
 #include "cli/api.h"
+#include "cli/command.h"
 #include "cli/human.h"
+#include "cli/pages.h"
 #include "cli/table.h"
 #include <glib.h>
 #include <stdarg.h>
@@ -31,9 +34,49 @@ unsigned state_colour(const char *state)
     return 0;
 }
 
-int64_t wall_clock_ms(void)
+const char *name_of(const cJSON *object)
 {
-    return g_get_real_time() / 1000;
+    const cJSON *spec = json_member(object, "spec");
+    return json_text(spec != NULL ? spec : object, "name");
+}
+
+static int compare_items(const void *a, const void *b)
+{
+    const cJSON *left = *(const cJSON *const *)a, *right = *(const cJSON *const *)b;
+    unsigned left_rank = state_rank(json_text(left, "state"));
+    unsigned right_rank = state_rank(json_text(right, "state"));
+    if (left_rank != right_rank) return left_rank < right_rank ? -1 : 1;
+    return g_strcmp0(name_of(left), name_of(right));
+}
+
+GPtrArray *problems_first(const cJSON *items)
+{
+    GPtrArray *sorted = g_ptr_array_new();
+    cJSON *item = NULL;
+    cJSON_ArrayForEach(item, items) g_ptr_array_add(sorted, item);
+    g_ptr_array_sort(sorted, compare_items);
+    return sorted;
+}
+
+void show_table(struct table *table)
+{
+    g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
+    fputs(text, stdout);
+    table_free(table);
+}
+
+int show_list(const char *path, const char *key, void (*print)(const cJSON *items))
+{
+    int exit_code = EXIT_DONE;
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    reply_autoclear struct reply reply = {0};
+    if (!pages_get_under(api, path, key, &reply)) return reply_fail(&reply);
+    const cJSON *items = json_member(reply.json, key), *item = NULL;
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
+    else if (global_options.output != OUTPUT_NAME) print(items);
+    else cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item));
+    return EXIT_DONE;
 }
 
 char *pairs_text(const cJSON *object)
@@ -82,7 +125,7 @@ char *age_text(const char *time, int64_t now_ms)
 char *running_text(const cJSON *child, int64_t now_ms)
 {
     /* A child keeps the time of its last start, whatever has become of it since. */
-    bool runs = g_strcmp0(json_text(child, "state"), "running") == 0;
+    bool runs = json_is(child, "state", "running");
     return age_text(runs ? json_text(child, "started_at") : NULL, now_ms);
 }
 
@@ -136,20 +179,15 @@ static void words_field(const char *label, const cJSON *array)
     field(label, "%s", text);
 }
 
-static const cJSON *member(const cJSON *json, const char *name)
-{
-    return json == NULL ? NULL : cJSON_GetObjectItemCaseSensitive(json, name);
-}
-
 static void show_last_exit(const cJSON *last)
 {
     if (!cJSON_IsObject(last)) return;
-    g_autofree char *age = age_text(json_text(last, "at"), wall_clock_ms());
+    g_autofree char *age = age_text(json_text(last, "at"), (int64_t)clock_wall_ms());
     const char *signal = json_text(last, "signal");
     g_autofree char *how = signal != NULL
                                ? g_strdup_printf("killed by %s", signal)
                                : g_strdup_printf("exit code %.0f", json_number(last, "code"));
-    const char *oom = cJSON_IsTrue(member(last, "oom")) ? ", out of memory" : "";
+    const char *oom = cJSON_IsTrue(json_member(last, "oom")) ? ", out of memory" : "";
     field("last exit", "%s%s%s%s%s", how, oom, *age == '\0' ? "" : ", ", age,
           *age == '\0' ? "" : " ago");
 }
@@ -161,7 +199,7 @@ static void check_field(const char *label, const cJSON *check)
     const char *type = text_or(check, "type", "");
     const char *port = text_or(check, "port", NULL);
     bool http = strcmp(type, "http") == 0;
-    g_autofree char *command = words_text(member(check, "command"));
+    g_autofree char *command = words_text(json_member(check, "command"));
     field(label, "%s%s%s%s%s%s%s", type, port != NULL ? ", port " : "", port != NULL ? port : "",
           http ? ", path " : "", http ? text_or(check, "path", "/") : "",
           *command != '\0' ? ", " : "", command);
@@ -169,47 +207,47 @@ static void check_field(const char *label, const cJSON *check)
 
 static void show_spec(const cJSON *spec)
 {
-    words_field("command", member(spec, "command"));
-    pairs_field("env", member(spec, "env"));
+    words_field("command", json_member(spec, "command"));
+    pairs_field("env", json_member(spec, "env"));
     field("cwd", "%s", text_or(spec, "cwd", ""));
     field("user", "%s", text_or(spec, "user", ""));
     field("description", "%s", text_or(spec, "description", ""));
     field("supervisor", "%s", text_or(spec, "supervisor", ""));
-    words_field("groups", member(spec, "groups"));
-    pairs_field("meta", member(spec, "meta"));
-    pairs_field("limited to", member(spec, "limits"));
-    words_field("require", member(member(spec, "placement"), "require"));
+    words_field("groups", json_member(spec, "groups"));
+    pairs_field("meta", json_member(spec, "meta"));
+    pairs_field("limited to", json_member(spec, "limits"));
+    words_field("require", json_member(json_member(spec, "placement"), "require"));
     field("restart", "%s", text_or(spec, "restart", ""));
-    check_field("readiness", member(spec, "ready"));
-    check_field("health", member(spec, "health"));
+    check_field("readiness", json_member(spec, "ready"));
+    check_field("health", json_member(spec, "health"));
     field("partition", "%s", text_or(spec, "partition", ""));
     if (json_true(spec, "channel")) field("channel", "yes");
 }
 
 void show_child(const cJSON *child)
 {
-    const cJSON *spec = member(child, "spec");
+    const cJSON *spec = json_member(child, "spec");
     g_autofree char *sentence = state_sentence(child);
-    g_autofree char *age = age_text(json_text(child, "started_at"), wall_clock_ms());
+    g_autofree char *age = age_text(json_text(child, "started_at"), (int64_t)clock_wall_ms());
     field("name", "%s", text_or(spec, "name", ""));
     field("state", "%s", sentence);
     field("says", "%s", text_or(child, "status_text", ""));
     field("desired", "%s", text_or(child, "desired", ""));
     if (*age != '\0') field("started", "%s ago", age);
     field("address", "%s", text_or(child, "address", ""));
-    pairs_field("ports", member(child, "ports"));
+    pairs_field("ports", json_member(child, "ports"));
     field("generation", "%.0f", json_number(child, "generation"));
     if (json_number(child, "epoch") > 0) {
         field("epoch", "%.0f, incarnation %.0f, fence %.0f", json_number(child, "epoch"),
               json_number(child, "incarnation"), json_number(child, "fence"));
     }
     field("restarts", "%.0f", json_number(child, "restarts"));
-    show_last_exit(member(child, "last_exit"));
+    show_last_exit(json_member(child, "last_exit"));
     field("failure", "%s", text_or(child, "failure", ""));
-    words_field("tried nodes", member(child, "tried_nodes"));
+    words_field("tried nodes", json_member(child, "tried_nodes"));
     field("restart at", "%s", text_or(child, "restart_at", ""));
     field("containment", "%s", text_or(child, "containment", ""));
-    words_field("limits", member(child, "limits_in_force"));
+    words_field("limits", json_member(child, "limits_in_force"));
     show_spec(spec);
 }
 
@@ -219,9 +257,9 @@ void show_place(const cJSON *place)
     bool external = json_true(place, "external");
     if (!external) field("node", "%s", text_or(place, "node", "-"));
     field("address", "%s", text_or(place, "address", "-"));
-    pairs_field("ports", member(place, "ports"));
+    pairs_field("ports", json_member(place, "ports"));
     if (external) {
-        pairs_field("meta", member(place, "meta"));
+        pairs_field("meta", json_member(place, "meta"));
         field("registered", "gone when not refreshed for %.0f ms", json_number(place, "ttl_ms"));
         return;
     }

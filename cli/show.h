@@ -2,8 +2,20 @@
 #ifndef BROOD_CLI_SHOW_H
 #define BROOD_CLI_SHOW_H
 
+#include "cli/table.h"
 #include <cjson/cJSON.h>
+#include <glib.h>
 #include <stdint.h>
+
+/* Prints the table as wide and as coloured as the terminal allows, and frees it. */
+void show_table(struct table *table);
+/* A whole command: gets all pages of the list under `key` at `path`, and prints it as -o says, a
+ * table by `print`. Returns the exit code. */
+int show_list(const char *path, const char *key, void (*print)(const cJSON *items));
+/* Pure. The children or nodes of a list, borrowed: problems first, then by name. */
+GPtrArray *problems_first(const cJSON *items);
+/* Pure. The name of any object of the API; a child has it in its spec. */
+const char *name_of(const cJSON *object);
 
 /* "web: running on n2, pid 4711". */
 void show_state_line(const char *name, const cJSON *child);
@@ -25,8 +37,6 @@ char *age_text(const char *time, int64_t now_ms);
 /* Pure. For how long a child has been running; "" when it is not: since when it is in any other
  * state, nobody has noted. Newly allocated. */
 char *running_text(const cJSON *child, int64_t now_ms);
-/* Milliseconds since 1970, by this machine's clock. */
-int64_t wall_clock_ms(void);
 /* Pure. Of a child's or node's state: an SGR number, and its place when problems stand first
  * (small: a problem). */
 unsigned state_colour(const char *state);

@@ -1,6 +1,7 @@
 #include "cli/status.h"
 #include "cli/api.h"
 #include "cli/human.h"
+#include "cli/show.h"
 #include <glib.h>
 #include <stdarg.h>
 #include <string.h>
@@ -23,7 +24,7 @@ static void add_problem(cJSON *status, const char *subject, const char *advice, 
     cJSON_AddStringToObject(problem, "subject", subject);
     cJSON_AddStringToObject(problem, "detail", detail);
     cJSON_AddStringToObject(problem, "advice", advice);
-    cJSON_AddItemToArray(cJSON_GetObjectItemCaseSensitive(status, "problems"), problem);
+    cJSON_AddItemToArray(json_member(status, "problems"), problem);
 }
 
 static void add_note(cJSON *status, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -33,8 +34,7 @@ static void add_note(cJSON *status, const char *format, ...)
     va_start(arguments, format);
     g_autofree char *note = g_strdup_vprintf(format, arguments);
     va_end(arguments);
-    cJSON_AddItemToArray(cJSON_GetObjectItemCaseSensitive(status, "notes"),
-                         cJSON_CreateString(note));
+    cJSON_AddItemToArray(json_member(status, "notes"), cJSON_CreateString(note));
 }
 
 static const char *reason_of(const cJSON *json)
@@ -64,26 +64,25 @@ static const struct {
     {"agent_waits", "look at that node's disk, and at its agent's log"},
 };
 
-static void judge_alarm(cJSON *status, const cJSON *alarm, const char *subject)
+static void judge_alarm(cJSON *status, const Brood__Alarm *alarm, const char *subject)
 {
-    const char *code = json_text(alarm, "code"), *detail = json_text(alarm, "detail");
     const char *advice = "brood cluster";
     for (size_t i = 0; i < G_N_ELEMENTS(alarms); i++)
-        if (g_strcmp0(alarms[i].code, code) == 0) advice = alarms[i].advice;
-    if (advice != NULL) add_problem(status, subject, advice, "%s", detail == NULL ? "?" : detail);
+        if (strcmp(alarms[i].code, alarm->code) == 0) advice = alarms[i].advice;
+    if (advice != NULL) add_problem(status, subject, advice, "%s", alarm->detail);
 }
 
-/* What another server than the first says of itself. Of nodes all say the same. */
-static void judge_server(cJSON *status, const cJSON *server)
+/* Alarms about nodes are left out: every server has the same ones. */
+static void judge_server(cJSON *status, const struct status_server *server)
 {
-    const cJSON *alarm = NULL;
-    const char *error = json_text(server, "error");
-    g_autofree char *subject = g_strdup_printf("server %.0f", json_number(server, "answered_by"));
-    if (error != NULL) add_note(status, "%s has not said how it is: %s", subject, error);
-    cJSON_ArrayForEach(alarm, cJSON_GetObjectItemCaseSensitive(server, "alarms"))
-    {
-        const char *code = json_text(alarm, "code");
-        if (code == NULL || !g_str_has_prefix(code, "nodes_")) judge_alarm(status, alarm, subject);
+    g_autofree char *subject = g_strdup_printf("server %" G_GUINT64_FORMAT, server->id);
+    if (server->answer == NULL) {
+        add_note(status, "%s has not said how it is: %s", subject, server->error);
+        return;
+    }
+    for (size_t i = 0; i < server->answer->n_alarms; i++) {
+        const Brood__Alarm *alarm = server->answer->alarms[i];
+        if (!g_str_has_prefix(alarm->code, "nodes_")) judge_alarm(status, alarm, subject);
     }
 }
 
@@ -143,8 +142,8 @@ static int64_t starting_since_ms(const cJSON *events)
     for (int i = cJSON_GetArraySize(events) - 1; i >= 0; i--) {
         const cJSON *event = cJSON_GetArrayItem(events, i);
         const char *at = json_text(event, "at");
-        if (g_strcmp0(json_text(event, "state"), "starting") != 0) continue;
-        if (g_strcmp0(json_text(event, "previous_state"), "starting") == 0) continue;
+        if (!json_is(event, "state", "starting")) continue;
+        if (json_is(event, "previous_state", "starting")) continue;
         if (at != NULL) human_parse_time(at, &since_ms);
         break;
     }
@@ -156,7 +155,7 @@ static bool is_troubled(const cJSON *child, const cJSON *nodes, int64_t now_ms)
 {
     const char *state = json_text(child, "state"), *reason = json_text(child, "reason");
     if (is_in(state, "unknown", "lost")) return !is_on_lost_node(child, nodes);
-    const cJSON *events = cJSON_GetObjectItemCaseSensitive(child, "events");
+    const cJSON *events = json_member(child, "events");
     if (g_strcmp0(state, "pending") == 0) return reason != NULL && *reason != '\0';
     if (g_strcmp0(state, "stopping") == 0) return json_true(child, "unkillable");
     if (g_strcmp0(state, "starting") != 0) return true;
@@ -166,9 +165,8 @@ static bool is_troubled(const cJSON *child, const cJSON *nodes, int64_t now_ms)
 /* A job is not begun again by itself: how it ended is known, and stays so. */
 static bool is_failed_job(const cJSON *child)
 {
-    const cJSON *spec = cJSON_GetObjectItemCaseSensitive(child, "spec");
-    return g_strcmp0(json_text(child, "state"), "failed") == 0 &&
-           g_strcmp0(json_text(spec, "restart"), "temporary") == 0;
+    const cJSON *spec = json_member(child, "spec");
+    return json_is(child, "state", "failed") && json_is(spec, "restart", "temporary");
 }
 
 static void judge_failed_jobs(cJSON *status, const cJSON *children)
@@ -181,14 +179,14 @@ static void judge_failed_jobs(cJSON *status, const cJSON *children)
         if (count++ == 0) first = child;
     }
     if (first == NULL) return;
-    const char *name = json_text(cJSON_GetObjectItemCaseSensitive(first, "spec"), "name");
+    const char *name = name_of(first);
     add_note(status, "jobs that have failed: %d; %s: %s (brood logs %s)", count, name,
              reason_of(first), name);
 }
 
 static void judge_child(cJSON *status, const cJSON *child, const struct status_known *known)
 {
-    const char *name = json_text(cJSON_GetObjectItemCaseSensitive(child, "spec"), "name");
+    const char *name = name_of(child);
     const char *state = json_text(child, "state");
     if (is_failed_job(child) || !is_troubled(child, known->nodes, known->now_ms)) return;
     g_autofree char *subject = g_strconcat("child ", name, NULL);
@@ -219,15 +217,13 @@ static void summarise(cJSON *status, const struct status_known *known)
 {
     const cJSON *item = NULL;
     int ready = 0, children = 0;
-    cJSON_ArrayForEach(item, known->nodes) ready +=
-        g_strcmp0(json_text(item, "state"), "ready") == 0;
+    cJSON_ArrayForEach(item, known->nodes) ready += json_is(item, "state", "ready");
     cJSON_ArrayForEach(item, known->supervisors)
     {
-        const cJSON *counts = cJSON_GetObjectItemCaseSensitive(item, "counts");
+        const cJSON *counts = json_member(item, "counts");
         children += (int)json_number(counts, "specs");
     }
-    int servers = cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(known->cluster, "servers"));
-    g_autofree char *first = count_text(servers, "server", "servers");
+    g_autofree char *first = count_text((int)known->cluster->n_servers, "server", "servers");
     g_autofree char *second = count_text(ready, "node that is ready", "nodes that are ready");
     g_autofree char *third = count_text(children, "child", "children");
     g_autofree char *text = g_strjoin(", ", first, second, third, NULL);
@@ -236,7 +232,7 @@ static void summarise(cJSON *status, const struct status_known *known)
 
 static void conclude(cJSON *status)
 {
-    const cJSON *problems = cJSON_GetObjectItemCaseSensitive(status, "problems");
+    const cJSON *problems = json_member(status, "problems");
     bool ok = cJSON_GetArraySize(problems) == 0;
     cJSON_ReplaceItemInObjectCaseSensitive(status, "ok", cJSON_CreateBool(ok));
 }
@@ -245,9 +241,10 @@ cJSON *status_judge(const struct status_known *known)
 {
     cJSON *status = status_new();
     const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(known->cluster, "alarms"))
-        judge_alarm(status, item, "cluster");
-    cJSON_ArrayForEach(item, known->servers) judge_server(status, item);
+    for (size_t i = 0; i < known->cluster->n_alarms; i++)
+        judge_alarm(status, known->cluster->alarms[i], "cluster");
+    for (size_t i = 0; i < known->server_count; i++)
+        judge_server(status, &known->servers[i]);
     cJSON_ArrayForEach(item, known->nodes) judge_node(status, item);
     cJSON_ArrayForEach(item, known->supervisors) judge_supervisor(status, item);
     cJSON_ArrayForEach(item, known->children) judge_child(status, item, known);

@@ -2,6 +2,7 @@
 #ifndef BROOD_CLI_STATUS_H
 #define BROOD_CLI_STATUS_H
 
+#include "model/brood.pb-c.h"
 #include <cjson/cJSON.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -9,16 +10,20 @@
 /* States in which a child may be in trouble; ends with NULL. */
 extern const char *const status_troubled_states[];
 
-/* What the servers answered: GET /v1/cluster, and items of lists. */
+/* GET /v1/cluster?stale of one server: only that server knows its disk and its certificate. */
+struct status_server {
+    uint64_t id;
+    const Brood__Cluster *answer; /* NULL: see `error` */
+    const char *error;
+};
+
+/* What the servers answered; all borrowed. */
 struct status_known {
-    const cJSON *cluster, *supervisors, *nodes;
-    /* Those in one of the states above; one that is starting with its `events`, if they are known.
-     */
-    const cJSON *children;
-    /* GET /v1/cluster?stale of each other server, which alone knows its disk and its certificate;
-     * or
-     * {"answered_by":ID,"error":"…"}. */
-    const cJSON *servers;
+    const Brood__Cluster *cluster;
+    const cJSON *supervisors, *nodes; /* the items of their lists */
+    const cJSON *children; /* those in the states above; a starting one with its `events` */
+    const struct status_server *servers;
+    size_t server_count;
     int64_t now_ms;
 };
 /* {"ok":…,"summary":"3 servers, …","problems":[{"subject","detail","advice"}],"notes":["…"]}. Notes

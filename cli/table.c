@@ -23,6 +23,7 @@ static void cell_clear(void *cell)
 
 struct table *table_new(const char *const *headings)
 {
+    g_assert(headings[0] != NULL);
     struct table *table = g_new0(struct table, 1);
     table->headings = headings;
     while (headings[table->columns] != NULL)

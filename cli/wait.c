@@ -1,16 +1,11 @@
 #include "cli/wait.h"
+#include "base/clock.h"
 #include "cli/human.h"
 #include "cli/show.h"
 #include <glib.h>
 #include <string.h>
 
 #define QUERY_MS 10000
-
-static bool state_is(const cJSON *child, const char *state)
-{
-    const char *actual = json_text(child, "state");
-    return actual != NULL && strcmp(actual, state) == 0;
-}
 
 static bool is_to_run(enum wait_goal goal)
 {
@@ -22,21 +17,20 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
     if (goal == WAIT_REMOVED) return child == NULL ? WAIT_REACHED : WAIT_ON;
     if (child == NULL) return WAIT_NEVER;
     bool stays_down = wait_stays_down(child);
-    bool ended = state_is(child, "completed") || state_is(child, "failed");
+    bool ended = json_is(child, "state", "completed") || json_is(child, "state", "failed");
     if (goal == WAIT_STOPPED) {
-        if (state_is(child, "stopped") || (stays_down && ended)) return WAIT_REACHED;
+        if (json_is(child, "state", "stopped") || (stays_down && ended)) return WAIT_REACHED;
         return stays_down ? WAIT_ON : WAIT_NEVER;
     }
-    if (state_is(child, "running") && !stays_down) {
+    if (json_is(child, "state", "running") && !stays_down) {
         /* One that is asked for its state is about to move: that is not yet where it will be. */
-        const char *handoff = json_text(child, "handoff");
-        return handoff != NULL && strcmp(handoff, "asked") == 0 ? WAIT_ON : WAIT_REACHED;
+        return json_is(child, "handoff", "asked") ? WAIT_ON : WAIT_REACHED;
     }
-    if (state_is(child, "completed")) return WAIT_REACHED;
+    if (json_is(child, "state", "completed")) return WAIT_REACHED;
     /* In back-off without a node it has spent its restart_limit, or can start nowhere. */
-    bool gives_up = goal != WAIT_MOVED && state_is(child, "backoff") &&
+    bool gives_up = goal != WAIT_MOVED && json_is(child, "state", "backoff") &&
                     json_text(child, "node") == NULL && json_text(child, "failure") != NULL;
-    return state_is(child, "failed") || gives_up || stays_down ? WAIT_NEVER : WAIT_ON;
+    return json_is(child, "state", "failed") || gives_up || stays_down ? WAIT_NEVER : WAIT_ON;
 }
 
 struct wait wait_for(enum wait_goal goal, int64_t timeout_ms)
@@ -66,22 +60,23 @@ char *wait_describe(const char *name, const cJSON *json)
 
 bool wait_stays_down(const cJSON *child)
 {
-    return g_strcmp0(json_text(child, "desired"), "stopped") == 0;
+    return json_is(child, "desired", "stopped");
 }
 
 /* Why it will not get there; with the way out when somebody has stopped it. */
 static char *never_state(const char *name, const cJSON *child, enum wait_goal goal)
 {
-    if (!is_to_run(goal) || !wait_stays_down(child) || state_is(child, "failed"))
+    if (!is_to_run(goal) || !wait_stays_down(child) || json_is(child, "state", "failed"))
         return wait_describe(name, child);
-    const char *how = state_is(child, "stopped") ? "is stopped, and stays so" : "is to be stopped";
+    const char *how =
+        json_is(child, "state", "stopped") ? "is stopped, and stays so" : "is to be stopped";
     return g_strdup_printf("%s %s: brood start %s", name, how, name);
 }
 
 bool wait_is_unplaced(const cJSON *child)
 {
     const char *reason = json_text(child, "reason");
-    return state_is(child, "pending") && reason != NULL && *reason != '\0';
+    return json_is(child, "state", "pending") && reason != NULL && *reason != '\0';
 }
 
 bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t limit_ms,
@@ -100,12 +95,12 @@ bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t 
 
 enum wait_own wait_own_time(const cJSON *child, uint64_t *readied)
 {
-    uint64_t fence = (uint64_t)json_number(child, "fence");
-    if (state_is(child, "starting") && json_number(child, "pid") > 0) {
-        if (*readied == 0) *readied = fence;
-        return *readied == fence ? WAIT_OWN_START : WAIT_OWN_NONE;
+    uint64_t fencing_token = (uint64_t)json_number(child, "fence");
+    if (json_is(child, "state", "starting") && json_number(child, "pid") > 0) {
+        if (*readied == 0) *readied = fencing_token;
+        return *readied == fencing_token ? WAIT_OWN_START : WAIT_OWN_NONE;
     }
-    bool stops = state_is(child, "stopping") && !json_true(child, "unkillable");
+    bool stops = json_is(child, "state", "stopping") && !json_true(child, "unkillable");
     return stops && *readied == 0 ? WAIT_OWN_STOP : WAIT_OWN_NONE;
 }
 
@@ -118,9 +113,9 @@ static bool give_up(const char *name, struct reply *reply)
 
 bool wait_has_readiness(const cJSON *child)
 {
-    const cJSON *spec = cJSON_GetObjectItemCaseSensitive(child, "spec");
-    const cJSON *ready = cJSON_GetObjectItemCaseSensitive(spec, "ready");
-    return g_strcmp0(json_text(ready, "type"), "exec") != 0 || json_number(ready, "stable_ms") > 0;
+    const cJSON *spec = json_member(child, "spec");
+    const cJSON *ready = json_member(spec, "ready");
+    return !json_is(ready, "type", "exec") || json_number(ready, "stable_ms") > 0;
 }
 
 /* For how long it has run by the clock of its node. */
@@ -129,19 +124,19 @@ static int64_t age_ms(const cJSON *child)
     const char *started = json_text(child, "started_at");
     int64_t started_ms = 0;
     if (started == NULL || !human_parse_time(started, &started_ms)) return 0;
-    return MAX(wall_clock_ms() - started_ms, 0);
+    return MAX((int64_t)clock_wall_ms() - started_ms, 0);
 }
 
 /* How much longer one that runs is to be looked at: it may be one that ends at once. What ran at
  * the first look has been at it for a while, as when several are waited for in turn. */
 static int64_t unsettled_ms(const cJSON *child, struct wait *wait, bool first)
 {
-    if (!is_to_run(wait->goal) || !state_is(child, "running") || wait_has_readiness(child))
+    if (!is_to_run(wait->goal) || !json_is(child, "state", "running") || wait_has_readiness(child))
         return 0;
-    uint64_t fence = (uint64_t)json_number(child, "fence");
+    uint64_t fencing_token = (uint64_t)json_number(child, "fence");
     int64_t now_ms = monotonic_ms();
-    if (wait->seen.fence != fence)
-        wait->seen = (struct wait_seen){fence, now_ms - (first ? age_ms(child) : 0)};
+    if (wait->seen.fencing_token != fencing_token)
+        wait->seen = (struct wait_seen){fencing_token, now_ms - (first ? age_ms(child) : 0)};
     return MAX(wait->seen.since_ms + wait->stable_ms - now_ms, 0);
 }
 
@@ -157,15 +152,14 @@ static bool never(const char *name, const cJSON *child, const struct wait *wait,
                   struct reply *reply)
 {
     if (child == NULL) return false; /* the server's own sentence */
-    bool failed = state_is(child, "failed") || state_is(child, "backoff");
+    bool failed = json_is(child, "state", "failed") || json_is(child, "state", "backoff");
     return conclude(reply, failed ? EXIT_FAILED : EXIT_CONFLICT,
                     never_state(name, child, wait->goal));
 }
 
 bool wait_child(struct api *api, const char *name, struct wait *wait, struct reply *reply)
 {
-    g_autofree char *part = encoded(name);
-    g_autofree char *path = g_strconcat("/v1/children/", part, NULL);
+    g_autofree char *path = api_path("/v1/children/", name, "");
     uint64_t index = 0;
     bool first = true;
     int64_t deadline_ms = wait->deadline_ms, more_ms = 0;
@@ -206,13 +200,12 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct rep
 bool wait_node(struct api *api, const char *name, const char *state, int64_t timeout_ms,
                struct reply *reply)
 {
-    g_autofree char *part = encoded(name);
-    g_autofree char *path = g_strconcat("/v1/nodes/", part, NULL);
+    g_autofree char *path = api_path("/v1/nodes/", name, "");
     int64_t deadline_ms = monotonic_ms() + timeout_ms;
     for (uint64_t index = 0;; index = reply->index) {
         if (!wait_for_change(api, path, index, deadline_ms, reply)) return false;
         if (reply->status == 404) return false;
-        if (state_is(reply->json, state)) return true;
+        if (json_is(reply->json, "state", state)) return true;
         if (monotonic_ms() >= deadline_ms) {
             g_autofree char *present = wait_describe(name, reply->json);
             return conclude(reply, EXIT_TIMED_OUT, g_strdup_printf("waited in vain: %s", present));

@@ -51,7 +51,7 @@ bool wait_has_readiness(const cJSON *child);
 
 /* The process that was seen running, and since when (monotonic_ms). */
 struct wait_seen {
-    uint64_t fence;
+    uint64_t fencing_token;
     int64_t since_ms;
 };
 

@@ -1,4 +1,4 @@
-/* yaml.h — YAML to JSON. Pure.
+/* yaml.h — YAML ↔ JSON. Pure.
  * Plain scalars are read as YAML 1.2's core schema does: null, true, false, numbers; "yes", "on"
  * and 012 stay what they look like. Quoted ones are strings. Anchors and aliases are followed
  * within limits; merge keys and tags other than the core ones are refused. */
@@ -12,5 +12,8 @@
 /* The documents of a stream, as a JSON array (empty documents are left out). NULL with an error
  * that names the line. */
 cJSON *yaml_parse(const char *text, size_t size, GError **error);
+
+/* One document, beginning with "---", that yaml_parse reads back unchanged. Newly allocated. */
+char *yaml_write(const cJSON *value);
 
 #endif

@@ -15,17 +15,6 @@ static const GOptionEntry options[] = {
 
 static const char *const methods[] = {"GET", "PUT", "POST", "PATCH", "DELETE", "HEAD", NULL};
 
-static GString *read_standard_input(void)
-{
-    GString *input = g_string_new(NULL);
-    char part[65536];
-    for (size_t got = fread(part, 1, sizeof part, stdin);
-         got > 0 && input->len <= LIMIT_MANIFEST_BYTES; got = fread(part, 1, sizeof part, stdin)) {
-        g_string_append_len(input, part, (gssize)got);
-    }
-    return input;
-}
-
 /* What has been printed: JSON that does not end its last line gets a line end. */
 struct printed {
     bool is_json;
@@ -45,7 +34,7 @@ static void print_bytes(const char *bytes, size_t size, void *data)
 /* A GET is printed as it comes, since it may have no end. */
 static int ask_and_print(struct api *api, const struct question *question)
 {
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     struct printed printed = {0};
     if (strcmp(question->method, "GET") == 0)
         api_stream(api, question, print_bytes, &printed, &reply);
@@ -54,9 +43,7 @@ static int ask_and_print(struct api *api, const struct question *question)
         print_bytes(reply.body, reply.size, &printed);
     if (printed.is_json && printed.last != '\n') putchar('\n');
     fflush(stdout);
-    int exit_code = reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
-    reply_clear(&reply);
-    return exit_code;
+    return reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
 }
 
 int api_command(int argc, char **argv)
@@ -76,24 +63,20 @@ int api_command(int argc, char **argv)
     g_autofree char *full_path = path[0] == '/' ? g_strdup(path) : g_strconcat("/", path, NULL);
     g_autoptr(GString) input = NULL;
     if (body != NULL && strcmp(body, "-") == 0) {
-        input = read_standard_input();
+        input = read_standard_input(LIMIT_MANIFEST_BYTES);
         body = input->str;
     }
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     struct question question = {
         .method = method,
         .path = full_path,
         .body = body,
-        .body_size = input != NULL  ? input->len
-                     : body == NULL ? 0
-                                    : strlen(body),
+        .body_size = input != NULL ? input->len : 0,
         .headers = (const char *const *)option_headers,
         /* The server may hold back its answer as long as the path asks for: ?wait_ms=,
            ?timeout_ms=. */
         .wait_ms = LIMIT_WAIT_MS,
     };
-    exit_code = ask_and_print(api, &question);
-    api_close(api);
-    return exit_code;
+    return ask_and_print(api, &question);
 }

@@ -29,18 +29,12 @@ static const GOptionEntry options[] = {
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
-static bool step_is(const cJSON *step, const char *action)
-{
-    const char *actual = json_text(step, "action");
-    return actual != NULL && strcmp(actual, action) == 0;
-}
-
 static unsigned action_colour(const cJSON *step)
 {
-    return step_is(step, "create")   ? 32
-           : step_is(step, "update") ? 33
-           : step_is(step, "delete") ? 31
-                                     : 0;
+    return json_is(step, "action", "create")   ? 32
+           : json_is(step, "action", "update") ? 33
+           : json_is(step, "action", "delete") ? 31
+                                               : 0;
 }
 
 /* "web: its placement forbids 'n1': …", for those that move, or would have to. */
@@ -69,7 +63,7 @@ static void print_left_over(const cJSON *left_over)
 
 static void print_plan(const cJSON *answer)
 {
-    const cJSON *plan = cJSON_GetObjectItemCaseSensitive(answer, "plan");
+    const cJSON *plan = json_member(answer, "plan");
     const char *supervisor_action = json_text(answer, "supervisor_action");
     static const char *const headings[] = {"NAME", "ACTION", "RESTARTS", "CHANGES", NULL};
     struct table *table = table_new(headings);
@@ -77,33 +71,31 @@ static void print_plan(const cJSON *answer)
     const cJSON *step = NULL;
     cJSON_ArrayForEach(step, plan)
     {
-        created += step_is(step, "create");
-        updated += step_is(step, "update");
-        deleted += step_is(step, "delete");
-        unchanged += step_is(step, "none");
-        g_autofree char *changes = words_text(cJSON_GetObjectItemCaseSensitive(step, "changes"));
+        created += json_is(step, "action", "create");
+        updated += json_is(step, "action", "update");
+        deleted += json_is(step, "action", "delete");
+        unchanged += json_is(step, "action", "none");
+        g_autofree char *changes = words_text(json_member(step, "changes"));
         table_add(table, json_text(step, "name"));
         table_add_coloured(table, json_text(step, "action"), action_colour(step));
         table_add(table, json_true(step, "restarts") ? "yes" : "no");
         table_add(table, changes);
     }
-    g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
+    show_table(table);
     bool settled = supervisor_action == NULL || strcmp(supervisor_action, "none") == 0;
     g_autofree char *settings =
         settled ? NULL : g_strdup_printf("; the supervisor itself: %s", supervisor_action);
-    printf("%s%u created, %u updated, %u deleted, %u unchanged%s%s\n", text, created, updated,
-           deleted, unchanged, settled ? "" : settings,
+    printf("%u created, %u updated, %u deleted, %u unchanged%s%s\n", created, updated, deleted,
+           unchanged, settled ? "" : settings,
            option_dry_run ? " (a trial: nothing was changed)" : "");
     print_reasons(plan);
-    print_left_over(cJSON_GetObjectItemCaseSensitive(answer, "left_over"));
+    print_left_over(json_member(answer, "left_over"));
     fflush(stdout);
-    table_free(table);
 }
 
 static void print_answer(const struct reply *reply)
 {
-    const cJSON *plan =
-        reply->json == NULL ? NULL : cJSON_GetObjectItemCaseSensitive(reply->json, "plan");
+    const cJSON *plan = json_member(reply->json, "plan");
     const cJSON *step = NULL;
     switch (global_options.output) {
     case OUTPUT_JSON: printf("%s\n", reply->body); return;
@@ -128,7 +120,7 @@ static bool is_chatty(void)
 /* What a wait has found, beside the plan, for `-o json` and for the last sentence. */
 static void note_result(cJSON *step, const cJSON *child)
 {
-    const char *restart = json_text(cJSON_GetObjectItemCaseSensitive(child, "spec"), "restart");
+    const char *restart = json_text(json_member(child, "spec"), "restart");
     const char *state = json_text(child, "state");
     if (state == NULL) return; /* it is gone, or there was no answer */
     bool runs = strcmp(state, "running") == 0;
@@ -145,7 +137,7 @@ static void note_result(cJSON *step, const cJSON *child)
 static int await_step(struct api *api, cJSON *step, struct wait *wait)
 {
     const char *name = json_text(step, "name");
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     int exit_code = EXIT_DONE;
     if (!wait_child(api, name, wait, &reply)) {
         if (reply.exit_code == EXIT_FAILED) reply.exit_code = EXIT_ROLLOUT_FAILED;
@@ -155,7 +147,6 @@ static int await_step(struct api *api, cJSON *step, struct wait *wait)
         else if (is_chatty()) printf("%s\n", reply.error);
     }
     note_result(step, reply.json);
-    reply_clear(&reply);
     return exit_code;
 }
 
@@ -172,9 +163,9 @@ static GArray *steps_of(GPtrArray *plans, GArray *indexes, int64_t timeout_ms)
     for (guint i = 0; i < plans->len; i++) {
         const cJSON *answer = g_ptr_array_index(plans, i);
         cJSON *step = NULL;
-        cJSON_ArrayForEach(step, cJSON_GetObjectItemCaseSensitive(answer, "plan"))
+        cJSON_ArrayForEach(step, json_member(answer, "plan"))
         {
-            bool goes = step_is(step, "delete");
+            bool goes = json_is(step, "action", "delete");
             struct awaited awaited = {
                 step, wait_for(goes ? WAIT_REMOVED : WAIT_RUNNING, timeout_ms), EXIT_DONE};
             awaited.wait.place_deadline_ms = INT64_MAX;
@@ -193,8 +184,8 @@ static void print_end(const GArray *steps)
     unsigned bare = 0, jobs = 0;
     for (guint i = 0; i < steps->len; i++) {
         const cJSON *step = g_array_index(steps, struct awaited, i).step;
-        const cJSON *result = cJSON_GetObjectItemCaseSensitive(step, "result");
-        bool runs = g_strcmp0(json_text(result, "state"), "running") == 0;
+        const cJSON *result = json_member(step, "result");
+        bool runs = json_is(result, "state", "running");
         jobs += json_true(result, "goes_on");
         bare += runs && !json_true(result, "has_readiness");
     }
@@ -243,7 +234,6 @@ static bool post_manifest(struct api *api, const cJSON *manifest, bool trial, st
     struct question question = {.method = "POST",
                                 .path = trial ? "/v1/apply?dry_run" : "/v1/apply",
                                 .body = body,
-                                .body_size = strlen(body),
                                 .awaits_room = !option_dry_run};
     return api_ask(api, &question, reply);
 }
@@ -267,12 +257,8 @@ static int try_manifests(struct api *api, const struct given *given)
     const cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, given->manifests)
     {
-        struct reply reply = {0};
-        int exit_code = EXIT_DONE;
-        if (!post_manifest(api, manifest, true, &reply))
-            exit_code = refuse(given, manifest, &reply);
-        reply_clear(&reply);
-        if (exit_code != EXIT_DONE) return exit_code;
+        reply_autoclear struct reply reply = {0};
+        if (!post_manifest(api, manifest, true, &reply)) return refuse(given, manifest, &reply);
     }
     return EXIT_DONE;
 }
@@ -284,10 +270,9 @@ static int post_manifests(struct api *api, const struct given *given, GPtrArray 
     const cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, given->manifests)
     {
-        struct reply reply = {0};
+        reply_autoclear struct reply reply = {0};
         if (!post_manifest(api, manifest, option_dry_run, &reply)) {
             int exit_code = refuse(given, manifest, &reply);
-            reply_clear(&reply);
             if (plans->len > 0 && !option_dry_run) {
                 command_fail(exit_code, "before that, %u of %d manifests were applied", plans->len,
                              cJSON_GetArraySize(given->manifests));
@@ -297,7 +282,6 @@ static int post_manifests(struct api *api, const struct given *given, GPtrArray 
         if (!is_waiting() || global_options.output != OUTPUT_JSON) print_answer(&reply);
         g_ptr_array_add(plans, g_steal_pointer(&reply.json));
         g_array_append_val(indexes, reply.index);
-        reply_clear(&reply);
     }
     return EXIT_DONE;
 }
@@ -375,9 +359,7 @@ int apply_command(int argc, char **argv)
     g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);
     struct given given = {manifests, files};
     if (!read_manifests(&given)) return EXIT_USAGE;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    exit_code = apply_manifests(api, &given, timeout_ms);
-    api_close(api);
-    return exit_code;
+    return apply_manifests(api, &given, timeout_ms);
 }

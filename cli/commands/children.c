@@ -13,40 +13,30 @@ static gboolean option_no_wait;
 static gboolean option_wait;
 static char *option_node;
 
-#define WAIT_OPTIONS                                                                               \
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until it is so (the default)", NULL},  \
-        {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return at once", NULL},             \
-        {"timeout",                                                                                \
-         't',                                                                                      \
-         0,                                                                                        \
-         G_OPTION_ARG_FILENAME,                                                                    \
-         &option_timeout,                                                                          \
-         "Wait so long (30s, beside its own time to stop and to become ready)",                    \
-         "DURATION"}
-
-static const GOptionEntry wait_options[] = {WAIT_OPTIONS, {NULL, 0, 0, 0, NULL, NULL, NULL}};
-static const GOptionEntry move_options[] = {
+#define MOVE_OPTIONS 2 /* the first entries are for `move` alone */
+static const GOptionEntry options[] = {
     {"to", 0, 0, G_OPTION_ARG_FILENAME, &option_node, "To this node (any other one)", "NODE"},
     {"node", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_FILENAME, &option_node, NULL, NULL},
-    WAIT_OPTIONS,
+    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until it is so (the default)", NULL},
+    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return at once", NULL},
+    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
+     "Wait so long (30s, beside its own time to stop and to become ready)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL}};
 
 /* One of the requests that are alike but for these words. */
-struct request {
+struct action {
     const char *method;
-    const char *action; /* the path's last part, or NULL */
+    const char *suffix; /* of the path, after the name */
     const char *summary;
     const char *asked; /* what is said without waiting */
     enum wait_goal goal;
-    const GOptionEntry *options;
 };
 
-static void print_outcome(const struct reply *reply, const char *name,
-                          const struct request *request)
+static void print_outcome(const struct reply *reply, const char *name, const struct action *action)
 {
     switch (global_options.output) {
     case OUTPUT_JSON:
-        if (request->goal == WAIT_REMOVED) { /* what came last tells that there is no such child */
+        if (action->goal == WAIT_REMOVED) { /* what came last tells that there is no such child */
             printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
             return;
         }
@@ -56,96 +46,84 @@ static void print_outcome(const struct reply *reply, const char *name,
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: break;
     }
-    if (option_no_wait) printf("%s: %s\n", name, request->asked);
-    else if (request->goal == WAIT_REMOVED) printf("%s: removed\n", name);
+    if (option_no_wait) printf("%s: %s\n", name, action->asked);
+    else if (action->goal == WAIT_REMOVED) printf("%s: removed\n", name);
     else show_state_line(name, reply->json);
 }
 
-static char *path_of(const char *name, const char *action)
-{
-    g_autofree char *part = encoded(name);
-    return g_strconcat("/v1/children/", part, action == NULL ? "" : "/", action, NULL);
-}
-
 /* `index` is that of the answer. */
-static int ask_child(struct api *api, const char *name, const struct request *request,
+static int ask_child(struct api *api, const char *name, const struct action *action,
                      const char *body, uint64_t *index)
 {
-    g_autofree char *path = path_of(name, request->action);
-    struct reply reply = {0};
-    struct question question = {.method = request->method,
-                                .path = path,
-                                .body = body,
-                                .body_size = body == NULL ? 0 : strlen(body)};
+    g_autofree char *path = api_path("/v1/children/", name, action->suffix);
+    reply_autoclear struct reply reply = {0};
+    struct question question = {.method = action->method, .path = path, .body = body};
     int exit_code = EXIT_DONE;
     if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
-    else if (option_no_wait) print_outcome(&reply, name, request);
+    else if (option_no_wait) print_outcome(&reply, name, action);
     *index = reply.index;
-    reply_clear(&reply);
     return exit_code;
 }
 
 /* What is done is done, but a script should not take a killed database for a saved one. */
 static int judge_stop(struct api *api, const char *name, uint64_t since)
 {
-    g_autofree char *events = path_of(name, "events");
+    g_autofree char *events = api_path("/v1/children/", name, "/events");
     g_autofree char *path = g_strdup_printf("%s?after=%" G_GUINT64_FORMAT, events, since);
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     int exit_code = EXIT_DONE;
     const cJSON *event = NULL;
     api_get(api, path, &reply); /* not found: there is no event */
-    const cJSON *events_told = cJSON_GetObjectItemCaseSensitive(reply.json, "items");
+    const cJSON *events_told = json_member(reply.json, "items");
     cJSON_ArrayForEach(event, events_told)
     {
-        if (g_strcmp0(json_text(event, "type"), "killed") != 0) continue;
+        if (!json_is(event, "type", "killed")) continue;
         exit_code = command_fail(EXIT_KILLED, "%s: %s", name, json_text(event, "reason"));
     }
-    reply_clear(&reply);
     return exit_code;
 }
 
-static int await_child(struct api *api, const char *name, const struct request *request,
+static int await_child(struct api *api, const char *name, const struct action *action,
                        struct wait *wait)
 {
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     int exit_code = EXIT_DONE;
-    if (wait_child(api, name, wait, &reply)) print_outcome(&reply, name, request);
+    if (wait_child(api, name, wait, &reply)) print_outcome(&reply, name, action);
     else exit_code = reply_fail(&reply);
-    reply_clear(&reply);
     return exit_code;
 }
 
 /* Asks for all of them first, so that they stop and start side by side. */
 static int ask_and_await(struct api *api, const struct command_line *line,
-                         const struct request *request, const char *body, int64_t timeout_ms)
+                         const struct action *action, const char *body, int64_t timeout_ms)
 {
     int worst = EXIT_DONE;
     g_autofree int *asked = g_new0(int, line->count);
     g_autofree uint64_t *since = g_new0(uint64_t, line->count);
     for (int i = 0; i < line->count; i++) {
-        asked[i] = ask_child(api, line->arguments[i], request, body, &since[i]);
+        asked[i] = ask_child(api, line->arguments[i], action, body, &since[i]);
         if (worst == EXIT_DONE) worst = asked[i];
     }
-    struct wait wait = wait_for(request->goal, timeout_ms);
+    struct wait wait = wait_for(action->goal, timeout_ms);
     if (option_timeout == NULL) wait.patience_ms = timeout_ms;
     for (int i = 0; i < line->count && !option_no_wait; i++) {
         if (asked[i] != EXIT_DONE) continue;
         wait.readied = 0;
-        int exit_code = await_child(api, line->arguments[i], request, &wait);
+        int exit_code = await_child(api, line->arguments[i], action, &wait);
         if (exit_code == EXIT_DONE) exit_code = judge_stop(api, line->arguments[i], since[i]);
         if (worst == EXIT_DONE) worst = exit_code;
     }
     return worst;
 }
 
-static int request_command(const struct request *request, int argc, char **argv)
+static int action_command(const struct action *action, int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
-    bool takes_node = request->options == move_options;
+    bool takes_node = action->goal == WAIT_MOVED;
     struct command_line line = {.usage =
                                     takes_node ? "NAME [NODE] [OPTION...]" : "NAME... [OPTION...]",
-                                .summary = request->summary,
-                                .options = request->options,
+                                .summary = action->summary,
+                                .options = takes_node ? options : options + MOVE_OPTIONS,
                                 .arguments_min = 1,
                                 .arguments_max = takes_node ? 2 : -1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
@@ -157,7 +135,7 @@ static int request_command(const struct request *request, int argc, char **argv)
     }
     int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     g_autoptr(cJSON) body = NULL;
     g_autofree char *text = NULL;
@@ -166,67 +144,62 @@ static int request_command(const struct request *request, int argc, char **argv)
         cJSON_AddStringToObject(body, "node", option_node);
         text = cJSON_PrintUnformatted(body);
     }
-    exit_code = ask_and_await(api, &line, request, text, timeout_ms);
-    api_close(api);
-    return exit_code;
+    return ask_and_await(api, &line, action, text, timeout_ms);
 }
 
 int start_command(int argc, char **argv)
 {
-    static const struct request request = {"POST",
-                                           "start",
-                                           "Starts children that were stopped, or have ended.",
-                                           "start asked for",
-                                           WAIT_RUNNING,
-                                           wait_options};
-    return request_command(&request, argc, argv);
+    static const struct action action = {.method = "POST",
+                                         .suffix = "/start",
+                                         .summary =
+                                             "Starts children that were stopped, or have ended.",
+                                         .asked = "start asked for",
+                                         .goal = WAIT_RUNNING};
+    return action_command(&action, argc, argv);
 }
 
 int stop_command(int argc, char **argv)
 {
-    static const struct request request = {
-        "POST",
-        "stop",
-        "Stops children; they stay known, and down, until they are started.",
-        "stop asked for",
-        WAIT_STOPPED,
-        wait_options};
-    return request_command(&request, argc, argv);
+    static const struct action action = {
+        .method = "POST",
+        .suffix = "/stop",
+        .summary = "Stops children; they stay known, and down, until they are started.",
+        .asked = "stop asked for",
+        .goal = WAIT_STOPPED};
+    return action_command(&action, argc, argv);
 }
 
 int restart_command(int argc, char **argv)
 {
-    static const struct request request = {
-        "POST",
-        "restart",
-        "Stops children, then starts them under their next epoch.",
-        "restart asked for",
-        WAIT_RUNNING,
-        wait_options};
-    return request_command(&request, argc, argv);
+    static const struct action action = {
+        .method = "POST",
+        .suffix = "/restart",
+        .summary = "Stops children, then starts them under their next epoch.",
+        .asked = "restart asked for",
+        .goal = WAIT_RUNNING};
+    return action_command(&action, argc, argv);
 }
 
 int move_command(int argc, char **argv)
 {
-    static const struct request request = {
-        "POST",
-        "move",
-        "Stops a child, then starts it on another node: brood move web n3",
-        "move asked for",
-        WAIT_MOVED,
-        move_options};
-    return request_command(&request, argc, argv);
+    static const struct action action = {
+        .method = "POST",
+        .suffix = "/move",
+        .summary = "Stops a child, then starts it on another node: brood move web n3",
+        .asked = "move asked for",
+        .goal = WAIT_MOVED};
+    return action_command(&action, argc, argv);
 }
 
 int remove_command(int argc, char **argv)
 {
-    static const struct request request = {"DELETE",
-                                           NULL,
-                                           "Stops children, then removes them with their specs.",
-                                           "removal asked for",
-                                           WAIT_REMOVED,
-                                           wait_options};
-    return request_command(&request, argc, argv);
+    static const struct action action = {.method = "DELETE",
+                                         .suffix = "",
+                                         .summary =
+                                             "Stops children, then removes them with their specs.",
+                                         .asked = "removal asked for",
+                                         .goal = WAIT_REMOVED};
+    return action_command(&action, argc, argv);
 }
 
 int signal_command(int argc, char **argv)
@@ -238,24 +211,21 @@ int signal_command(int argc, char **argv)
         .arguments_min = 2,
         .arguments_max = 2};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     const char *name = line.arguments[0], *given = line.arguments[1];
     g_autofree char *upper = g_ascii_strup(given, -1);
     g_autofree char *signal =
         g_str_has_prefix(upper, "SIG") ? g_strdup(upper) : g_strconcat("SIG", upper, NULL);
-    g_autofree char *path = path_of(name, "signal");
+    g_autofree char *path = api_path("/v1/children/", name, "/signal");
     g_autoptr(cJSON) body = cJSON_CreateObject();
     cJSON_AddStringToObject(body, "signal", signal);
     g_autofree char *text = cJSON_PrintUnformatted(body);
-    struct reply reply = {0};
-    struct question question = {
-        .method = "POST", .path = path, .body = text, .body_size = strlen(text)};
+    reply_autoclear struct reply reply = {0};
+    struct question question = {.method = "POST", .path = path, .body = text};
     if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
     else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
     else printf("%s: %s sent\n", name, signal);
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }
 
@@ -267,11 +237,10 @@ int whereis_command(int argc, char **argv)
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    g_autofree char *part = encoded(line.arguments[0]);
-    g_autofree char *path = g_strconcat("/v1/names/", part, NULL);
-    struct reply reply = {0};
+    g_autofree char *path = api_path("/v1/names/", line.arguments[0], "");
+    reply_autoclear struct reply reply = {0};
     if (!api_get(api, path, &reply)) {
         exit_code = reply_fail(&reply);
     } else if (global_options.output == OUTPUT_JSON) {
@@ -282,7 +251,5 @@ int whereis_command(int argc, char **argv)
     } else {
         show_place(reply.json);
     }
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }

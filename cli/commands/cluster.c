@@ -1,232 +1,17 @@
-/* nodes, supervisors, cluster: the places where children run, and who decides. */
+/* cluster: shows the servers; adds, removes or replaces one; raises the format. */
+#include "cli/api.h"
 #include "cli/command.h"
-#include "cli/human.h"
-#include "cli/members.h"
-#include "cli/pages.h"
 #include "cli/show.h"
 #include "cli/table.h"
+#include "model/json.h"
 #include <stdio.h>
 #include <string.h>
 
 #define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
+#define POLL_MS 200
 
 static char *option_timeout;
 static gboolean option_no_wait;
-
-/* Fetches with `get`, and prints: raw, the names alone, or by `print`. */
-static int print_state(bool (*get)(struct api *api, struct reply *reply),
-                       void (*print)(const struct reply *reply))
-{
-    int exit_code = EXIT_DONE;
-    struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    struct reply reply = {0};
-    const cJSON *item = NULL;
-    if (!get(api, &reply)) exit_code = reply_fail(&reply);
-    else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
-    else if (global_options.output == OUTPUT_NAME && pages_items(&reply) != NULL)
-        cJSON_ArrayForEach(item, pages_items(&reply)) printf("%s\n", json_text(item, "name"));
-    else print(&reply);
-    reply_clear(&reply);
-    api_close(api);
-    return exit_code;
-}
-
-static void print_table(struct table *table)
-{
-    g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
-    fputs(text, stdout);
-    table_free(table);
-}
-
-/* ---------------------------------------------------------------- nodes */
-
-static int compare_nodes(const void *a, const void *b)
-{
-    const cJSON *left = *(const cJSON *const *)a, *right = *(const cJSON *const *)b;
-    unsigned left_rank = state_rank(json_text(left, "state"));
-    unsigned right_rank = state_rank(json_text(right, "state"));
-    if (left_rank != right_rank) return left_rank < right_rank ? -1 : 1;
-    return g_strcmp0(json_text(left, "name"), json_text(right, "name"));
-}
-
-static void add_node(struct table *table, const cJSON *node)
-{
-    const cJSON *lease = cJSON_GetObjectItemCaseSensitive(node, "lease_remaining_ms");
-    g_autofree char *labels = pairs_text(cJSON_GetObjectItemCaseSensitive(node, "labels"));
-    const char *state = json_text(node, "state");
-    table_add(table, json_text(node, "name"));
-    table_add_coloured(table, state, state_colour(state));
-    table_add(table, json_text(node, "address"));
-    table_add_format(table, "%.0f", json_number(node, "children"));
-    if (cJSON_IsNumber(lease)) table_add_format(table, "%.1fs", lease->valuedouble / 1000);
-    else table_add(table, NULL);
-    table_add(table, json_true(node, "eligible") ? "yes" : "no");
-    table_add(table, labels);
-    table_add(table, json_text(node, "containment"));
-    table_add(table, json_text(node, "version"));
-    table_add(table, json_text(node, "reason"));
-}
-
-static void print_nodes(const struct reply *reply)
-{
-    static const char *const headings[] = {"NAME",    "STATE",    "ADDRESS", "CHILDREN",
-                                           "LEASE",   "ELIGIBLE", "LABELS",  "CONTAINMENT",
-                                           "VERSION", "REASON",   NULL};
-    struct table *table = table_new(headings);
-    g_autoptr(GPtrArray) nodes = g_ptr_array_new();
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, pages_items(reply)) g_ptr_array_add(nodes, (void *)item);
-    g_ptr_array_sort(nodes, compare_nodes);
-    for (guint i = 0; i < nodes->len; i++)
-        add_node(table, g_ptr_array_index(nodes, i));
-    print_table(table);
-}
-
-static bool get_nodes(struct api *api, struct reply *reply)
-{
-    return pages_get(api, "/v1/nodes", 0, 0, reply);
-}
-
-int nodes_command(int argc, char **argv)
-{
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "[OPTION...]",
-                                .summary = "Lists the nodes, problems first."};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return print_state(get_nodes, print_nodes);
-}
-
-/* ---------------------------------------------------------------- supervisors */
-
-/* Such as "3 in 10 s, stop_all". */
-static void add_limit(struct table *table, const cJSON *supervisor)
-{
-    const cJSON *max = cJSON_GetObjectItemCaseSensitive(supervisor, "max_restarts");
-    if (!cJSON_IsNumber(max)) {
-        table_add(table, NULL);
-        return;
-    }
-    table_add_format(table, "%.0f in %.0f s, %s", max->valuedouble,
-                     json_number(supervisor, "max_seconds"), json_text(supervisor, "on_limit"));
-}
-
-/* Why it has stopped everything, or what it is about to do. */
-static void add_reason(struct table *table, const cJSON *supervisor)
-{
-    const cJSON *plan = cJSON_GetObjectItemCaseSensitive(supervisor, "plan");
-    const char *reason = json_text(supervisor, "reason");
-    if (reason != NULL && reason[0] != '\0') {
-        table_add(table, reason);
-    } else if (cJSON_IsObject(plan)) {
-        table_add_format(table, "%s %.0f: %s", json_text(plan, "step"),
-                         json_number(plan, "waiting"), json_text(plan, "reason"));
-    } else {
-        table_add(table, NULL);
-    }
-}
-
-static void print_supervisors(const struct reply *reply)
-{
-    static const char *const headings[] = {"NAME",   "STRATEGY", "MAX",    "RESTARTS", "SPECS",
-                                           "ACTIVE", "STOPPED",  "FAILED", "REASON",   NULL};
-    static const char *const counted[] = {"specs", "active", "stopped", "failed"};
-    struct table *table = table_new(headings);
-    const cJSON *supervisor = NULL;
-    cJSON_ArrayForEach(supervisor, pages_items(reply))
-    {
-        const cJSON *counts = cJSON_GetObjectItemCaseSensitive(supervisor, "counts");
-        const cJSON *max = cJSON_GetObjectItemCaseSensitive(supervisor, "max_children");
-        table_add(table, json_text(supervisor, "name"));
-        table_add(table, json_text(supervisor, "strategy"));
-        if (cJSON_IsNumber(max)) table_add_format(table, "%.0f", max->valuedouble);
-        else table_add(table, NULL);
-        add_limit(table, supervisor);
-        for (size_t i = 0; i < G_N_ELEMENTS(counted); i++)
-            table_add_format(table, "%.0f", json_number(counts, counted[i]));
-        add_reason(table, supervisor);
-    }
-    print_table(table);
-}
-
-static bool get_supervisors(struct api *api, struct reply *reply)
-{
-    return pages_get(api, "/v1/supervisors", 0, 0, reply);
-}
-
-int supervisors_command(int argc, char **argv)
-{
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "[OPTION...]",
-                                .summary = "Lists the supervisors and counts their children."};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return print_state(get_supervisors, print_supervisors);
-}
-
-/* ---------------------------------------------------------------- cluster */
-
-static void print_cluster(const struct reply *reply)
-{
-    static const char *const headings[] = {"ID",   "ROLE",    "REACHABLE", "HTTP",
-                                           "RAFT", "VERSION", "LEADER",    NULL};
-    const cJSON *leader = cJSON_GetObjectItemCaseSensitive(reply->json, "leader"), *item = NULL;
-    const char *cluster_id = json_text(reply->json, "cluster_id");
-    double leader_id = json_number(leader, "id");
-    double era = json_number(reply->json, "era");
-    printf("cluster %s, ", cluster_id == NULL ? "-" : cluster_id);
-    if (era > 1) printf("era %.0f, ", era);
-    printf("term %.0f, index %.0f\n", json_number(reply->json, "term"),
-           json_number(reply->json, "index"));
-    if (json_true(reply->json, "settling")) {
-        printf("recovered from an older copy: nothing is started until the leases of before are "
-               "over\n");
-    }
-    struct table *table = table_new(headings);
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(reply->json, "servers"))
-    {
-        bool known = cJSON_IsBool(cJSON_GetObjectItemCaseSensitive(item, "reachable"));
-        bool reachable = json_true(item, "reachable");
-        table_add_format(table, "%.0f", json_number(item, "id"));
-        table_add(table, json_text(item, "role"));
-        table_add_coloured(table,
-                           !known      ? "?"
-                           : reachable ? "yes"
-                                       : "no",
-                           !known || reachable ? 0 : 31);
-        table_add(table, json_text(item, "http"));
-        table_add(table, json_text(item, "raft"));
-        table_add(table, json_text(item, "version"));
-        table_add(table, json_number(item, "id") == leader_id ? "leader" : "");
-    }
-    print_table(table);
-    if (json_number(reply->json, "known_format") > json_number(reply->json, "format")) {
-        printf("all servers run a newer release: 'brood cluster upgrade' puts what it adds into "
-               "use; there is no way back after that\n");
-    }
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(reply->json, "alarms"))
-    {
-        const char *text = cJSON_IsString(item) ? item->valuestring : json_text(item, "detail");
-        g_autofree char *alarm = text_for_terminal(text == NULL ? "?" : text);
-        printf("alarm: %s\n", alarm);
-    }
-}
-
-/* Without a leader, who looks wants to know what there is all the same: what one server knows is
- * shown, and the command fails none the less. */
-static bool get_cluster(struct api *api, struct reply *reply)
-{
-    struct reply known = {0};
-
-    if (api_get(api, "/v1/cluster", reply)) return true;
-    if (reply->status == 503 && api_get(api, "/v1/cluster?stale", &known)) {
-        if (global_options.output == OUTPUT_JSON) printf("%s\n", known.body);
-        else print_cluster(&known);
-        fflush(stdout);
-    }
-    reply_clear(&known);
-    return false;
-}
-
 static char *option_raft, *option_http;
 
 static const GOptionEntry cluster_options[] = {
@@ -238,49 +23,217 @@ static const GOptionEntry cluster_options[] = {
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
-/* What the oldest of the servers' releases adds is put into use. */
-static int upgrade_cluster(void)
+/* ------------------------------------------------------------------ showing */
+
+static void print_servers(const Brood__Cluster *cluster)
 {
-    int exit_code = EXIT_DONE;
-    struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    struct reply reply = {0};
-    bool done = api_get(api, "/v1/cluster", &reply);
-    double format = json_number(reply.json, "known_format");
-    if (done && format > json_number(reply.json, "format")) {
-        g_autofree char *body = g_strdup_printf("{\"format\":%.0f}", format);
-        struct question question = {
-            .method = "PATCH", .path = "/v1/cluster", .body = body, .body_size = strlen(body)};
-        reply_clear(&reply);
-        done = api_ask(api, &question, &reply);
-        if (done) printf("format %.0f is in use\n", format);
-    } else if (done) {
-        printf("format %.0f is in use: the servers' releases know no newer one\n", format);
+    static const char *const headings[] = {"ID",   "ROLE",    "REACHABLE", "HTTP",
+                                           "RAFT", "VERSION", "LEADER",    NULL};
+    struct table *table = table_new(headings);
+    for (size_t i = 0; i < cluster->n_servers; i++) {
+        const Brood__ClusterServer *server = cluster->servers[i];
+        table_add_format(table, "%" G_GUINT64_FORMAT, server->id);
+        table_add(table, server->role);
+        if (!server->has_reachable) table_add(table, "?");
+        else if (server->reachable) table_add(table, "yes");
+        else table_add_coloured(table, "no", state_colour("lost"));
+        table_add(table, server->http);
+        table_add(table, server->raft);
+        table_add(table, server->version);
+        table_add(table,
+                  cluster->leader != NULL && cluster->leader->id == server->id ? "leader" : "");
     }
-    if (!done) exit_code = reply_fail(&reply);
-    reply_clear(&reply);
-    api_close(api);
+    show_table(table);
+}
+
+static void print_cluster(const struct reply *reply)
+{
+    if (global_options.output == OUTPUT_JSON) {
+        printf("%s\n", reply->body);
+        return;
+    }
+    const Brood__Cluster *cluster = reply->cluster;
+    printf("cluster %s, ", cluster->cluster_id);
+    if (cluster->era > 1) printf("era %" G_GUINT64_FORMAT ", ", cluster->era);
+    printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
+           cluster->index);
+    if (cluster->settling)
+        puts(
+            "recovered from an older copy: nothing is started until the leases of before are over");
+    print_servers(cluster);
+    if (cluster->known_format > cluster->format) {
+        puts("all servers run a newer release: 'brood cluster upgrade' puts what it adds into "
+             "use; there is no way back after that");
+    }
+    for (size_t i = 0; i < cluster->n_alarms; i++) {
+        g_autofree char *alarm = text_for_terminal(cluster->alarms[i]->detail);
+        printf("alarm: %s\n", alarm);
+    }
+}
+
+/* Without a leader it shows what one server knows, and still fails. */
+static int show_cluster(struct api *api)
+{
+    reply_autoclear struct reply reply = {0}, stale = {0};
+    if (api_get_cluster(api, false, &reply)) {
+        print_cluster(&reply);
+        return EXIT_DONE;
+    }
+    if (reply.status == 503 && api_get_cluster(api, true, &stale)) print_cluster(&stale);
+    return reply_fail(&reply);
+}
+
+/* ------------------------------------------------------------------ changing */
+
+/* Raises the format to the newest that all servers understand. */
+static int upgrade_cluster(struct api *api)
+{
+    reply_autoclear struct reply reply = {0};
+    if (!api_get_cluster(api, false, &reply)) return reply_fail(&reply);
+    unsigned format = reply.cluster->known_format;
+    if (format <= reply.cluster->format) {
+        printf("format %u is in use: the servers' releases know no newer one\n", format);
+        return EXIT_DONE;
+    }
+    g_autofree char *body = g_strdup_printf("{\"format\":%u}", format);
+    struct question question = {.method = "PATCH", .path = "/v1/cluster", .body = body};
+    if (!api_ask(api, &question, &reply)) return reply_fail(&reply);
+    printf("format %u is in use\n", format);
+    return EXIT_DONE;
+}
+
+static const Brood__ClusterServer *find_server(const Brood__Cluster *cluster, unsigned id)
+{
+    for (size_t i = 0; i < cluster->n_servers; i++)
+        if (cluster->servers[i]->id == id) return cluster->servers[i];
+    return NULL;
+}
+
+static bool is_voter(const Brood__ClusterServer *server)
+{
+    return server != NULL && strcmp(server->role, "voter") == 0;
+}
+
+static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *what)
+{
+    const Brood__ClusterServer *server = find_server(cluster, id);
+    command_fail(EXIT_TIMED_OUT, "waited in vain for server %u to %s: it is %s", id, what,
+                 server == NULL    ? "not there"
+                 : server->awaited ? "announced, but was not started"
+                                   : server->role);
+    for (size_t i = 0; i < cluster->n_alarms; i++)
+        fprintf(stderr, "brood: alarm: %s\n", cluster->alarms[i]->detail);
+    return EXIT_TIMED_OUT;
+}
+
+/* Polls until the server votes, or is gone; also through an election. */
+static int await_server(struct api *api, unsigned id, bool voter, int64_t deadline_ms)
+{
+    if (option_no_wait) return EXIT_DONE;
+    for (;;) {
+        reply_autoclear struct reply reply = {0};
+        bool answered = api_get_cluster(api, false, &reply);
+        const Brood__ClusterServer *server = answered ? find_server(reply.cluster, id) : NULL;
+        if (answered && (voter ? is_voter(server) : server == NULL)) {
+            printf("server %u: %s\n", id, voter ? "voter" : "removed");
+            return EXIT_DONE;
+        }
+        if (monotonic_ms() >= deadline_ms)
+            return answered ? out_of_time(reply.cluster, id, voter ? "become a voter" : "go")
+                            : reply_fail(&reply);
+        g_usleep(POLL_MS * 1000);
+    }
+}
+
+/* Retries while another change of membership is under way. */
+static int ask(struct api *api, const struct question *question, int64_t deadline_ms)
+{
+    reply_autoclear struct reply reply = {0};
+    while (!api_ask(api, question, &reply)) {
+        bool again = !option_no_wait && reply.status == 409 && json_true(reply.json, "retryable");
+        if (!again || monotonic_ms() >= deadline_ms) return reply_fail(&reply);
+        g_usleep(POLL_MS * 1000);
+    }
+    return EXIT_DONE;
+}
+
+static int remove_server(struct api *api, unsigned id, int64_t deadline_ms)
+{
+    g_autofree char *path = g_strdup_printf("/v1/cluster/servers/%u", id);
+    int exit_code = ask(api, &(struct question){.method = "DELETE", .path = path}, deadline_ms);
+    return exit_code != EXIT_DONE ? exit_code : await_server(api, id, false, deadline_ms);
+}
+
+/* Announces the server, unless it has joined by itself, and waits until it votes. */
+static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
+{
+    reply_autoclear struct reply reply = {0};
+    if (!api_get_cluster(api, false, &reply)) return reply_fail(&reply);
+    const Brood__ClusterServer *server = find_server(reply.cluster, id);
+    if (server == NULL && option_raft != NULL) {
+        Brood__ServerRequest asked = BROOD__SERVER_REQUEST__INIT;
+        asked.has_id = true;
+        asked.id = id;
+        asked.raft = option_raft;
+        asked.http = option_http;
+        g_autofree char *body = json_encode_text(&asked.base, NULL);
+        struct question question = {.method = "POST", .path = "/v1/cluster/servers", .body = body};
+        int exit_code = ask(api, &question, deadline_ms);
+        if (exit_code != EXIT_DONE) return exit_code;
+    }
+    if (!is_voter(server))
+        fprintf(stderr, "server %u is expected; start it with: brood server --id %u --join …\n", id,
+                id);
+    return await_server(api, id, true, deadline_ms);
+}
+
+/* A live server is removed last, so that there are never fewer voters than before. One that is
+ * dead, or whose address the new one takes, is removed first. */
+static int replace_server(struct api *api, unsigned old_id, unsigned new_id, int64_t deadline_ms)
+{
+    reply_autoclear struct reply reply = {0};
+    if (!api_get_cluster(api, false, &reply)) return reply_fail(&reply);
+    const Brood__ClusterServer *old = find_server(reply.cluster, old_id);
+    if (old == NULL) return add_server(api, new_id, deadline_ms);
+    bool first = (old->has_reachable && !old->reachable) ||
+                 g_strcmp0(old->raft, option_raft) == 0 || g_strcmp0(old->http, option_http) == 0;
+    int exit_code = first ? remove_server(api, old_id, deadline_ms) : EXIT_DONE;
+    if (exit_code == EXIT_DONE) exit_code = add_server(api, new_id, deadline_ms);
+    if (exit_code == EXIT_DONE && !first) exit_code = remove_server(api, old_id, deadline_ms);
     return exit_code;
 }
 
-static int change_cluster(char **arguments)
+static int change_servers(struct api *api, const struct command_line *line)
 {
-    static const char *const verbs[] = {"add", "remove", "replace", NULL};
-    struct members_request request = {.verb = arguments[0],
-                                      .ids = arguments + 1,
-                                      .raft = option_raft,
-                                      .http = option_http,
-                                      .wait = !option_no_wait,
-                                      .timeout_ms = TIMEOUT_DEFAULT_MS};
-    if (strcmp(request.verb, "upgrade") == 0 && arguments[1] == NULL) return upgrade_cluster();
-    if (!g_strv_contains(verbs, request.verb)) {
+    const char *verb = line->arguments[0];
+    bool adds = strcmp(verb, "add") == 0, replaces = strcmp(verb, "replace") == 0;
+    if (!adds && !replaces && strcmp(verb, "remove") != 0)
         return command_fail(EXIT_USAGE, "cluster '%s': add, remove, replace or upgrade is expected",
-                            request.verb);
-    }
-    if (option_no_wait && strcmp(request.verb, "replace") == 0)
+                            verb);
+    if (replaces && option_no_wait)
         return command_fail(EXIT_USAGE, "cluster replace waits between its steps");
-    if (!option_duration("timeout", option_timeout, &request.timeout_ms)) return EXIT_USAGE;
-    return members_change(&request);
+    int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
+    if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
+    guint64 ids[2] = {0, 0};
+    for (int i = 1; i < line->count; i++) {
+        const char *text = line->arguments[i];
+        if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, &ids[i - 1], NULL))
+            return command_fail(EXIT_USAGE, "'%s' is no server's id: a number is needed", text);
+    }
+    if (line->count != (replaces ? 3 : 2))
+        return command_fail(EXIT_USAGE, "cluster %s needs %s", verb,
+                            replaces ? "two ids: the old and the new one" : "one id");
+    if ((option_raft == NULL) != (option_http == NULL))
+        return command_fail(EXIT_USAGE, "--raft and --http go together");
+    if (adds && option_raft == NULL)
+        return command_fail(EXIT_USAGE, "cluster add needs --raft and --http");
+    if (ids[0] == ids[1])
+        return command_fail(EXIT_USAGE, "a server is replaced by one with a new id");
+
+    int64_t deadline_ms = monotonic_ms() + timeout_ms;
+    if (replaces) return replace_server(api, (unsigned)ids[0], (unsigned)ids[1], deadline_ms);
+    if (adds) return add_server(api, (unsigned)ids[0], deadline_ms);
+    return remove_server(api, (unsigned)ids[0], deadline_ms);
 }
 
 int cluster_command(int argc, char **argv)
@@ -295,6 +248,9 @@ int cluster_command(int argc, char **argv)
         .options = cluster_options,
         .arguments_max = 3};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (line.count > 0) return change_cluster(line.arguments);
-    return print_state(get_cluster, print_cluster);
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    if (line.count == 0) return show_cluster(api);
+    if (line.count == 1 && strcmp(line.arguments[0], "upgrade") == 0) return upgrade_cluster(api);
+    return change_servers(api, &line);
 }

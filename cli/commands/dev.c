@@ -216,16 +216,17 @@ static void on_child_signal(uv_signal_t *signal, int number)
 {
     (void)number;
     struct dev *dev = signal->data;
-    g_autoptr(GArray) ended = g_array_new(FALSE, FALSE, sizeof(int) * 2);
-    int status = 0;
-    for (pid_t pid = waitpid(-1, &status, WNOHANG); pid > 0; pid = waitpid(-1, &status, WNOHANG)) {
-        int pair[2] = {(int)pid, status};
-        g_array_append_val(ended, pair);
-    }
-    for (guint i = 0; i < ended->len; i++) {
-        const int *pair = (const int *)(void *)(ended->data + i * sizeof(int) * 2);
-        struct unit *unit = dev_find_unit(dev, (pid_t)pair[0]);
-        if (unit != NULL) unit_ended(unit, pair[1]); /* others are orphans of orphans */
+    struct end {
+        pid_t pid;
+        int status;
+    } end;
+    g_autoptr(GArray) ends = g_array_new(FALSE, FALSE, sizeof end);
+    while ((end.pid = waitpid(-1, &end.status, WNOHANG)) > 0)
+        g_array_append_val(ends, end);
+    for (guint i = 0; i < ends->len; i++) {
+        end = g_array_index(ends, struct end, i);
+        struct unit *unit = dev_find_unit(dev, end.pid);
+        if (unit != NULL) unit_ended(unit, end.status); /* the others are adopted orphans */
     }
     dev_move_on(dev);
 }

@@ -84,7 +84,7 @@ static int read_events(struct api *api, struct events *events)
     for (;;) {
         g_autofree char *path = events_path(events);
         struct question question = {.method = "GET", .path = path};
-        struct reply reply = {0};
+        reply_autoclear struct reply reply = {0};
         g_string_truncate(events->line, 0);
         api_stream(api, &question, on_events, events, &reply);
         int64_t now_ms = monotonic_ms();
@@ -92,10 +92,7 @@ static int read_events(struct api *api, struct events *events)
         bool ended = reply.exit_code == EXIT_DONE;
         bool resumes = option_follow && (ended || reply.exit_code == EXIT_NO_SERVER) &&
                        now_ms - heard_ms < RESUME_LIMIT_MS;
-        int exit_code = EXIT_DONE;
-        if (!resumes && !ended) exit_code = reply_fail(&reply);
-        reply_clear(&reply);
-        if (!resumes) return exit_code;
+        if (!resumes) return ended ? EXIT_DONE : reply_fail(&reply);
         g_usleep(RESUME_PAUSE_MS * 1000);
     }
 }
@@ -113,11 +110,10 @@ int events_command(int argc, char **argv)
             return command_fail(EXIT_USAGE, "--after: '%s' is no index", option_after);
         events.has_after = true;
     }
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     events.line = g_string_new(NULL);
     exit_code = read_events(api, &events);
     g_string_free(events.line, TRUE);
-    api_close(api);
     return exit_code;
 }

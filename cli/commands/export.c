@@ -1,7 +1,7 @@
 /* export: what there is, as manifests that apply takes. */
 #include "cli/command.h"
 #include "cli/pages.h"
-#include "cli/yaml_write.h"
+#include "cli/yaml.h"
 #include "model/limits.h"
 #include <stdio.h>
 #include <string.h>
@@ -14,7 +14,7 @@ static cJSON *manifest_new(const cJSON *supervisor)
     cJSON *manifest = cJSON_CreateObject();
     cJSON_AddStringToObject(manifest, "supervisor", json_text(supervisor, "name"));
     for (size_t i = 0; i < G_N_ELEMENTS(settings); i++) {
-        const cJSON *value = cJSON_GetObjectItemCaseSensitive(supervisor, settings[i]);
+        const cJSON *value = json_member(supervisor, settings[i]);
         if (value != NULL && !cJSON_IsNull(value))
             cJSON_AddItemToObject(manifest, settings[i], cJSON_Duplicate(value, true));
     }
@@ -30,13 +30,13 @@ static void add_supervisor(cJSON *manifests, const cJSON *supervisor, const cJSO
     cJSON_AddItemToArray(manifests, manifest);
     cJSON_ArrayForEach(child, children)
     {
-        const cJSON *spec = cJSON_GetObjectItemCaseSensitive(child, "spec");
-        cJSON *list = cJSON_GetObjectItemCaseSensitive(manifest, "children");
+        const cJSON *spec = json_member(child, "spec");
+        cJSON *list = json_member(manifest, "children");
         if (g_strcmp0(json_text(spec, "supervisor"), json_text(supervisor, "name")) != 0) continue;
         if (cJSON_GetArraySize(list) == LIMIT_MANIFEST_CHILDREN) {
             manifest = manifest_new(supervisor);
             cJSON_AddItemToArray(manifests, manifest);
-            list = cJSON_GetObjectItemCaseSensitive(manifest, "children");
+            list = json_member(manifest, "children");
         }
         cJSON_AddItemToArray(list, cJSON_Duplicate(spec, true));
     }
@@ -44,38 +44,25 @@ static void add_supervisor(cJSON *manifests, const cJSON *supervisor, const cJSO
 
 static int get_all(struct api *api, cJSON *manifests)
 {
-    struct reply supervisors = {0}, children = {0};
+    reply_autoclear struct reply supervisors = {0}, children = {0};
+    if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) return reply_fail(&supervisors);
+    if (!pages_get(api, "/v1/children", 0, 0, &children)) return reply_fail(&children);
     const cJSON *supervisor = NULL;
-    int exit_code = EXIT_DONE;
-    if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) {
-        exit_code = reply_fail(&supervisors);
-    } else if (!pages_get(api, "/v1/children", 0, 0, &children)) {
-        exit_code = reply_fail(&children);
-    } else {
-        cJSON_ArrayForEach(supervisor, pages_items(&supervisors))
-            add_supervisor(manifests, supervisor, pages_items(&children));
-    }
-    reply_clear(&supervisors);
-    reply_clear(&children);
-    return exit_code;
+    cJSON_ArrayForEach(supervisor, pages_items(&supervisors))
+        add_supervisor(manifests, supervisor, pages_items(&children));
+    return EXIT_DONE;
 }
 
 static int get_named(struct api *api, char **names, cJSON *manifests)
 {
-    int exit_code = EXIT_DONE;
-    for (; *names != NULL && exit_code == EXIT_DONE; names++) {
-        g_autofree char *part = encoded(*names);
-        g_autofree char *path = g_strconcat("/v1/children/", part, NULL);
-        struct reply reply = {0};
-        if (api_get(api, path, &reply)) {
-            cJSON_AddItemToArray(manifests,
-                                 cJSON_DetachItemFromObjectCaseSensitive(reply.json, "spec"));
-        } else {
-            exit_code = reply_fail(&reply);
-        }
-        reply_clear(&reply);
+    for (; *names != NULL; names++) {
+        g_autofree char *path = api_path("/v1/children/", *names, "");
+        reply_autoclear struct reply reply = {0};
+        if (!api_get(api, path, &reply)) return reply_fail(&reply);
+        cJSON_AddItemToArray(manifests,
+                             cJSON_DetachItemFromObjectCaseSensitive(reply.json, "spec"));
     }
-    return exit_code;
+    return EXIT_DONE;
 }
 
 static void print(const cJSON *manifests)
@@ -106,12 +93,11 @@ int export_command(int argc, char **argv)
                    "not in it: brood snapshot save keeps the whole state.",
         .arguments_max = -1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     g_autoptr(cJSON) manifests = cJSON_CreateArray();
     exit_code =
         line.count > 0 ? get_named(api, line.arguments, manifests) : get_all(api, manifests);
     if (exit_code == EXIT_DONE) print(manifests);
-    api_close(api);
     return exit_code;
 }

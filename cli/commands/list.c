@@ -1,4 +1,5 @@
 /* ps: the children, problems first; show: one of them. */
+#include "base/clock.h"
 #include "cli/command.h"
 #include "cli/pages.h"
 #include "cli/show.h"
@@ -45,20 +46,6 @@ static char *list_path(void)
     return g_string_free(path, FALSE);
 }
 
-static const char *name_of(const cJSON *child)
-{
-    return json_text(cJSON_GetObjectItemCaseSensitive(child, "spec"), "name");
-}
-
-static int compare_children(const void *a, const void *b)
-{
-    const cJSON *left = *(const cJSON *const *)a, *right = *(const cJSON *const *)b;
-    unsigned left_rank = state_rank(json_text(left, "state"));
-    unsigned right_rank = state_rank(json_text(right, "state"));
-    if (left_rank != right_rank) return left_rank < right_rank ? -1 : 1;
-    return g_strcmp0(name_of(left), name_of(right));
-}
-
 static void add_positive(struct table *table, const cJSON *json, const char *field)
 {
     double number = json_number(json, field);
@@ -68,10 +55,10 @@ static void add_positive(struct table *table, const cJSON *json, const char *fie
 
 static void add_wide(struct table *table, const cJSON *child)
 {
-    const cJSON *spec = cJSON_GetObjectItemCaseSensitive(child, "spec");
-    g_autofree char *ports = pairs_text(cJSON_GetObjectItemCaseSensitive(child, "ports"));
-    g_autofree char *groups = words_text(cJSON_GetObjectItemCaseSensitive(spec, "groups"));
-    g_autofree char *command = words_text(cJSON_GetObjectItemCaseSensitive(spec, "command"));
+    const cJSON *spec = json_member(child, "spec");
+    g_autofree char *ports = pairs_text(json_member(child, "ports"));
+    g_autofree char *groups = words_text(json_member(spec, "groups"));
+    g_autofree char *command = words_text(json_member(spec, "command"));
     add_positive(table, child, "epoch");
     add_positive(table, child, "incarnation");
     add_positive(table, child, "generation");
@@ -91,11 +78,8 @@ static char *children_table(const cJSON *items, bool wide)
                                                 "GENERATION", "ADDRESS", "PORTS",  "SUPERVISOR",
                                                 "GROUPS",     "COMMAND", "REASON", NULL};
     struct table *table = table_new(wide ? wide_headings : narrow_headings);
-    g_autoptr(GPtrArray) children = g_ptr_array_new();
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, items) g_ptr_array_add(children, (void *)item);
-    g_ptr_array_sort(children, compare_children);
-    int64_t now_ms = wall_clock_ms();
+    g_autoptr(GPtrArray) children = problems_first(items);
+    int64_t now_ms = (int64_t)clock_wall_ms();
     for (guint i = 0; i < children->len; i++) {
         const cJSON *child = g_ptr_array_index(children, i);
         const char *state = json_text(child, "state");
@@ -136,18 +120,12 @@ static int watch_children(struct api *api, const char *path)
 {
     uint64_t index = 0;
     for (;;) {
-        struct reply reply = {0};
-        bool many = false;
-        if (!pages_get(api, path, index, WATCH_QUERY_MS, &reply)) {
-            int exit_code = reply_fail(&reply);
-            reply_clear(&reply);
-            return exit_code;
-        }
+        reply_autoclear struct reply reply = {0};
+        if (!pages_get(api, path, index, WATCH_QUERY_MS, &reply)) return reply_fail(&reply);
         bool news = reply.index != index;
         index = MAX(reply.index, 1);
-        many = cJSON_GetArraySize(pages_items(&reply)) > 1000;
+        bool many = cJSON_GetArraySize(pages_items(&reply)) > 1000;
         if (news) print_children(&reply);
-        reply_clear(&reply);
         if (ferror(stdout)) return EXIT_FAILED;
         if (many) index = 0;
         g_usleep((many ? WATCH_PAGES_MS : WATCH_PAUSE_MS) * 1000);
@@ -161,19 +139,14 @@ int list_command(int argc, char **argv)
                                 .summary = "Lists the children, problems first.",
                                 .options = list_options};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     g_autofree char *path = list_path();
-    if (option_watch) {
-        exit_code = watch_children(api, path);
-    } else {
-        struct reply reply = {0};
-        if (pages_get(api, path, 0, 0, &reply)) print_children(&reply);
-        else exit_code = reply_fail(&reply);
-        reply_clear(&reply);
-    }
-    api_close(api);
-    return exit_code;
+    if (option_watch) return watch_children(api, path);
+    reply_autoclear struct reply reply = {0};
+    if (!pages_get(api, path, 0, 0, &reply)) return reply_fail(&reply);
+    print_children(&reply);
+    return EXIT_DONE;
 }
 
 /* The newest ones, newest last. */
@@ -199,12 +172,11 @@ int show_command(int argc, char **argv)
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    g_autofree char *part = encoded(line.arguments[0]);
-    g_autofree char *path = g_strconcat("/v1/children/", part, NULL);
+    g_autofree char *path = api_path("/v1/children/", line.arguments[0], "");
     g_autofree char *events_path = g_strconcat(path, "/events", NULL);
-    struct reply reply = {0}, events = {0};
+    reply_autoclear struct reply reply = {0}, events = {0};
     if (!api_get(api, path, &reply)) {
         exit_code = reply_fail(&reply);
     } else if (global_options.output == OUTPUT_JSON) {
@@ -215,8 +187,5 @@ int show_command(int argc, char **argv)
         show_child(reply.json);
         if (api_get(api, events_path, &events)) show_events(&events);
     }
-    reply_clear(&events);
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }

@@ -1,7 +1,6 @@
 /* logs: what a child wrote, and writes. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/earlier_logs.h"
 #include "cli/log_follower.h"
 #include <stdio.h>
 
@@ -35,7 +34,7 @@ static int follow(struct api *api, const char *name, const char *path)
         bool resumes = log_follower_has_begun(&follower);
         g_autofree char *query = log_follower_path(&follower, path);
         struct question question = {.method = "GET", .path = query};
-        struct reply reply = {0};
+        reply_autoclear struct reply reply = {0};
         api_stream(api, &question, log_follower_take, &follower, &reply);
         /* A server that was just started may not know the child yet. */
         bool behind = resumes && reply.status == 404 && reply.index < index;
@@ -48,7 +47,6 @@ static int follow(struct api *api, const char *name, const char *path)
         int exit_code = EXIT_DONE;
         if (removed && option_epoch == NULL) fprintf(stderr, "brood: '%s' was removed\n", name);
         else if (!removed && !lost) exit_code = reply_fail(&reply);
-        reply_clear(&reply);
         if (removed || !lost) return exit_code;
         log_follower_begin_again(&follower);
         g_usleep(RESUME_PAUSE_MS * 1000);
@@ -67,11 +65,37 @@ static void on_log(const char *bytes, size_t size, void *data)
 static int read_once(struct api *api, const char *path)
 {
     struct question question = {.method = "GET", .path = path};
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     api_stream(api, &question, on_log, NULL, &reply);
-    int exit_code = reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
-    reply_clear(&reply);
-    return exit_code;
+    return reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
+}
+
+/* The newest event of an epoch that ran on another node than the latest did, or NULL. */
+static const cJSON *find_earlier_run(const cJSON *events)
+{
+    const char *last_node = NULL;
+    for (int i = cJSON_GetArraySize(events) - 1; i >= 0; i--) {
+        const cJSON *event = cJSON_GetArrayItem(events, i);
+        const char *node = json_text(event, "node");
+        if (node == NULL || json_number(event, "incarnation") == 0) continue; /* it did not run */
+        if (last_node == NULL) last_node = node;
+        if (g_strcmp0(node, last_node) != 0) return event;
+    }
+    return NULL;
+}
+
+/* A child that has moved left output on its former node: says on stderr how to read it. */
+static void mention_earlier_run(struct api *api, const char *name)
+{
+    g_autofree char *path = api_path("/v1/children/", name, "/events");
+    reply_autoclear struct reply reply = {0};
+    if (api_get(api, path, &reply)) {
+        const cJSON *event = find_earlier_run(json_member(reply.json, "items"));
+        if (event != NULL) {
+            fprintf(stderr, "brood: before this it ran on %s: brood logs %s --epoch %.0f\n",
+                    json_text(event, "node"), name, json_number(event, "epoch"));
+        }
+    }
 }
 
 static bool add_number(GString *path, const char *option, const char *text)
@@ -102,11 +126,8 @@ int logs_command(int argc, char **argv)
     if (!add_number(path, "tail", option_tail == NULL ? "100" : option_tail)) return EXIT_USAGE;
     if (!add_number(path, "epoch", option_epoch)) return EXIT_USAGE;
     if (option_timestamps) g_string_append(path, "&timestamps");
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    if (!option_follow && option_epoch == NULL) earlier_logs_tell(api, line.arguments[0]);
-    exit_code =
-        option_follow ? follow(api, line.arguments[0], path->str) : read_once(api, path->str);
-    api_close(api);
-    return exit_code;
+    if (!option_follow && option_epoch == NULL) mention_earlier_run(api, line.arguments[0]);
+    return option_follow ? follow(api, line.arguments[0], path->str) : read_once(api, path->str);
 }

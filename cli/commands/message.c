@@ -3,11 +3,11 @@
 #include "cli/command.h"
 #include "cli/show.h"
 #include "cli/table.h"
+#include "model/limits.h"
 #include <stdio.h>
 #include <string.h>
 
 #define TIMEOUT_DEFAULT_MS 5000
-#define MESSAGE_MAX (64u * 1024) /* what a server takes */
 
 static char *option_timeout;
 static gboolean option_group;
@@ -22,14 +22,10 @@ static const GOptionEntry options[] = {
 static char *read_message(const char *given)
 {
     if (strcmp(given, "-") != 0) return g_strdup(given);
-    GString *text = g_string_new(NULL);
-    char buffer[4096];
-    size_t size;
-    while ((size = fread(buffer, 1, sizeof buffer, stdin)) > 0 && text->len <= MESSAGE_MAX)
-        g_string_append_len(text, buffer, (gssize)size);
-    if (text->len <= MESSAGE_MAX) return g_string_free(text, FALSE);
+    GString *text = read_standard_input(LIMIT_MESSAGE_BYTES);
+    if (text->len <= LIMIT_MESSAGE_BYTES) return g_string_free(text, FALSE);
     g_string_free(text, TRUE);
-    command_fail(EXIT_FAILED, "the message is larger than %u bytes", MESSAGE_MAX);
+    command_fail(EXIT_FAILED, "the message is larger than %u bytes", (unsigned)LIMIT_MESSAGE_BYTES);
     return NULL;
 }
 
@@ -38,7 +34,7 @@ static void add_reply(struct table *table, const cJSON *reply)
 {
     const char *status = json_text(reply, "status");
     bool good = g_strcmp0(status, "ok") == 0;
-    const cJSON *body = cJSON_GetObjectItemCaseSensitive(reply, "body");
+    const cJSON *body = json_member(reply, "body");
     g_autofree char *text =
         good ? cJSON_PrintUnformatted(body) : g_strdup(json_text(reply, "detail"));
     table_add(table, json_text(reply, "name"));
@@ -56,16 +52,14 @@ static void print_replies(const cJSON *replies)
     {
         add_reply(table, reply);
     }
-    g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
-    fputs(text, stdout);
-    table_free(table);
+    show_table(table);
 }
 
 static void print_published(const struct reply *reply, const char *group)
 {
     const cJSON *failure = NULL;
     printf("%s: sent to %.0f\n", group, json_number(reply->json, "count"));
-    cJSON_ArrayForEach(failure, cJSON_GetObjectItemCaseSensitive(reply->json, "failed"))
+    cJSON_ArrayForEach(failure, json_member(reply->json, "failed"))
     {
         g_autofree char *detail = text_for_terminal(json_text(failure, "detail"));
         fprintf(stderr, "brood: %s: %s\n", json_text(failure, "name"), detail);
@@ -76,7 +70,7 @@ static void print_reply(const struct reply *reply, const char *name, bool call)
 {
     bool raw = global_options.output == OUTPUT_JSON;
     if (raw || (call && !option_group)) printf("%s\n", reply->body);
-    else if (call) print_replies(cJSON_GetObjectItemCaseSensitive(reply->json, "replies"));
+    else if (call) print_replies(json_member(reply->json, "replies"));
     else if (option_group) print_published(reply, name);
     else printf("%s: sent\n", name);
 }
@@ -101,23 +95,20 @@ static int message_command(bool call, int argc, char **argv)
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
     g_autofree char *message = read_message(line.arguments[1]);
     if (message == NULL) return EXIT_FAILED;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     g_autofree char *name = encoded(line.arguments[0]);
     g_autofree char *path = g_strdup_printf("/v1/%s/%s/%s?timeout_ms=%" G_GINT64_FORMAT,
                                             option_group ? "groups" : "names", name,
                                             call ? "call" : "messages", timeout_ms);
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     struct question question = {.method = "POST",
                                 .path = path,
                                 .body = message,
-                                .body_size = strlen(message),
                                 .once = true,
                                 .wait_ms = (uint64_t)timeout_ms};
     if (api_ask(api, &question, &reply)) print_reply(&reply, line.arguments[0], call);
     else exit_code = reply_fail(&reply);
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }
 

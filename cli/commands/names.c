@@ -63,22 +63,15 @@ static char *make_body(const char *address)
 static int ask(const char *method, const char *name, const char *body, const char *const *headers)
 {
     int exit_code = EXIT_DONE;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    g_autofree char *part = encoded(name);
-    g_autofree char *path = g_strconcat("/v1/names/", part, NULL);
-    struct question question = {.method = method,
-                                .path = path,
-                                .body = body,
-                                .body_size = body == NULL ? 0 : strlen(body),
-                                .headers = headers};
-    struct reply reply = {0};
+    g_autofree char *path = api_path("/v1/names/", name, "");
+    struct question question = {.method = method, .path = path, .body = body, .headers = headers};
+    reply_autoclear struct reply reply = {0};
     if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
     else if (body == NULL || global_options.output == OUTPUT_NAME) printf("%s\n", name);
     else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
     else show_place(reply.json);
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }
 

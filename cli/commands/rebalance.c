@@ -1,6 +1,7 @@
 /* rebalance: moves children until the nodes are even, or says which it would move. */
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/show.h"
 #include "cli/table.h"
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +20,7 @@ static const GOptionEntry options[] = {
 static void print_moves(const cJSON *plan)
 {
     static const char *const headings[] = {"NAME", "FROM", "TO", NULL};
-    const cJSON *moves = cJSON_GetObjectItemCaseSensitive(plan, "moves"), *move = NULL;
+    const cJSON *moves = json_member(plan, "moves"), *move = NULL;
     if (cJSON_GetArraySize(moves) == 0) {
         printf("the nodes are even: nothing is to be moved\n");
         return;
@@ -31,9 +32,7 @@ static void print_moves(const cJSON *plan)
         table_add(table, json_text(move, "from"));
         table_add(table, json_text(move, "to"));
     }
-    g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
-    fputs(text, stdout);
-    table_free(table);
+    show_table(table);
     if (!json_true(plan, "complete")) printf("… and more\n");
 }
 
@@ -45,7 +44,7 @@ static void print_reply(const struct reply *reply)
     } else if (option_policy != NULL) {
         printf("rebalance: %s\n", json_text(reply->json, "rebalance"));
     } else if (global_options.output == OUTPUT_NAME) {
-        cJSON_ArrayForEach(move, cJSON_GetObjectItemCaseSensitive(reply->json, "moves"))
+        cJSON_ArrayForEach(move, json_member(reply->json, "moves"))
             printf("%s\n", json_text(move, "name"));
     } else {
         print_moves(reply->json);
@@ -66,20 +65,16 @@ int rebalance_command(int argc, char **argv)
         strcmp(option_policy, "on_request") != 0) {
         return command_fail(EXIT_USAGE, "--policy takes on_request or on_join");
     }
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     g_autofree char *body =
         option_policy == NULL ? NULL : g_strdup_printf("{\"rebalance\":\"%s\"}", option_policy);
     const char *dry = option_dry_run ? "?dry_run" : "";
     g_autofree char *path = g_strconcat(body == NULL ? "/v1/rebalance" : "/v1/cluster", dry, NULL);
-    struct question question = {.method = body == NULL ? "POST" : "PATCH",
-                                .path = path,
-                                .body = body,
-                                .body_size = body == NULL ? 0 : strlen(body)};
-    struct reply reply = {0};
+    struct question question = {
+        .method = body == NULL ? "POST" : "PATCH", .path = path, .body = body};
+    reply_autoclear struct reply reply = {0};
     if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
     else print_reply(&reply);
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }

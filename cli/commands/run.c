@@ -56,7 +56,6 @@ static bool put_child(struct api *api, const cJSON *spec, struct reply *reply)
     struct question question = {.method = option_new ? "POST" : "PUT",
                                 .path = query,
                                 .body = body,
-                                .body_size = strlen(body),
                                 .awaits_room = !option_dry_run};
     return api_ask(api, &question, reply);
 }
@@ -78,9 +77,8 @@ static bool is_over(const cJSON *child)
 
 static struct former look_up(struct api *api, const char *name)
 {
-    g_autofree char *part = encoded(name);
-    g_autofree char *path = g_strconcat("/v1/children/", part, NULL);
-    struct reply reply = {0};
+    g_autofree char *path = api_path("/v1/children/", name, "");
+    reply_autoclear struct reply reply = {0};
     struct former former = {.there = false};
     if (api_get(api, path, &reply)) {
         former.there = true;
@@ -88,7 +86,6 @@ static struct former look_up(struct api *api, const char *name)
         former.epoch = (uint64_t)json_number(reply.json, "epoch");
         former.end = g_strdup(job_last_end(reply.json));
     }
-    reply_clear(&reply); /* what is wrong, the write will say */
     return former;
 }
 
@@ -97,8 +94,7 @@ static struct former look_up(struct api *api, const char *name)
  * on its way runs a job once. */
 static bool start_again(struct api *api, const char *name, struct reply *reply)
 {
-    g_autofree char *part = encoded(name);
-    g_autofree char *path = g_strconcat("/v1/children/", part, "/start", NULL);
+    g_autofree char *path = api_path("/v1/children/", name, "/start");
     g_autofree char *match = g_strdup_printf("If-Match: \"%" G_GUINT64_FORMAT "\"",
                                              (uint64_t)json_number(reply->json, "modify_index"));
     const char *const headers[] = {match, NULL};
@@ -110,12 +106,11 @@ static bool start_again(struct api *api, const char *name, struct reply *reply)
  * second run: it takes the place of the first. */
 static bool refuse_second_run(const char *name, const struct former *former, struct reply *reply)
 {
-    const cJSON *spec = cJSON_GetObjectItemCaseSensitive(reply->json, "spec");
+    const cJSON *spec = json_member(reply->json, "spec");
     bool same = former->there && !former->over && !is_over(reply->json) && !has_changed(reply) &&
                 !wait_stays_down(reply->json) &&
                 former->epoch == (uint64_t)json_number(reply->json, "epoch");
-    if (!same || former->epoch == 0 || g_strcmp0(json_text(spec, "restart"), "permanent") == 0)
-        return false;
+    if (!same || former->epoch == 0 || json_is(spec, "restart", "permanent")) return false;
     g_free(reply->error);
     reply->error = g_strdup_printf("%s has not ended since it was run before: not run again", name);
     reply->exit_code = EXIT_CONFLICT;
@@ -168,7 +163,7 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end, int64_
 {
     const char *name = json_text(spec, "name");
     bool waits = !option_no_wait && !option_dry_run;
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     int exit_code = EXIT_DONE;
     struct former former = {.there = false};
     bool good = begin(api, spec, &former, &reply);
@@ -185,7 +180,6 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end, int64_
         if (good) print_result(name, &reply, waits);
         else exit_code = reply_fail(&reply);
     }
-    reply_clear(&reply);
     g_free(former.end);
     return exit_code;
 }
@@ -220,9 +214,7 @@ int run_command(int argc, char **argv)
     bool is_job = restart != NULL && strcmp(restart, "permanent") != 0;
     if (option_follow && !is_job)
         return command_fail(EXIT_USAGE, "--follow is for a job: --restart temporary or transient");
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    exit_code = run_child(api, spec, is_job && (option_wait || option_follow), timeout_ms);
-    api_close(api);
-    return exit_code;
+    return run_child(api, spec, is_job && (option_wait || option_follow), timeout_ms);
 }

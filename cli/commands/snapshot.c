@@ -1,4 +1,5 @@
 /* snapshot.c — `brood snapshot save` and `inspect`: the cluster's state in a file. */
+#include "base/message.h"
 #include "base/new_file.h"
 #include "cli/api.h"
 #include "cli/command.h"
@@ -59,16 +60,12 @@ int snapshot_inspect_command(int argc, char **argv)
                                 .arguments_max = 1};
     g_autoptr(GError) error = NULL;
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    GMappedFile *file = g_mapped_file_new(line.arguments[0], FALSE, &error);
+    g_autoptr(GMappedFile) file = g_mapped_file_new(line.arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    Brood__SnapshotDescription *description = describe(file, &error);
-    if (description == NULL) {
+    message_autofree Brood__SnapshotDescription *description = describe(file, &error);
+    if (description == NULL)
         exit_code = command_fail(EXIT_FAILED, "'%s': %s", line.arguments[0], error->message);
-    } else {
-        print_description(description);
-        brood__snapshot_description__free_unpacked(description, NULL);
-    }
-    g_mapped_file_unref(file);
+    else print_description(description);
     return exit_code;
 }
 
@@ -89,14 +86,12 @@ static void on_bytes(const char *bytes, size_t size, void *data)
  */
 static bool check_and_keep(struct saving *saving)
 {
-    GMappedFile *map = new_file_map(saving->file, &saving->error);
+    g_autoptr(GMappedFile) map = new_file_map(saving->file, &saving->error);
     if (map == NULL) return false;
-    Brood__SnapshotDescription *description = describe(map, &saving->error);
-    g_mapped_file_unref(map);
+    message_autofree Brood__SnapshotDescription *description = describe(map, &saving->error);
     if (description == NULL) return false;
     bool kept = new_file_keep(g_steal_pointer(&saving->file), &saving->error);
     if (kept) print_description(description);
-    brood__snapshot_description__free_unpacked(description, NULL);
     return kept;
 }
 
@@ -120,7 +115,7 @@ static int save(struct api *api, const char *path)
 {
     g_autoptr(GError) error = NULL;
     struct saving saving = {.file = new_file_open(path, &error)};
-    struct reply reply = {0};
+    reply_autoclear struct reply reply = {0};
     int exit_code = EXIT_DONE;
     if (saving.file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     remove_at_end_signal(saving.file);
@@ -131,7 +126,6 @@ static int save(struct api *api, const char *path)
         exit_code = command_fail(EXIT_FAILED, "save '%s': %s", path, saving.error->message);
     new_file_drop(saving.file);
     g_clear_error(&saving.error);
-    reply_clear(&reply);
     return exit_code;
 }
 
@@ -148,11 +142,9 @@ int snapshot_save_command(int argc, char **argv)
         .arguments_min = 1,
         .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    exit_code = save(api, line.arguments[0]);
-    api_close(api);
-    return exit_code;
+    return save(api, line.arguments[0]);
 }
 
 int snapshot_command(int argc, char **argv)

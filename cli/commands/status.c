@@ -1,5 +1,6 @@
 /* status: is all well? One screen for people, and an exit code for what watches. */
 #include "cli/status.h"
+#include "base/clock.h"
 #include "cli/command.h"
 #include "cli/pages.h"
 #include "cli/show.h"
@@ -20,97 +21,80 @@ static const GOptionEntry options[] = {
 
 /* ---------------------------------------------------------------- asking */
 
-struct answers {
-    struct reply cluster, supervisors, nodes;
-    cJSON *children, *servers;
-    const struct reply *failed; /* one of them; NULL: all is known */
-};
-
-static void answers_clear(struct answers *answers)
-{
-    reply_clear(&answers->cluster);
-    reply_clear(&answers->supervisors);
-    reply_clear(&answers->nodes);
-    cJSON_Delete(answers->children);
-    cJSON_Delete(answers->servers);
-}
-
 /* Since when a child is being started stands there alone. */
 static void add_events(struct api *api, cJSON *child)
 {
-    const char *name = json_text(cJSON_GetObjectItemCaseSensitive(child, "spec"), "name");
-    g_autofree char *part = encoded(name);
-    g_autofree char *path = g_strconcat("/v1/children/", part, "/events", NULL);
-    struct reply reply = {0};
+    const char *name = name_of(child);
+    g_autofree char *path = api_path("/v1/children/", name, "/events");
+    reply_autoclear struct reply reply = {0};
     if (api_get(api, path, &reply)) {
         cJSON_AddItemToObject(child, "events",
                               cJSON_DetachItemFromObjectCaseSensitive(reply.json, "items"));
     }
-    reply_clear(&reply);
 }
 
-static bool get_children(struct api *api, struct answers *answers)
+static bool get_children(struct api *api, cJSON *children, struct reply *reply)
 {
-    answers->children = cJSON_CreateArray();
     for (const char *const *state = status_troubled_states; *state != NULL; state++) {
         g_autofree char *path =
             g_strdup_printf("/v1/children?limit=%d&state=%s", CHILDREN_MAX, *state);
-        struct reply reply = {0};
-        if (!api_get(api, path, &reply)) {
-            reply_clear(&answers->cluster);
-            answers->cluster = reply;
-            return false;
-        }
-        cJSON *items = cJSON_GetObjectItemCaseSensitive(reply.json, "items");
+        if (!api_get(api, path, reply)) return false;
+        cJSON *items = json_member(reply->json, "items");
         while (cJSON_GetArraySize(items) > 0) {
             cJSON *child = cJSON_DetachItemFromArray(items, 0);
             if (g_strcmp0(*state, "starting") == 0) add_events(api, child);
-            cJSON_AddItemToArray(answers->children, child);
+            cJSON_AddItemToArray(children, child);
         }
-        reply_clear(&reply);
     }
     return true;
 }
 
-/* Those that the leader reaches: of the others it has an alarm. */
-static void ask_servers(struct api *api, struct answers *answers)
+/* Asks the servers that the leader reaches, then judges. For the others the leader has an alarm. */
+static cJSON *judge_with_servers(struct api *api, struct status_known known)
 {
-    const cJSON *servers = cJSON_GetObjectItemCaseSensitive(answers->cluster.json, "servers");
-    const cJSON *server = NULL;
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
-    g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(double));
-    cJSON_ArrayForEach(server, servers)
-    {
-        double id = json_number(server, "id");
-        if (!json_true(server, "reachable") || json_text(server, "http") == NULL) continue;
-        g_ptr_array_add(urls, g_strconcat("http://", json_text(server, "http"), NULL));
-        g_array_append_val(ids, id);
+    g_autofree struct status_server *servers =
+        g_new0(struct status_server, known.cluster->n_servers);
+    for (size_t i = 0; i < known.cluster->n_servers; i++) {
+        const Brood__ClusterServer *server = known.cluster->servers[i];
+        if (!server->reachable) continue;
+        servers[urls->len].id = server->id;
+        g_ptr_array_add(urls, g_strconcat("http://", server->http, NULL));
     }
-    struct reply *replies = g_new0(struct reply, urls->len);
+    g_autofree struct reply *replies = g_new0(struct reply, urls->len);
     api_get_each(api, (const char *const *)urls->pdata, urls->len, "/v1/cluster?stale", replies);
-    answers->servers = cJSON_CreateArray();
-    for (guint i = 0; i < urls->len; i++) {
-        cJSON *answer = replies[i].error == NULL ? g_steal_pointer(&replies[i].json) : NULL;
-        if (answer == NULL) {
-            answer = cJSON_CreateObject();
-            cJSON_AddNumberToObject(answer, "answered_by", g_array_index(ids, double, i));
-            cJSON_AddStringToObject(answer, "error",
-                                    replies[i].error == NULL ? "no JSON" : replies[i].error);
-        }
-        cJSON_AddItemToArray(answers->servers, answer);
+    for (guint i = 0; i < urls->len; i++)
+        if (reply_decode_cluster(&replies[i])) servers[i].answer = replies[i].cluster;
+        else servers[i].error = replies[i].error;
+    known.servers = servers;
+    known.server_count = urls->len;
+    known.now_ms = (int64_t)clock_wall_ms();
+    cJSON *status = status_judge(&known);
+    for (guint i = 0; i < urls->len; i++)
         reply_clear(&replies[i]);
-    }
-    g_free(replies);
+    return status;
 }
 
-static void ask(struct api *api, struct answers *answers)
+static cJSON *get_status(struct api *api, int *exit_code)
 {
-    if (!api_get(api, "/v1/cluster", &answers->cluster)) answers->failed = &answers->cluster;
-    else if (!pages_get(api, "/v1/supervisors", 0, 0, &answers->supervisors))
-        answers->failed = &answers->supervisors;
-    else if (!pages_get(api, "/v1/nodes", 0, 0, &answers->nodes)) answers->failed = &answers->nodes;
-    else if (!get_children(api, answers)) answers->failed = &answers->cluster;
-    else ask_servers(api, answers);
+    reply_autoclear struct reply cluster = {0}, supervisors = {0}, nodes = {0}, page = {0};
+    g_autoptr(cJSON) children = cJSON_CreateArray();
+    const struct reply *failed = NULL;
+    if (!api_get_cluster(api, false, &cluster)) failed = &cluster;
+    else if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) failed = &supervisors;
+    else if (!pages_get(api, "/v1/nodes", 0, 0, &nodes)) failed = &nodes;
+    else if (!get_children(api, children, &page)) failed = &page;
+    if (failed != NULL) {
+        *exit_code = failed->exit_code;
+        return status_unknown(failed->error, failed->status != 0);
+    }
+    struct status_known known = {.cluster = cluster.cluster,
+                                 .supervisors = pages_items(&supervisors),
+                                 .nodes = pages_items(&nodes),
+                                 .children = children};
+    cJSON *status = judge_with_servers(api, known);
+    *exit_code = json_true(status, "ok") ? EXIT_DONE : EXIT_FAILED;
+    return status;
 }
 
 /* ---------------------------------------------------------------- telling */
@@ -140,36 +124,14 @@ static void print_status(const cJSON *status)
     if (json_true(status, "ok")) {
         printf("all is well: %s\n", summary);
     } else {
-        print_problems(cJSON_GetObjectItemCaseSensitive(status, "problems"));
+        print_problems(json_member(status, "problems"));
         if (*summary != '\0') printf("there are %s\n", summary);
     }
-    cJSON_ArrayForEach(note, cJSON_GetObjectItemCaseSensitive(status, "notes"))
+    cJSON_ArrayForEach(note, json_member(status, "notes"))
     {
         g_autofree char *text = text_for_terminal(note->valuestring);
         printf("note: %s\n", text);
     }
-}
-
-static int tell(const struct answers *answers)
-{
-    struct status_known known = {.cluster = answers->cluster.json,
-                                 .supervisors = pages_items(&answers->supervisors),
-                                 .nodes = pages_items(&answers->nodes),
-                                 .children = answers->children,
-                                 .servers = answers->servers,
-                                 .now_ms = wall_clock_ms()};
-    const struct reply *failed = answers->failed;
-    g_autoptr(cJSON) status =
-        failed != NULL ? status_unknown(failed->error, failed->status != 0) : status_judge(&known);
-    if (global_options.output == OUTPUT_JSON) {
-        char *text = cJSON_PrintUnformatted(status);
-        printf("%s\n", text);
-        cJSON_free(text);
-    } else {
-        print_status(status);
-    }
-    if (failed != NULL) return failed->exit_code;
-    return json_true(status, "ok") ? EXIT_DONE : EXIT_FAILED;
 }
 
 int status_command(int argc, char **argv)
@@ -186,14 +148,16 @@ int status_command(int argc, char **argv)
         .options = options};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     api_limit(api, timeout_ms);
-    struct answers answers = {0};
-    ask(api, &answers);
-    exit_code = tell(&answers);
-    answers_clear(&answers);
+    g_autoptr(cJSON) status = get_status(api, &exit_code);
+    if (global_options.output == OUTPUT_JSON) {
+        g_autofree char *text = cJSON_PrintUnformatted(status);
+        puts(text);
+    } else {
+        print_status(status);
+    }
     fflush(stdout);
-    api_close(api);
     return exit_code;
 }

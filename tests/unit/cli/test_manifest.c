@@ -2,7 +2,6 @@
 #include "cli/manifest_file.h"
 #include "cli/spec_options.h"
 #include "cli/yaml.h"
-#include "cli/yaml_write.h"
 #include "tests/unit/cli/suites.h"
 #include <glib/gstdio.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 /* What brood status makes of the servers' answers. */
+#include "base/message.h"
 #include "cli/api.h"
 #include "cli/status.h"
 #include "tests/unit/cli/suites.h"
@@ -14,10 +15,17 @@ static cJSON *parse(const char *text)
     return parsed;
 }
 
+static Brood__Cluster *parse_cluster(const char *text)
+{
+    reply_autoclear struct reply reply = {.body = g_strdelimit(g_strdup(text), "'", '"')};
+    ck_assert_msg(reply_decode_cluster(&reply), "%s", text);
+    return g_steal_pointer(&reply.cluster);
+}
+
 /* "SUBJECT: DETAIL" of each problem, then "note: …", a line each. */
 static char *judged(const char *cluster, const char *nodes, const char *children)
 {
-    g_autoptr(cJSON) of_cluster = parse(cluster);
+    message_autofree Brood__Cluster *of_cluster = parse_cluster(cluster);
     g_autoptr(cJSON) of_nodes = parse(nodes);
     g_autoptr(cJSON) of_children = parse(children);
     struct status_known known = {
@@ -100,15 +108,29 @@ START_TEST(an_alarm_is_told_once)
 }
 END_TEST
 
+START_TEST(the_answers_of_other_releases_are_understood)
+{
+    expect("cluster: caf\uFFFD\n",
+           "{'added_later':1,'rebalance':'nightly','servers':[{'id':1,'role':'witness'}],"
+           "'alarms':[{'code':'disk_low','detail':'caf\xc3','since':5}]}",
+           "[]", "[]");
+    reply_autoclear struct reply reply = {.body = g_strdup("<html>")};
+    ck_assert(!reply_decode_cluster(&reply));
+    ck_assert_int_eq(reply.exit_code, EXIT_FAILED);
+}
+END_TEST
+
 START_TEST(what_another_server_says_of_itself_counts)
 {
-    g_autoptr(cJSON) cluster = parse("{'alarms':[{'code':'nodes_set_aside','detail':'n1'}]}");
-    g_autoptr(cJSON) servers = parse("[{'answered_by':2,'alarms':["
-                                     "{'code':'nodes_set_aside','detail':'n1'},"
-                                     "{'code':'disk_low','detail':'1 MB are free'}]},"
-                                     "{'answered_by':3,'error':'no answer'}]");
-    g_autoptr(cJSON) status =
-        status_judge(&(struct status_known){.cluster = cluster, .servers = servers});
+    message_autofree Brood__Cluster *cluster =
+        parse_cluster("{'alarms':[{'code':'nodes_set_aside','detail':'n1'}]}");
+    message_autofree Brood__Cluster *second =
+        parse_cluster("{'answered_by':2,'alarms':["
+                      "{'code':'nodes_set_aside','detail':'n1'},"
+                      "{'code':'disk_low','detail':'1 MB are free'}]}");
+    struct status_server servers[] = {{2, second, NULL}, {3, NULL, "no answer"}};
+    g_autoptr(cJSON) status = status_judge(
+        &(struct status_known){.cluster = cluster, .servers = servers, .server_count = 2});
     const cJSON *problems = cJSON_GetObjectItemCaseSensitive(status, "problems");
     const cJSON *notes = cJSON_GetObjectItemCaseSensitive(status, "notes");
     ck_assert_int_eq(cJSON_GetArraySize(problems), 2);
@@ -123,7 +145,7 @@ END_TEST
 static char *advice_for(const char *code)
 {
     g_autofree char *text = g_strdup_printf("{'alarms':[{'code':'%s','detail':'x'}]}", code);
-    g_autoptr(cJSON) cluster = parse(text);
+    message_autofree Brood__Cluster *cluster = parse_cluster(text);
     g_autoptr(cJSON) status = status_judge(&(struct status_known){.cluster = cluster});
     const cJSON *problems = cJSON_GetObjectItemCaseSensitive(status, "problems");
     return g_strdup(json_text(cJSON_GetArrayItem(problems, 0), "advice"));
@@ -154,6 +176,7 @@ Suite *status_suite(void)
     tcase_add_test(tests, what_was_ordered_is_a_note);
     tcase_add_test(tests, a_job_that_has_failed_is_a_note);
     tcase_add_test(tests, an_alarm_is_told_once);
+    tcase_add_test(tests, the_answers_of_other_releases_are_understood);
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
     tcase_add_test(tests, each_alarm_of_a_server_has_its_own_advice);
     suite_add_tcase(suite, tests);

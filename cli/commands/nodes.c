@@ -1,10 +1,51 @@
-/* drain, undrain: a node's children go elsewhere, and no new ones come. nodes rm: it is forgotten.
- */
+/* nodes, nodes rm, drain, undrain: list the nodes, forget one, move its children away. */
 #include "cli/command.h"
 #include "cli/pages.h"
+#include "cli/show.h"
 #include "cli/wait.h"
 #include <stdio.h>
 #include <string.h>
+
+static void add_node(struct table *table, const cJSON *node)
+{
+    const cJSON *lease = json_member(node, "lease_remaining_ms");
+    g_autofree char *labels = pairs_text(json_member(node, "labels"));
+    const char *state = json_text(node, "state");
+    table_add(table, json_text(node, "name"));
+    table_add_coloured(table, state, state_colour(state));
+    table_add(table, json_text(node, "address"));
+    table_add_format(table, "%.0f", json_number(node, "children"));
+    if (cJSON_IsNumber(lease)) table_add_format(table, "%.1fs", lease->valuedouble / 1000);
+    else table_add(table, NULL);
+    table_add(table, json_true(node, "eligible") ? "yes" : "no");
+    table_add(table, labels);
+    table_add(table, json_text(node, "containment"));
+    table_add(table, json_text(node, "version"));
+    table_add(table, json_text(node, "reason"));
+}
+
+static void print_nodes(const cJSON *items)
+{
+    static const char *const headings[] = {"NAME",    "STATE",    "ADDRESS", "CHILDREN",
+                                           "LEASE",   "ELIGIBLE", "LABELS",  "CONTAINMENT",
+                                           "VERSION", "REASON",   NULL};
+    struct table *table = table_new(headings);
+    g_autoptr(GPtrArray) nodes = problems_first(items);
+    for (guint i = 0; i < nodes->len; i++)
+        add_node(table, g_ptr_array_index(nodes, i));
+    show_table(table);
+}
+
+int nodes_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {.usage = "[OPTION...]",
+                                .summary = "Lists the nodes, problems first."};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    return show_list("/v1/nodes", "items", print_nodes);
+}
+
+/* ------------------------------------------------------------------ drain, undrain, rm */
 
 #define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
 
@@ -20,12 +61,6 @@ static const GOptionEntry drain_options[] = {
     {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout, "Wait so long (5m)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
-
-static char *node_path(const char *name, const char *action)
-{
-    g_autofree char *part = encoded(name);
-    return g_strconcat("/v1/nodes/", part, "/", action, NULL);
-}
 
 static void print_node(const char *name, const struct reply *reply)
 {
@@ -43,26 +78,23 @@ static int name_unplaced(struct api *api, const cJSON *moved)
     wait.stable_ms = 0;                                       /* they have a place */
     cJSON_ArrayForEach(child, moved)
     {
-        const char *name = json_text(cJSON_GetObjectItemCaseSensitive(child, "spec"), "name");
-        struct reply reply = {0};
+        const char *name = name_of(child);
+        reply_autoclear struct reply reply = {0};
         /* Those that are starting elsewhere are not waited for. */
         if (!wait_child(api, name, &wait, &reply) && reply.exit_code == EXIT_NOT_PLACED) {
             exit_code = command_fail(EXIT_NOT_PLACED, "%s runs nowhere now: %s", name,
                                      json_text(reply.json, "reason"));
         }
-        reply_clear(&reply);
     }
     return exit_code;
 }
 
 static int drain(struct api *api, const char *name, const char *body, int64_t timeout_ms)
 {
-    g_autofree char *part = encoded(name);
-    g_autofree char *there = g_strconcat("/v1/children?node=", part, NULL);
-    g_autofree char *path = node_path(name, "drain");
-    struct reply children = {0}, reply = {0};
-    struct question question = {
-        .method = "POST", .path = path, .body = body, .body_size = body == NULL ? 0 : strlen(body)};
+    g_autofree char *there = api_path("/v1/children?node=", name, "");
+    g_autofree char *path = api_path("/v1/nodes/", name, "/drain");
+    reply_autoclear struct reply children = {0}, reply = {0};
+    struct question question = {.method = "POST", .path = path, .body = body};
     int exit_code = EXIT_DONE;
     if (!pages_get(api, there, 0, 0, &children)) {
         exit_code = reply_fail(&children);
@@ -74,8 +106,6 @@ static int drain(struct api *api, const char *name, const char *body, int64_t ti
         fflush(stdout);
         if (!option_no_wait) exit_code = name_unplaced(api, pages_items(&children));
     }
-    reply_clear(&children);
-    reply_clear(&reply);
     return exit_code;
 }
 
@@ -99,11 +129,9 @@ int drain_command(int argc, char **argv)
     g_autofree char *body =
         deadline_ms < 0 ? NULL
                         : g_strdup_printf("{\"deadline_ms\":%" G_GINT64_FORMAT "}", deadline_ms);
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    exit_code = drain(api, line.arguments[0], body, timeout_ms);
-    api_close(api);
-    return exit_code;
+    return drain(api, line.arguments[0], body, timeout_ms);
 }
 
 int undrain_command(int argc, char **argv)
@@ -114,10 +142,10 @@ int undrain_command(int argc, char **argv)
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    g_autofree char *path = node_path(line.arguments[0], "undrain");
-    struct reply reply = {0};
+    g_autofree char *path = api_path("/v1/nodes/", line.arguments[0], "/undrain");
+    reply_autoclear struct reply reply = {0};
     if (api_ask(api, &(struct question){.method = "POST", .path = path}, &reply)) {
         print_node(line.arguments[0], &reply);
         if (global_options.output == OUTPUT_TABLE && json_number(reply.json, "children") == 0)
@@ -125,8 +153,6 @@ int undrain_command(int argc, char **argv)
     } else {
         exit_code = reply_fail(&reply);
     }
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }
 
@@ -141,15 +167,12 @@ int nodes_remove_command(int argc, char **argv)
         .arguments_min = 1,
         .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    struct api *api = api_open(&exit_code);
+    api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    g_autofree char *part = encoded(line.arguments[0]);
-    g_autofree char *path = g_strconcat("/v1/nodes/", part, NULL);
-    struct reply reply = {0};
+    g_autofree char *path = api_path("/v1/nodes/", line.arguments[0], "");
+    reply_autoclear struct reply reply = {0};
     if (!api_ask(api, &(struct question){.method = "DELETE", .path = path}, &reply))
         exit_code = reply_fail(&reply);
     else if (global_options.output == OUTPUT_TABLE) printf("%s: removed\n", line.arguments[0]);
-    reply_clear(&reply);
-    api_close(api);
     return exit_code;
 }
