@@ -332,8 +332,8 @@ struct log_question {
 static bool parse_position(const char *text, struct log_question *question, struct fault *fault)
 {
     g_auto(GStrv) parts = g_strsplit(text != NULL ? text : "0.0", ".", 2);
-    if (g_ascii_string_to_unsigned(parts[0], 10, 0, G_MAXINT64, &question->from_epoch, NULL) &&
-        parts[1] != NULL &&
+    if (g_strv_length(parts) == 2 &&
+        g_ascii_string_to_unsigned(parts[0], 10, 0, G_MAXINT64, &question->from_epoch, NULL) &&
         g_ascii_string_to_unsigned(parts[1], 10, 0, G_MAXINT64, &question->from_ms, NULL)) {
         return true;
     }

@@ -103,6 +103,7 @@ static void open_servers(size_t count)
 {
     g_autoptr(GError) error = NULL;
 
+    g_log_set_fatal_mask("GLib", G_LOG_LEVEL_CRITICAL); /* a misuse of GLib fails the test */
     trial_count = count;
     asked_trial = 0;
     for (size_t i = 0; i < count; i++) {
@@ -213,9 +214,7 @@ void send_text(int fd, const char *text)
     size_t size = strlen(text);
     while (size > 0) {
         ssize_t sent = send(fd, text, size, MSG_NOSIGNAL);
-        if (sent <= 0) {
-            return;
-        } /* it has answered and closed: the answer tells */
+        if (sent <= 0) return; /* it has answered and closed: the answer tells */
         text += sent;
         size -= (size_t)sent;
     }

@@ -37,6 +37,7 @@ static const struct {
     {"/v1/children?index=x", "invalid", "/index"},
     {"/v1/children?wait_ms=-1", "invalid", "/wait_ms"},
     {"/v1/children/web/logs?stream=all", "invalid", "/stream"},
+    {"/v1/children/web/logs?from=", "invalid", "/from"},
     {"/v1/events?topic=weather", "invalid", "/topic"},
     {"/v1/names/web?wait=stopped", "invalid", "/wait"},
 };
