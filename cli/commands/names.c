@@ -49,7 +49,7 @@ static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers
 static char *make_body(const char *address)
 {
     int64_t ttl_ms = 30000;
-    if (!option_duration("--ttl", option_ttl, &ttl_ms)) return NULL;
+    if (!option_duration("ttl", option_ttl, &ttl_ms)) return NULL;
     cJSON *body = cJSON_CreateObject();
     char *text = NULL;
     cJSON_AddStringToObject(body, "address", address);

@@ -61,6 +61,7 @@ def who_uses_another_word_is_told_the_right_one(cluster):
 
     says(2, "did you mean 'status'?", "alerts")
     says(2, "did you mean 'logs'?", "log", "web")
+    says(2, "brood: --ttl: 'soon'", "register", "db", "10.0.0.9", "--ttl", "soon")
     says(2, "brood export prints YAML", "show", "front-0", "-o", "yaml")
     says(2, "'stop' is not expected here", "agent", "stop")
     says(FAILED, 'write ["sleep","1000"]', "apply", "-f", "-", stdin="name: front\ncommand: sleep 1000")
