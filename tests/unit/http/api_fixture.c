@@ -173,7 +173,7 @@ unsigned api_port(void)
 
 void api_fail(const char *why)
 {
-    operations_fail(server_operations(trials[asked_trial].server), why);
+    server_status_fail(server_controlplane(trials[asked_trial].server)->status, why);
 }
 
 static void proposed(struct operation *operation)
