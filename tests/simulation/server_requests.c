@@ -1,5 +1,5 @@
 /* server_requests.c — what a server does with requests: as http/api/agents.c, http/reading.c and
- * http/writing.c, which live in threads of their own and cannot be simulated. What is said to
+ * http/request.c, which live in threads of their own and cannot be simulated. What is said to
  * agents comes from controlplane/decide/agent_answers.c, as there. */
 #include "controlplane/decide/agent_answers.h"
 #include "model/json.h"
