@@ -18,11 +18,9 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard.h \
 	controlplane/consensus/raft_guard_disk.c \
 	controlplane/consensus/raft_guard_internal.h \
-	controlplane/consensus/raft_guard_send.c \
 	controlplane/consensus/raft_inspect.c controlplane/consensus/raft_inspect.h \
 	controlplane/consensus/raft_node.c controlplane/consensus/raft_node.h \
 	controlplane/consensus/raft_node_internal.h \
-	controlplane/consensus/raft_node_members.c \
 	controlplane/consensus/raft_node_open.c \
 	controlplane/consensus/raft_node_snapshot.c \
 	controlplane/consensus/raft_recovery.c controlplane/consensus/raft_recovery.h \
@@ -42,7 +40,6 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
 	controlplane/peers/credential_watch.c controlplane/peers/credential_watch.h \
-	controlplane/peers/peer_certificate.c controlplane/peers/peer_certificate.h \
 	controlplane/peers/peer_connection.c \
 	controlplane/peers/peer_credentials.c controlplane/peers/peer_credentials.h \
 	controlplane/peers/peer_frame.c controlplane/peers/peer_frame.h \
@@ -52,7 +49,6 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/peers/peer_options.h \
 	controlplane/peers/peer_proof.c controlplane/peers/peer_proof.h \
 	controlplane/peers/peer_pump.c \
-	controlplane/peers/peer_refusals.c \
 	controlplane/peers/peer_stream.c controlplane/peers/peer_stream.h \
 	controlplane/peers/peer_tls.c controlplane/peers/peer_tls.h
 CONTROLPLANE_LIBS = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(UV_LIBS) $(GNUTLS_LIBS)

@@ -50,7 +50,7 @@ static bool write_pid_file(const char *path, GError **error)
 static void on_transfer(uv_async_t *async)
 {
     struct server *server = async->data;
-    if (server->node != NULL) raft_node_transfer(server->node);
+    if (server->node != NULL) raft_node_transfer_to(server->node, 0);
 }
 
 static void on_removed(uv_async_t *async)
@@ -173,7 +173,7 @@ static void on_scarcity(struct server *server, const struct disk_state *disk)
     if (now_ms < server->scarce_until_ms) return;
     server->scarce_until_ms = now_ms + SCARCE_PAUSE_MS;
     g_message("hands leadership over, for its disk is full");
-    raft_node_transfer(server->node);
+    raft_node_transfer_to(server->node, 0);
 }
 
 static void on_disk(void *data, const struct disk_state *disk)
@@ -245,7 +245,7 @@ static void on_quiesce(uv_timer_t *timer)
     bool waited = uv_now(&server->loop) - server->stopped_ms >= QUIESCE_MS;
     if (!waited && !proposals_is_idle(server->plane->proposals)) return;
     if (!waited && leads_others(server)) {
-        if (!server->handing_over) raft_node_transfer(server->node);
+        if (!server->handing_over) raft_node_transfer_to(server->node, 0);
         server->handing_over = true;
         return;
     }

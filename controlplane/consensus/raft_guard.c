@@ -31,6 +31,13 @@ void raft_guard_count(struct raft_guard *guard, enum raft_guard_hazard hazard)
     guard->counts[hazard]++;
 }
 
+bool raft_guard_intervene(struct raft_guard *guard, enum raft_guard_hazard hazard)
+{
+    if (!raft_guard_stands(hazard)) return false;
+    raft_guard_count(guard, hazard);
+    return true;
+}
+
 /* ---- elections: a barrier at each win, so that what earlier terms left is committed the safe way
  */
 
@@ -206,8 +213,7 @@ static void guard_note_handled(struct raft_guard *guard, const struct raft_messa
     guard->handled.active = true;
 }
 
-/* One that is in the log: after its offset, and not after its last index. */
-static const struct raft_entry *guard_entry(const struct raft_log *log, raft_index index)
+const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_index index)
 {
     return &log->entries[(log->front + (size_t)(index - 1 - log->offset)) % log->size];
 }
@@ -223,7 +229,7 @@ static bool guard_deletes_entries(const struct raft *raft, const struct raft_mes
         raft_index index = append->prev_log_index + 1 + i;
         if (index > last) return false;
         if (index <= log->offset) continue;
-        if (guard_entry(log, index)->term != append->entries[i].term) return true;
+        if (raft_guard_log_entry(log, index)->term != append->entries[i].term) return true;
     }
     return false;
 }
@@ -233,7 +239,7 @@ static bool guard_skips_members(const struct raft *raft)
 {
     raft_index index = MAX(raft->configuration_index, raft->log.offset) + 1;
     for (; index < raft->configuration_uncommitted_index; index++)
-        if (guard_entry(&raft->log, index)->type == RAFT_CHANGE) return true;
+        if (raft_guard_log_entry(&raft->log, index)->type == RAFT_CHANGE) return true;
     return false;
 }
 
@@ -267,7 +273,7 @@ static bool guard_brings_back(const struct raft *raft, const struct raft_message
         raft_index index = append->prev_log_index + 1 + i;
         if (index <= log->offset) continue;
         raft_term term = append->entries[i].term;
-        if (index <= last && guard_entry(log, index)->term == term) continue;
+        if (index <= last && raft_guard_log_entry(log, index)->term == term) continue;
         const struct raft_entry_ref *slot = &log->refs[(index - 1) % log->refs_size];
         if (slot->count == 0) continue;
         for (; slot != NULL; slot = slot->next)
@@ -287,8 +293,7 @@ static void guard_refuse_whole_log(struct raft_guard *guard, struct raft_message
     const struct raft_log *log = &guard->raft->log;
     if (message->type != RAFT_IO_APPEND_ENTRIES || append->prev_log_index != 0) return;
     if (append->n_entries == 0 || log->offset == 0 || log->snapshot.last_index == 1) return;
-    if (!raft_guard_stands(RAFT_GUARD_H18)) return;
-    raft_guard_count(guard, RAFT_GUARD_H18);
+    if (!raft_guard_intervene(guard, RAFT_GUARD_H18)) return;
     append->prev_log_index = append->prev_log_term = 1;
 }
 
@@ -298,8 +303,7 @@ static bool guard_keeps_snapshot(struct raft_guard *guard, const struct raft_mes
 {
     if (message->type != RAFT_IO_INSTALL_SNAPSHOT || guard->raft->snapshot.pending.term == 0)
         return false;
-    if (!raft_guard_stands(RAFT_GUARD_H22)) return false;
-    raft_guard_count(guard, RAFT_GUARD_H22);
+    if (!raft_guard_intervene(guard, RAFT_GUARD_H22)) return false;
     guard_drop(&guard->early);
     guard->early = *message;
     guard->early.server_address = NULL; /* it is the connection's */
@@ -328,8 +332,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
     }
     /* H11: as if it had been lost; the leader sends it again. */
     if (guard->puts > 0 && guard_deletes_entries(raft, message) &&
-        raft_guard_stands(RAFT_GUARD_H11)) {
-        raft_guard_count(guard, RAFT_GUARD_H11);
+        raft_guard_intervene(guard, RAFT_GUARD_H11)) {
         guard_drop(message);
         return;
     }
@@ -338,10 +341,8 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         raft_guard_count(guard, RAFT_GUARD_H20);
         return; /* it carries nothing */
     }
-    if (guard_has_voted(raft, message) && raft_guard_stands(RAFT_GUARD_H23)) {
-        raft_guard_count(guard, RAFT_GUARD_H23);
+    if (guard_has_voted(raft, message) && raft_guard_intervene(guard, RAFT_GUARD_H23))
         return; /* nor does this */
-    }
     /* H17: as if it had been lost, too; by the time it is sent again the write has ended. */
     if (raft_guard_stands(RAFT_GUARD_H17) && guard_brings_back(raft, message)) {
         raft_guard_count(guard, RAFT_GUARD_H17);
@@ -418,7 +419,103 @@ static int guard_start(struct raft_io *io, unsigned period_ms, raft_io_tick_cb t
     return status;
 }
 
-/* ---- */
+/* ---- messages that go out */
+
+#define SILENT_MS 1000
+#define PROBING 0 /* a progress' state: libraft sends to it once in each heartbeat's interval */
+
+/* H14: an acceptance says how far the logs were compared, not how much is stored.
+ * H15: what this server has committed its leader has too, so a message that begins before that is
+ * accepted as far, although the entry to compare with has gone into a snapshot. libraft refuses it,
+ * its leader offers an older snapshot, and so on for ever. */
+static void guard_correct(struct raft_guard *guard, struct raft_append_entries_result *result)
+{
+    const struct raft *raft = guard->raft;
+    if (guard->handled.term != raft->current_term || raft->state != RAFT_FOLLOWER) return;
+    bool whole = raft->last_stored >= raft->commit_index; /* no installation is under way */
+    bool short_log = whole && raft_guard_stands(RAFT_GUARD_H15);
+    if (result->rejected == 0) {
+        if (result->last_log_index > guard->handled.compared_up_to &&
+            raft_guard_intervene(guard, RAFT_GUARD_H14)) {
+            result->last_log_index = guard->handled.compared_up_to;
+        }
+        if (short_log) result->last_log_index = MAX(result->last_log_index, raft->commit_index);
+    } else if (short_log && guard->handled.previous < raft->commit_index) {
+        raft_guard_count(guard, RAFT_GUARD_H15);
+        result->rejected = 0;
+        result->last_log_index = raft->commit_index;
+    }
+}
+
+/* Of a server of which a leader has not heard for a while, nor has a connection to; NULL: of no
+ * other. */
+static struct raft_progress *guard_progress_of_silent(struct raft_guard *guard, raft_id id)
+{
+    struct raft *raft = guard->raft;
+    raft_time heard_ms = MAX(raft_guard_peer_heard_ms(guard, id), guard->changed_ms);
+    if (raft->state != RAFT_LEADER || guard->state != RAFT_LEADER ||
+        guard->io->time(guard->io) - heard_ms < SILENT_MS) {
+        return NULL;
+    }
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        struct raft_progress *progress = &raft->leader_state.progress[i];
+        if (raft->configuration.servers[i].id == id)
+            return progress->state == PROBING ? progress : NULL;
+    }
+    return NULL;
+}
+
+static void guard_asked(struct raft_io_send *request, int status)
+{
+    (void)status;
+    g_free(request);
+}
+
+/* H8: libraft keeps the last messages to a server that is not there, and with them all entries
+ * that it lacks: for ever once it has been removed, or another one leads. Its table of the entries
+ * in use then grows with the log. So who has been silent for a while is only asked whether it is
+ * there, as libraft would in the same rhythm; what it lacks is sent once it has answered. */
+static int guard_ask(struct raft_guard *guard, struct raft_progress *progress,
+                     const struct raft_message *message)
+{
+    struct raft_message question = *message;
+    struct raft_append_entries *append = &question.append_entries;
+    struct raft_io_send *request = g_new0(struct raft_io_send, 1);
+    append->entries = NULL;
+    append->n_entries = 0;
+    /* What comes after that may differ there, and is not to be taken for committed. */
+    append->leader_commit = MIN(append->leader_commit, append->prev_log_index);
+    if (guard->original.send(guard->io, request, &question, guard_asked) != 0) g_free(request);
+    progress->last_send = guard->io->time(guard->io);
+    return RAFT_NOCONNECTION; /* libraft lets go of the entries */
+}
+
+static int guard_send(struct raft_io *io, struct raft_io_send *request,
+                      const struct raft_message *message, raft_io_send_cb done)
+{
+    struct raft_guard *guard = raft_guard_of(io);
+    bool result = message->type == RAFT_IO_APPEND_ENTRIES_RESULT;
+    bool nobody = message->server_id == 0 || message->server_address == NULL;
+    bool wrong = raft_guard_stands(RAFT_GUARD_H7) && (nobody || (result && guard->mute));
+    /* libraft takes this for a lost message. */
+    if (guard->frozen || wrong) {
+        if (result && !guard->frozen) raft_guard_count(guard, RAFT_GUARD_H7);
+        return RAFT_NOCONNECTION;
+    }
+    if (message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.n_entries > 0) {
+        struct raft_progress *silent = guard_progress_of_silent(guard, message->server_id);
+        if (silent != NULL && raft_guard_stands(RAFT_GUARD_H8))
+            return guard_ask(guard, silent, message);
+    }
+    if (result && guard->handled.active) {
+        struct raft_message answer = *message;
+        guard_correct(guard, &answer.append_entries_result);
+        return guard->original.send(io, request, &answer, done);
+    }
+    return guard->original.send(io, request, message, done);
+}
+
+/* ---- the guard itself */
 
 struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
                                   const struct raft_guard_hooks *hooks)
@@ -431,7 +528,7 @@ struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
     guard->state = raft_state(raft);
     raft->data = guard;
     io->start = guard_start;
-    raft_guard_send_attach(guard);
+    io->send = guard_send;
     raft_guard_disk_attach(guard);
     return guard;
 }

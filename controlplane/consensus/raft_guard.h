@@ -46,6 +46,9 @@ void raft_guard_check(struct raft_guard *guard);
 int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
                      const struct raft_buffer *buffers, unsigned count, raft_apply_cb done);
 
+/* An entry of libraft's log in memory: after its offset, and not after its last index. */
+const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_index index);
+
 bool raft_guard_is_frozen(const struct raft_guard *guard);
 /* It leads, and an entry of its own term has been applied. */
 bool raft_guard_is_ready(const struct raft_guard *guard);

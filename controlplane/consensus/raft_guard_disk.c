@@ -9,8 +9,7 @@
 
 static void guard_freeze_disk(struct raft_guard *guard, const char *what, int status)
 {
-    if (!raft_guard_stands(RAFT_GUARD_H2)) return;
-    raft_guard_count(guard, RAFT_GUARD_H2);
+    if (!raft_guard_intervene(guard, RAFT_GUARD_H2)) return;
     raft_guard_freeze_for(guard, what, status);
 }
 
@@ -71,8 +70,7 @@ static void guard_on_taken_back(struct raft_guard *guard)
 static void guard_on_members(struct raft_guard *guard, const struct guarded_append *append)
 {
     if (!append->changes_members || guard->raft->state == RAFT_FOLLOWER) return;
-    if (!raft_guard_stands(RAFT_GUARD_H19)) return;
-    raft_guard_count(guard, RAFT_GUARD_H19);
+    if (!raft_guard_intervene(guard, RAFT_GUARD_H19)) return;
     raft_guard_freeze(guard, "a change of the cluster's members was stored during an election",
                       "this server begins anew with those in its log");
 }
@@ -191,8 +189,7 @@ struct guarded_put {
 
 static void guard_freeze_install(struct raft_guard *guard, const char *what, int status)
 {
-    if (!raft_guard_stands(RAFT_GUARD_H5)) return;
-    raft_guard_count(guard, RAFT_GUARD_H5);
+    if (!raft_guard_intervene(guard, RAFT_GUARD_H5)) return;
     raft_guard_freeze_for(guard, what, status);
 }
 
@@ -343,10 +340,7 @@ static int guard_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[
      * a start it does not know itself which of the two it is. */
     bool uncommitted =
         raft->configuration_uncommitted_index != 0 || guard->unsettled > raft->last_applied;
-    if (uncommitted && raft_guard_stands(RAFT_GUARD_H10)) {
-        raft_guard_count(guard, RAFT_GUARD_H10);
-        return RAFT_BUSY;
-    }
+    if (uncommitted && raft_guard_intervene(guard, RAFT_GUARD_H10)) return RAFT_BUSY;
     if (guard->closing) return RAFT_BUSY;
     return guard->machine->snapshot(guard->machine, buffers, count);
 }
@@ -370,10 +364,8 @@ static int guard_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buffer)
     struct raft_guard *guard = guard_of_fsm(fsm);
     int status = guard->machine->restore(guard->machine, buffer);
     guard->restore_failed = status != 0;
-    if (status != 0 && raft_guard_stands(RAFT_GUARD_H5)) {
-        raft_guard_count(guard, RAFT_GUARD_H5);
+    if (status != 0 && raft_guard_intervene(guard, RAFT_GUARD_H5))
         raft_guard_freeze(guard, "a snapshot cannot be restored", why_not_taken(status));
-    }
     return status;
 }
 

@@ -1,5 +1,5 @@
-/* raft_guard_internal.h — what raft_guard.c (what comes in, elections), raft_guard_send.c (what
- * goes out) and raft_guard_disk.c (disk, state machine) share. */
+/* raft_guard_internal.h — what raft_guard.c (messages, elections) and raft_guard_disk.c (disk,
+ * state machine) share. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 
@@ -65,6 +65,9 @@ struct raft_guard *raft_guard_of(const struct raft_io *io);
 /* The countermeasure against `hazard` had something to do. */
 void raft_guard_count(struct raft_guard *guard, enum raft_guard_hazard hazard);
 
+/* The same, unless a test has taken that countermeasure out: then false. */
+bool raft_guard_intervene(struct raft_guard *guard, enum raft_guard_hazard hazard);
+
 /* Freezes it, if it is started and not being closed; `status` is libraft's. */
 void raft_guard_freeze(struct raft_guard *guard, const char *what, const char *detail);
 void raft_guard_freeze_for(struct raft_guard *guard, const char *what, int status);
@@ -76,9 +79,7 @@ void raft_guard_watch_writes(struct raft_guard *guard);
  */
 bool raft_guard_finish_close(struct raft_guard *guard);
 
-/* Put the functions of raft_guard_disk.c and raft_guard_send.c into the io's table; the former also
- * before the state machine. */
+/* Puts the functions of raft_guard_disk.c into the io's table, and before the state machine. */
 void raft_guard_disk_attach(struct raft_guard *guard);
-void raft_guard_send_attach(struct raft_guard *guard);
 
 #endif

@@ -143,7 +143,6 @@ bool raft_node_remove(struct raft_node *node, uint64_t id, raft_node_change_done
 
 /* Hands leadership to another voter, if it leads; does not wait. `id` 0: to any. Until that is over
  * nothing can be proposed. */
-void raft_node_transfer(struct raft_node *node);
 void raft_node_transfer_to(struct raft_node *node, uint64_t id);
 /* The exit code of a process that hangs in raft_node_close (0). */
 void raft_node_set_overdue_code(struct raft_node *node, int exit_code);

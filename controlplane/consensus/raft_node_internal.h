@@ -102,8 +102,6 @@ uint64_t raft_node_now_ms(void);
 
 /* Passes on what has happened since the last time: not from inside libraft. */
 void raft_node_tell(struct raft_node *node);
-/* Tells the end of a change of the members; not from inside libraft. */
-void raft_node_finish_change(struct raft_node *node);
 /* The disk's trial has ended, or the node may be closed for another reason. */
 void raft_node_maybe_closed(struct raft_node *node);
 

@@ -272,11 +272,8 @@ static void node_open_handles(struct raft_node *node)
     uv_check_init(node->loop, &node->check);
     uv_timer_init(node->loop, &node->trial_timer);
     uv_timer_init(node->loop, &node->watchdog);
-    node->prepare.data = node;
-    node->check.data = node;
-    node->trial_timer.data = node;
-    node->watchdog.data = node;
-    node->trial.data = node;
+    node->prepare.data = node->check.data = node->trial.data = node;
+    node->trial_timer.data = node->watchdog.data = node;
     uv_prepare_start(&node->prepare, node_prepared);
     uv_check_start(&node->check, node_checked);
     node->handles = 4;
@@ -298,6 +295,7 @@ static void node_release(struct raft_node *node)
 struct raft_node *raft_node_open(const struct raft_node_options *options,
                                  const struct raft_node_hooks *hooks, GError **error)
 {
+    g_assert(options->id != 0 && options->heartbeat_ms > 0);
     struct raft_node *node = g_new0(struct raft_node, 1);
     struct raft_directory_mark mark;
     struct fsm_hooks fsm_hooks = raft_node_fsm_hooks(node);
@@ -382,6 +380,7 @@ void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *d
 void raft_node_free(struct raft_node *node)
 {
     if (node == NULL) return;
+    g_assert(node->closing);
     node_close_io(node);
     node_release(node);
 }

@@ -12,12 +12,6 @@ uint64_t raft_node_now_ms(void)
     return uv_hrtime() / 1000000 + 1;
 }
 
-static const struct raft_entry *node_entry(const struct raft_node *node, raft_index index)
-{
-    const struct raft_log *log = &node->raft.log;
-    return &log->entries[(log->front + (size_t)(index - log->offset - 1)) % log->size];
-}
-
 uint64_t raft_node_log_entries(const struct raft_node *node)
 {
     const struct raft_log *log = &node->raft.log;
@@ -34,7 +28,7 @@ static unsigned node_trailing(const struct raft_node *node)
     uint64_t bytes = 0;
     unsigned count = 0;
     for (; count < snapshots->trailing && index >= first; count++, index--) {
-        bytes += node_entry(node, index)->buf.len;
+        bytes += raft_guard_log_entry(&node->raft.log, index)->buf.len;
         if (bytes > snapshots->bytes_max) break;
     }
     /* 0 would be taken for the installation of a leader's snapshot, which empties the log. */

@@ -163,8 +163,6 @@ void credential_watch_close(struct credential_watch *watch, void (*closed)(void 
     if (watch->working) uv_cancel((uv_req_t *)&watch->work);
 }
 
-/* ---- */
-
 struct peer_credentials *credential_watch_current(const struct credential_watch *watch)
 {
     return watch->current;

@@ -4,8 +4,10 @@
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_CREDENTIALS_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_CREDENTIALS_H
 
+#include "controlplane/peers/peer_hello.h"
 #include "controlplane/peers/peer_options.h"
 #include <glib.h>
+#include <gnutls/x509.h>
 #include <stdint.h>
 
 /* Fewer could be found by trying, by one who has heard a single handshake. */
@@ -15,9 +17,8 @@
 struct peer_credentials {
     gatomicrefcount references;
     GPtrArray *secrets; /* GBytes *: the first one proves, each is accepted; NULL: none */
-    /* GnuTLS's gnutls_certificate_credentials_t and gnutls_priority_t; NULL: no TLS. */
-    struct gnutls_certificate_credentials_st *certificate;
-    struct gnutls_priority_st *priority;
+    gnutls_certificate_credentials_t certificate; /* NULL: no TLS */
+    gnutls_priority_t priority;
     int64_t good_until; /* seconds since 1970: the certificate, and who has signed it; 0: no TLS */
     uint8_t digest[32]; /* of all that was read */
 };
@@ -37,5 +38,10 @@ void peer_credentials_unref(struct peer_credentials *credentials); /* NULL is ta
 
 /* One secret a line; empty lines do not count. Pure. */
 GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error);
+
+/* Is it for the DNS name of server `id`? */
+bool peer_certificate_is_of(gnutls_x509_crt_t certificate, uint64_t id);
+/* Why a certificate whose verification has found `faults` is refused, as by peer_refusal_text. */
+enum peer_refusal peer_certificate_refusal(unsigned faults);
 
 #endif

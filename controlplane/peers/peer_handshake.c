@@ -4,16 +4,6 @@
 
 #include <string.h>
 
-static void hand_over(struct peer_connection *connection)
-{
-    peer_stream_hand_over(connection);
-}
-
-static void close_after(struct peer_connection *connection)
-{
-    peer_connection_close(connection);
-}
-
 /* One that has proved itself tells the cluster to a server that does not know it yet. */
 static void learn_cluster(struct peer_connection *connection,
                           const uint8_t cluster[PEER_CLUSTER_SIZE])
@@ -61,7 +51,7 @@ static void refuse_hello(struct peer_connection *connection, enum peer_refusal r
     peer_stream_log(connection, true, refusal, NULL);
     peer_challenge_encode(&challenge, connection->challenge_bytes);
     peer_connection_write(connection, connection->challenge_bytes, PEER_CHALLENGE_SIZE,
-                          close_after);
+                          peer_connection_close);
 }
 
 static void on_prove(struct peer_connection *connection, size_t size)
@@ -81,7 +71,7 @@ static void on_prove(struct peer_connection *connection, size_t size)
     }
     peer_verdict_encode(&verdict, connection->verdict_bytes);
     peer_connection_write(connection, connection->verdict_bytes, PEER_VERDICT_SIZE,
-                          accepted ? hand_over : close_after);
+                          accepted ? peer_stream_hand_over : peer_connection_close);
 }
 
 static void await_prove(struct peer_connection *connection)
@@ -149,7 +139,7 @@ static void on_verdict(struct peer_connection *connection, size_t size)
     }
     if (peer_challenge_decode(connection->challenge_bytes, &challenge) == PEER_ACCEPTED)
         learn_cluster(connection, challenge.cluster);
-    hand_over(connection);
+    peer_stream_hand_over(connection);
 }
 
 static void await_verdict(struct peer_connection *connection)
@@ -199,7 +189,7 @@ static void say_hello(struct peer_connection *connection)
     peer_connection_write(connection, connection->hello_bytes, PEER_HELLO_SIZE, await_challenge);
 }
 
-/* ---- */
+/* ---- the beginning, for both */
 
 static void on_header(struct peer_connection *connection, size_t size)
 {

@@ -128,7 +128,6 @@ void peer_pump_close(struct peer_connection *connection);
 void peer_stream_forget(struct peer_connection *connection);
 /* The peer may talk to libraft: hands the stream over. */
 void peer_stream_hand_over(struct peer_connection *connection);
-/* ---- peer_refusals.c */
 
 /* A line about a refusal, once a minute for each reason; `by_us` false: the peer refuses us. */
 void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_refusal refusal,

@@ -10,10 +10,47 @@
 /* A name is looked up by a thread of libuv's pool, of which libraft needs the others for its files.
  */
 #define LOOKUPS_MAX 1
+#define LOG_MS 60000 /* between two lines about one kind of refusal */
 
-static struct peer_stream *stream_of(struct raft_uv_transport *transport)
+/* ---- refusals, for the log and the status */
+
+/* Of a server that was called: who calls here has not proved yet which one it is. */
+static void keep_refusal(struct peer_connection *connection, bool by_us, enum peer_refusal refusal)
 {
-    return (struct peer_stream *)((char *)transport - offsetof(struct peer_stream, transport));
+    if (connection->role == PEER_ACCEPTOR) return;
+    uint64_t *id = g_memdup2(&connection->id, sizeof *id);
+    g_hash_table_replace(
+        connection->stream->refusals, id,
+        g_strdup_printf("%s %s",
+                        by_us ? "it is refused, since it" : "it refuses this server, which",
+                        peer_refusal_text(refusal)));
+}
+
+void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_refusal refusal,
+                     const char *detail)
+{
+    struct peer_stream *stream = connection->stream;
+    uint64_t now_ms = uv_now(stream->loop);
+    uint64_t *told_ms = &stream->told_ms[by_us][refusal];
+    unsigned *untold = &stream->untold[by_us][refusal];
+    char more[64] = "";
+    keep_refusal(connection, by_us, refusal);
+    if (*told_ms != 0 && now_ms - *told_ms < LOG_MS) {
+        *untold += 1;
+        return;
+    }
+    if (*untold > 0)
+        g_snprintf(more, sizeof more, " (and %u more times since it was last said)", *untold);
+    *told_ms = MAX(now_ms, 1);
+    *untold = 0;
+    g_warning("%s %s as a peer: it %s%s%s%s", connection->place,
+              by_us ? "is refused" : "refuses this server", peer_refusal_text(refusal),
+              detail != NULL ? ": " : "", detail != NULL ? detail : "", more);
+}
+
+const char *peer_stream_refusal(const struct peer_stream *stream, uint64_t id)
+{
+    return stream == NULL ? NULL : g_hash_table_lookup(stream->refusals, &id);
 }
 
 /* ---- the end of connections */
@@ -194,7 +231,7 @@ static int look_up(struct peer_stream *stream, uv_getaddrinfo_t *lookup, const c
 
 static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_cb accepted)
 {
-    struct peer_stream *stream = stream_of(transport);
+    struct peer_stream *stream = transport->impl;
     uv_getaddrinfo_t lookup;
     stream->accepted = accepted;
     int status = look_up(stream, &lookup, stream->address, NULL); /* waits: nothing runs yet */
@@ -278,7 +315,7 @@ static bool dial_number(struct peer_connection *connection, const char *address)
 static int transport_connect(struct raft_uv_transport *transport, struct raft_uv_connect *request,
                              raft_id id, const char *address, raft_uv_connect_cb connected)
 {
-    struct peer_stream *stream = stream_of(transport);
+    struct peer_stream *stream = transport->impl;
     struct peer_connection *connection = peer_connection_new(stream, PEER_CONNECTOR);
     connection->request = request;
     connection->connected = connected;
@@ -305,7 +342,8 @@ static int transport_connect(struct raft_uv_transport *transport, struct raft_uv
 static int transport_init(struct raft_uv_transport *transport, raft_id id, const char *address)
 {
     (void)address; /* the stream has had it from the start */
-    stream_of(transport)->self.id = id;
+    struct peer_stream *stream = transport->impl;
+    stream->self.id = id;
     return 0;
 }
 
@@ -325,7 +363,7 @@ static void on_watch_closed(void *data)
 
 static void transport_close(struct raft_uv_transport *transport, raft_uv_transport_close_cb closed)
 {
-    struct peer_stream *stream = stream_of(transport);
+    struct peer_stream *stream = transport->impl;
     stream->closing = true;
     stream->closed = closed;
     if (stream->listening) uv_close((uv_handle_t *)&stream->listener, on_listener_closed);

@@ -1,5 +1,4 @@
 #include "controlplane/peers/peer_tls.h"
-#include "controlplane/peers/peer_certificate.h"
 #include <errno.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>

@@ -17,7 +17,7 @@ tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAF
 
 check_PROGRAMS += tests/unit/controlplane/test_raft_guard
 # The guard as a test may take it out: built anew, instead of what is in the archive.
-GUARD_REMOVABLE = controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard_disk.c controlplane/consensus/raft_guard_send.c \
+GUARD_REMOVABLE = controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard_disk.c \
 	tests/unit/controlplane/guard_switch.c
 PEER_REMOVABLE = controlplane/peers/peer_connection.c controlplane/peers/peer_handshake.c controlplane/peers/peer_pump.c
 tests_unit_controlplane_test_raft_guard_SOURCES = tests/unit/controlplane/test_raft_guard.c \
