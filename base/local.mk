@@ -7,6 +7,7 @@ base_libbase_a_SOURCES = \
 	base/deadline.c base/deadline.h \
 	base/fail_errno.c base/fail_errno.h \
 	base/hash.h \
+	base/little_endian.h \
 	base/message.c base/message.h \
 	base/new_file.c base/new_file.h \
 	base/random_token.c base/random_token.h

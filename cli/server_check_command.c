@@ -13,18 +13,18 @@ static const GOptionEntry options[] = {{"data-dir", 0, 0, G_OPTION_ARG_FILENAME,
                                         "Digest the state at this index of the log (its end)", "N"},
                                        {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
 
-static void print(const struct raft_inspect *check)
+static void print(const struct raft_inspect *report)
 {
-    printf("server    %" PRIu64 " at %s\n", check->id, check->address);
-    printf("term      %" PRIu64 "\n", check->term);
-    printf("vote      %" PRIu64 "\n", check->voted_for);
-    printf("snapshot  %" PRIu64 " of term %" PRIu64 "\n", check->snapshot_index,
-           check->snapshot_term);
+    printf("server    %" PRIu64 " at %s\n", report->id, report->address);
+    printf("term      %" PRIu64 "\n", report->term);
+    printf("vote      %" PRIu64 "\n", report->voted_for);
+    printf("snapshot  %" PRIu64 " of term %" PRIu64 "\n", report->snapshot_index,
+           report->snapshot_term);
     printf("log       %" PRIu64 " to %" PRIu64 ", the last of term %" PRIu64 "\n",
-           check->first_index, check->last_index, check->last_term);
-    printf("index     %" PRIu64 "\n", check->applied_index);
-    printf("revision  %" PRIu64 "\n", check->revision);
-    printf("sha256    %s\n", check->digest);
+           report->first_index, report->last_index, report->last_term);
+    printf("index     %" PRIu64 "\n", report->applied_index);
+    printf("revision  %" PRIu64 "\n", report->revision);
+    printf("sha256    %s\n", report->digest);
 }
 
 int server_check_command(int argc, char **argv)
@@ -40,13 +40,13 @@ int server_check_command(int argc, char **argv)
         .options = options,
         .plain = true};
     g_autoptr(GError) error = NULL;
-    struct raft_inspect check;
+    struct raft_inspect report;
     int exit_code;
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is missing");
     if (up_to < 0) return command_fail(EXIT_USAGE, "--index must be 1 or more");
-    if (!raft_inspect_directory(data_dir, (uint64_t)up_to, &check, &error))
+    if (!raft_inspect_directory(data_dir, (uint64_t)up_to, &report, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    print(&check);
+    print(&report);
     return EXIT_DONE;
 }

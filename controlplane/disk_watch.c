@@ -33,7 +33,7 @@ static void look(uv_work_t *work)
     watch->snapshot_bytes = raft_directory_snapshot_bytes(watch->data_dir);
 }
 
-static void say(const struct disk_state *state, enum disk_level before)
+static void log_level(const struct disk_state *state, enum disk_level before)
 {
     if (state->level == before) return;
     if (state->level == DISK_ENOUGH) {
@@ -55,7 +55,7 @@ static void judge(struct disk_watch *watch)
     watch->state.reserve_bytes =
         disk_reserve_bytes(watch->reserve, watch->total_bytes, watch->snapshot_bytes);
     watch->state.level = disk_level_next(before, watch->state.reserve_bytes, watch->free_bytes);
-    say(&watch->state, before);
+    log_level(&watch->state, before);
     watch->seen(watch->data, &watch->state);
 }
 

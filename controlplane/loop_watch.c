@@ -6,7 +6,7 @@
 
 #define WINDOW_NS (10 * (uint64_t)1000000000)
 
-/* ns; atomic */
+/* In ns. */
 struct longest {
     uint64_t turn, processor;
 };
@@ -72,26 +72,19 @@ void loop_watch_begin(struct loop_watch *watch, enum loop_work work)
     watch->work_began = now;
 }
 
-static void set(uint64_t *place, uint64_t value)
-{
-    __atomic_store_n(place, value, __ATOMIC_RELAXED);
-}
-
 static void note_turn(struct loop_watch *watch, uint64_t now, uint64_t busy, uint64_t processor)
 {
     struct longest *longest = watch->longest;
     if (now - watch->window_began >= WINDOW_NS) {
         watch->window_began = now;
-        set(&longest[1].turn, longest[0].turn);
-        set(&longest[1].processor, longest[0].processor);
-        set(&longest[0].turn, 0);
-        set(&longest[0].processor, 0);
+        longest[1] = longest[0];
+        longest[0] = (struct longest){0};
     }
-    if (busy > longest[0].turn) set(&longest[0].turn, busy);
-    if (processor > longest[0].processor) set(&longest[0].processor, processor);
+    longest[0].turn = MAX(longest[0].turn, busy);
+    longest[0].processor = MAX(longest[0].processor, processor);
 }
 
-static void tell_turn(const struct loop_watch *watch, uint64_t busy, uint64_t processor)
+static void log_turn(const struct loop_watch *watch, uint64_t busy, uint64_t processor)
 {
     uint64_t spent_us[LOOP_WORKS] = {0};
     uint64_t named = 0;
@@ -117,7 +110,7 @@ static void on_prepare(uv_prepare_t *prepare)
         uint64_t busy = passed > waited ? passed - waited : 0;
         uint64_t ran = processor - watch->processor;
         note_turn(watch, now, busy, ran);
-        if (busy > watch->limit_ns) tell_turn(watch, busy, ran);
+        if (busy > watch->limit_ns) log_turn(watch, busy, ran);
     }
     watch->turned = true;
     watch->turn_began = now;
@@ -150,19 +143,12 @@ void loop_watch_free(struct loop_watch *watch)
     g_free(watch);
 }
 
-static uint64_t longer_us(const uint64_t *a, const uint64_t *b)
-{
-    uint64_t left = __atomic_load_n(a, __ATOMIC_RELAXED),
-             right = __atomic_load_n(b, __ATOMIC_RELAXED);
-    return MAX(left, right) / 1000;
-}
-
 uint64_t loop_watch_longest_us(const struct loop_watch *watch)
 {
-    return longer_us(&watch->longest[0].turn, &watch->longest[1].turn);
+    return MAX(watch->longest[0].turn, watch->longest[1].turn) / 1000;
 }
 
 uint64_t loop_watch_longest_processor_us(const struct loop_watch *watch)
 {
-    return longer_us(&watch->longest[0].processor, &watch->longest[1].processor);
+    return MAX(watch->longest[0].processor, watch->longest[1].processor) / 1000;
 }

@@ -1,7 +1,7 @@
 /* loop_watch.h — measures the turns of a loop, and logs one that took too long, with what it did.
  *
  * A turn's time is what passes between two prepare phases, without the wait for events. Loop thread
- * only, but for loop_watch_longest_…. */
+ * only. */
 #ifndef BROOD_CONTROLPLANE_LOOP_WATCH_H
 #define BROOD_CONTROLPLANE_LOOP_WATCH_H
 
@@ -32,7 +32,7 @@ void loop_watch_free(struct loop_watch *watch);
  */
 void loop_watch_begin(struct loop_watch *watch, enum loop_work work);
 
-/* The longest turn of the last 10 to 20 seconds, in microseconds. Any thread. */
+/* The longest turn of the last 10 to 20 seconds, in microseconds. */
 uint64_t loop_watch_longest_us(const struct loop_watch *watch);
 /* The same of the time that the thread ran: without its waits for disks, locks and a processor. */
 uint64_t loop_watch_longest_processor_us(const struct loop_watch *watch);

@@ -1,14 +1,15 @@
 #include "controlplane/membership_loop.h"
+#include "base/message.h"
 #include "controlplane/decide/membership.h"
 #include "model/limits.h"
 
 #define PEERS_MAX 16
-#define PROPOSE_AGAIN 10 /* looks until what was proposed and has not come is proposed again */
+#define RETRY_LOOKS 10 /* looks until what was proposed and has not come is proposed again */
 
 struct membership_loop {
     void (*propose)(void *data, Brood__Command *command);
     void *data;
-    unsigned patience;           /* looks that are still to be let pass */
+    unsigned pause;              /* looks that are still to be let pass */
     struct membership_step step; /* under way */
 };
 
@@ -70,7 +71,7 @@ static const char *step_name(enum membership_action action)
         [MEMBERSHIP_ADD] = "is added",
         [MEMBERSHIP_CATCH_UP] = "is sent the log",
         [MEMBERSHIP_PROMOTE] = "becomes a voter",
-        [MEMBERSHIP_HAND_OVER] = "is to lead, for this server is being removed",
+        [MEMBERSHIP_HAND_OVER] = "is to lead, because this server is being removed",
         [MEMBERSHIP_REMOVE] = "is removed",
         [MEMBERSHIP_FORGET] = "has gone",
     };
@@ -83,19 +84,17 @@ static void change_done(void *data, const char *why_not)
     if (why_not == NULL) return;
     g_warning("server %" G_GUINT64_FORMAT " %s: not done, %s; tried again", loop->step.id,
               step_name(loop->step.action), why_not);
-    loop->patience = PROPOSE_AGAIN;
+    loop->pause = RETRY_LOOKS;
 }
 
 static void forget(struct membership_loop *loop, uint64_t id)
 {
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
+    Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_REMOVE_SERVER;
-    command->remove_server = g_new(Brood__RemoveServer, 1);
-    brood__remove_server__init(command->remove_server);
+    command->remove_server = message_new(&brood__remove_server__descriptor);
     command->remove_server->id = id;
     command->remove_server->has_gone = command->remove_server->gone = true;
-    loop->patience = PROPOSE_AGAIN;
+    loop->pause = RETRY_LOOKS;
     loop->propose(loop->data, command);
 }
 
@@ -121,8 +120,8 @@ static bool take_step(struct membership_loop *loop, struct raft_node *node)
 void membership_loop_look(struct membership_loop *loop, struct raft_node *node)
 {
     struct picture picture;
-    if (loop->patience > 0) {
-        loop->patience--;
+    if (loop->pause > 0) {
+        loop->pause--;
         return;
     }
     if (!raft_node_can_change(node)) return;
@@ -132,7 +131,7 @@ void membership_loop_look(struct membership_loop *loop, struct raft_node *node)
     loop->step = next;
     if (take_step(loop, node))
         g_message("server %" G_GUINT64_FORMAT " %s", next.id, step_name(next.action));
-    else loop->patience = PROPOSE_AGAIN;
+    else loop->pause = RETRY_LOOKS;
 }
 
 struct membership_loop *membership_loop_new(void (*propose)(void *data, Brood__Command *command),

@@ -29,13 +29,8 @@ struct snapshot_copies {
     uint64_t job_since_ms;         /* by the loop's clock */
     bool looked;                   /* since it leads: newest_ms is known */
     uint64_t newest_ms, failed_ms; /* since 1970; 0: none, it has not */
-    struct copies_state told;
+    struct copies_state published;
 };
-
-static uint64_t now_ms(void)
-{
-    return clock_wall_ms();
-}
 
 /* ------------------------------------------------------------------ the thread */
 
@@ -73,7 +68,7 @@ static void job_start(struct snapshot_copies *copies, struct snapshot_file *copy
     job->folder = g_strdup(copies->options.folder);
     job->copy = copy;
     job->copies = copy != NULL;
-    job->at_ms = now_ms();
+    job->at_ms = clock_wall_ms();
     copies->job = job;
     copies->job_since_ms = uv_now(copies->timer.loop);
     GThread *thread = g_thread_try_new("copies", job_run, job, &job->error);
@@ -87,16 +82,16 @@ static void job_start(struct snapshot_copies *copies, struct snapshot_file *copy
 
 /* ------------------------------------------------------------------ the loop */
 
-static void tell(struct snapshot_copies *copies, const char *trouble)
+static void publish(struct snapshot_copies *copies, const char *trouble)
 {
-    struct copies_state *told = &copies->told;
-    if (trouble[0] != '\0' && g_strcmp0(told->trouble, trouble) != 0)
+    struct copies_state *published = &copies->published;
+    if (trouble[0] != '\0' && g_strcmp0(published->trouble, trouble) != 0)
         g_warning("no copy of the state could be kept, which is tried again: %s", trouble);
-    else if (trouble[0] == '\0' && told->trouble[0] != '\0')
+    else if (trouble[0] == '\0' && published->trouble[0] != '\0')
         g_message("copies of the state are kept again in '%s'", copies->options.folder);
-    g_strlcpy(told->trouble, trouble, sizeof told->trouble);
-    told->newest_ms = copies->looked ? copies->newest_ms : 0;
-    server_status_set_copies(copies->plane->status, told);
+    g_strlcpy(published->trouble, trouble, sizeof published->trouble);
+    published->newest_ms = copies->looked ? copies->newest_ms : 0;
+    server_status_set_copies(copies->plane->status, published);
 }
 
 static void job_finish(struct snapshot_copies *copies)
@@ -107,36 +102,37 @@ static void job_finish(struct snapshot_copies *copies)
         copies->looked = true;
         copies->failed_ms = 0;
     } else {
-        copies->failed_ms = now_ms();
+        copies->failed_ms = clock_wall_ms();
     }
     copies->newest_ms = job->newest_ms;
     /* A look is no proof that the next copy can be stored: that one is made at once. */
-    if (job->error != NULL || job->copies || copies->told.trouble[0] == '\0')
-        tell(copies, job->error != NULL ? job->error->message : "");
+    if (job->error != NULL || job->copies || copies->published.trouble[0] == '\0')
+        publish(copies, job->error != NULL ? job->error->message : "");
     job_unref(job);
 }
 
 /* Also when the clock has been put back before that moment. */
 static bool is_over(uint64_t since_ms, uint64_t wait_ms)
 {
-    return now_ms() - since_ms >= wait_ms;
+    return clock_wall_ms() - since_ms >= wait_ms;
 }
 
 /* The job goes on: nothing can end a thread that waits for a disk. */
-static void tell_if_slow(struct snapshot_copies *copies)
+static void publish_if_slow(struct snapshot_copies *copies)
 {
     uint64_t limit_ms = MIN(SLOW_MS, copies->options.every_ms);
-    char trouble[sizeof copies->told.trouble];
+    char trouble[sizeof copies->published.trouble];
     if (uv_now(copies->timer.loop) - copies->job_since_ms < limit_ms) return;
     g_snprintf(trouble, sizeof trouble, "the disk of '%s' hangs, or takes longer than %g s",
                copies->options.folder, (double)limit_ms / 1000);
-    tell(copies, trouble);
+    publish(copies, trouble);
 }
 
 static struct snapshot_file *take(const struct snapshot_copies *copies)
 {
-    struct snapshot_origin origin = {
-        .version = copies->options.version, .server_id = copies->server_id, .at_ms = now_ms()};
+    struct snapshot_origin origin = {.version = copies->options.version,
+                                     .server_id = copies->server_id,
+                                     .at_ms = clock_wall_ms()};
     return snapshot_file_new(snapshot_take(shared_state_peek(copies->plane->state)), &origin);
 }
 
@@ -149,18 +145,19 @@ static void on_look(uv_timer_t *timer)
     if (!status.leads) { /* another server may add copies to this folder */
         copies->looked = false;
         copies->failed_ms = 0;
-        if (copies->told.trouble[0] != '\0' || copies->told.newest_ms != 0) tell(copies, "");
+        if (copies->published.trouble[0] != '\0' || copies->published.newest_ms != 0)
+            publish(copies, "");
         return;
     }
     if (copies->job != NULL) {
-        tell_if_slow(copies);
+        publish_if_slow(copies);
         return;
     }
     uint64_t retry_ms = MIN(RETRY_MS, copies->options.every_ms);
     if (copies->failed_ms != 0 && !is_over(copies->failed_ms, retry_ms)) return;
     if (!copies->looked) {
         job_start(copies, NULL);
-    } else if (copies->told.trouble[0] != '\0' ||
+    } else if (copies->published.trouble[0] != '\0' ||
                is_over(copies->newest_ms, copies->options.every_ms)) {
         job_start(copies, take(copies));
     }
@@ -171,6 +168,7 @@ struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplan
                                              const struct snapshot_copies_options *options)
 {
     if (options->folder == NULL) return NULL;
+    g_assert(options->keep > 0 && options->every_ms > 0);
     struct snapshot_copies *copies = g_new0(struct snapshot_copies, 1);
     copies->plane = plane;
     copies->server_id = server_id;

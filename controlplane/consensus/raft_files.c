@@ -2,19 +2,20 @@
 #include "controlplane/consensus/raft_segment.h"
 
 #include <glib/gstdio.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 #define TYPE_CONFIGURATION 3
 
 struct segment {
-    char *name;
+    char name[NAME_MAX + 1];
     bool open;
     uint64_t counter;     /* of an open one */
     uint64_t first, last; /* of a closed one */
 };
 struct snapshot {
-    char *name; /* of its metadata */
+    char name[NAME_MAX + 1]; /* of its metadata */
     unsigned long long term, index, stamp;
 };
 struct reading {
@@ -60,7 +61,7 @@ static void note_segment(struct reading *reading, const char *name)
     } else {
         return;
     }
-    segment.name = g_strdup(name);
+    g_strlcpy(segment.name, name, sizeof segment.name);
     g_array_append_val(reading->segments, segment);
 }
 
@@ -78,7 +79,7 @@ static void note_snapshot(struct reading *reading, const char *name)
     g_autofree char *data_name = g_strndup(name, strlen(name) - strlen(".meta"));
     g_autofree char *path = g_build_filename(reading->files, data_name, NULL);
     if (g_stat(path, &status) != 0 || status.st_size == 0) return;
-    snapshot.name = g_strdup(name);
+    g_strlcpy(snapshot.name, name, sizeof snapshot.name);
     g_array_append_val(reading->snapshots, snapshot);
 }
 
@@ -274,16 +275,6 @@ static void check_term(struct reading *reading)
         note_damage(reading, "metadata1, metadata2", "the term is older than the log's");
 }
 
-static void clear_segment(void *data)
-{
-    g_free(((struct segment *)data)->name);
-}
-
-static void clear_snapshot(void *data)
-{
-    g_free(((struct snapshot *)data)->name);
-}
-
 bool raft_files_read(const char *files, struct raft_files *found, GError **error)
 {
     struct reading reading = {.files = files, .found = found};
@@ -291,8 +282,6 @@ bool raft_files_read(const char *files, struct raft_files *found, GError **error
     found->members = g_ptr_array_new_with_free_func(free_member);
     reading.segments = g_array_new(FALSE, FALSE, sizeof(struct segment));
     reading.snapshots = g_array_new(FALSE, FALSE, sizeof(struct snapshot));
-    g_array_set_clear_func(reading.segments, clear_segment);
-    g_array_set_clear_func(reading.snapshots, clear_snapshot);
     bool done = list(&reading) && read_metadata(&reading) && read_snapshot(&reading) &&
                 read_segments(&reading);
     if (done) check_term(&reading);

@@ -2,6 +2,7 @@
 
 #include "base/fail_errno.h"
 #include "controlplane/consensus/raft_directory.h"
+#include "controlplane/consensus/raft_recovery.h"
 #include "raft_fsm/commands/apply.h"
 #include "raft_fsm/snapshot.h"
 
@@ -14,7 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define RAFT_INSPECT_ERROR (g_quark_from_static_string("brood-raft-check"))
+#define RAFT_INSPECT_ERROR (g_quark_from_static_string("brood-raft-inspect"))
 #define COPY_BYTES (1024 * 1024)
 
 /* ---- the copy */
@@ -122,34 +123,6 @@ static void io_closed(struct raft_io *io)
     (void)io;
 }
 
-static bool load_through(uv_loop_t *loop, const char *path, const struct raft_directory_mark *mark,
-                         struct loaded *loaded, GError **error)
-{
-    struct raft_uv_transport transport = {0};
-    struct raft_io io = {0};
-    int status = raft_uv_tcp_init(&transport, loop);
-    if (status != 0) return fail_raft(error, status, path, "");
-    status = raft_uv_init(&io, loop, path, &transport);
-    if (status != 0) {
-        raft_uv_tcp_close(&transport);
-        return fail_raft(error, status, path, io.errmsg);
-    }
-    raft_uv_set_auto_recovery(&io, false); /* as the server loads it */
-    status = io.init(&io, mark->id, mark->address);
-    if (status == 0) {
-        status = io.load(&io, &loaded->term, &loaded->voted_for, &loaded->snapshot, &loaded->first,
-                         &loaded->entries, &loaded->count);
-        if (status != 0) fail_raft(error, status, path, io.errmsg);
-        io.close(&io, io_closed);
-        uv_run(loop, UV_RUN_DEFAULT);
-    } else {
-        fail_raft(error, status, path, io.errmsg);
-    }
-    raft_uv_close(&io);
-    raft_uv_tcp_close(&transport);
-    return status == 0;
-}
-
 static bool load_copy(const char *path, const struct raft_directory_mark *mark,
                       struct loaded *loaded, GError **error)
 {
@@ -159,10 +132,22 @@ static bool load_copy(const char *path, const struct raft_directory_mark *mark,
         g_set_error(error, RAFT_INSPECT_ERROR, status, "open a loop: %s", uv_strerror(status));
         return false;
     }
-    bool done = load_through(&loop, path, mark, loaded, error);
-    uv_run(&loop, UV_RUN_DEFAULT);
+    struct raft_uv_transport transport = raft_alone_transport();
+    struct raft_io io = {0};
+    status = raft_uv_init(&io, &loop, path, &transport);
+    if (status == 0) {
+        raft_uv_set_auto_recovery(&io, false); /* as the server loads it */
+        status = io.init(&io, mark->id, mark->address);
+        if (status == 0) {
+            status = io.load(&io, &loaded->term, &loaded->voted_for, &loaded->snapshot,
+                             &loaded->first, &loaded->entries, &loaded->count);
+            io.close(&io, io_closed);
+            uv_run(&loop, UV_RUN_DEFAULT);
+        }
+        raft_uv_close(&io);
+    }
     uv_loop_close(&loop);
-    return done;
+    return status == 0 || fail_raft(error, status, path, io.errmsg);
 }
 
 static bool load(const char *data_dir, const struct raft_directory_mark *mark,
@@ -179,13 +164,13 @@ static bool load(const char *data_dir, const struct raft_directory_mark *mark,
 /* ---- the state that it makes */
 
 static bool apply_entries(struct state *state, const struct loaded *loaded,
-                          const struct raft_inspect *check, GError **error)
+                          const struct raft_inspect *report, GError **error)
 {
     for (size_t i = 0; i < loaded->count; i++) {
         const struct raft_entry *entry = &loaded->entries[i];
         raft_index index = loaded->first + i;
         struct apply_result result;
-        if (index <= check->snapshot_index || index > check->applied_index) continue;
+        if (index <= report->snapshot_index || index > report->applied_index) continue;
         if (entry->type != RAFT_COMMAND) continue; /* barriers and members are libraft's matter */
         if (!state_apply_entry(state, entry->buf.base, entry->buf.len, &result)) {
             g_set_error(error, RAFT_INSPECT_ERROR, RAFT_MALFORMED,
@@ -197,25 +182,25 @@ static bool apply_entries(struct state *state, const struct loaded *loaded,
     return true;
 }
 
-static bool digest(const struct state *state, struct raft_inspect *check, GError **error)
+static bool digest(const struct state *state, struct raft_inspect *report, GError **error)
 {
     const char *broken = state_check_invariants(state);
     if (broken != NULL) {
         g_set_error(error, RAFT_INSPECT_ERROR, RAFT_CORRUPT,
                     "at index %" G_GUINT64_FORMAT " the state breaks its rules: %s",
-                    check->applied_index, broken);
+                    report->applied_index, broken);
         return false;
     }
     struct snapshot *snapshot = snapshot_take(state);
     g_autoptr(GByteArray) bytes = snapshot_serialise(snapshot);
     snapshot_free(snapshot);
     g_autofree char *text = g_compute_checksum_for_data(G_CHECKSUM_SHA256, bytes->data, bytes->len);
-    g_strlcpy(check->digest, text, sizeof check->digest);
-    check->revision = state_revision(state);
+    g_strlcpy(report->digest, text, sizeof report->digest);
+    report->revision = state_revision(state);
     return true;
 }
 
-static bool make_state(const struct loaded *loaded, struct raft_inspect *check, GError **error)
+static bool make_state(const struct loaded *loaded, struct raft_inspect *report, GError **error)
 {
     struct state *state = NULL;
     if (loaded->snapshot != NULL) {
@@ -225,37 +210,38 @@ static bool make_state(const struct loaded *loaded, struct raft_inspect *check, 
     } else {
         state = state_new();
     }
-    bool done = apply_entries(state, loaded, check, error) && digest(state, check, error);
+    bool done = apply_entries(state, loaded, report, error) && digest(state, report, error);
     state_free(state);
     return done;
 }
 
-static bool measure(const struct loaded *loaded, uint64_t index, struct raft_inspect *check,
+static bool measure(const struct loaded *loaded, uint64_t index, struct raft_inspect *report,
                     GError **error)
 {
-    check->term = loaded->term;
-    check->voted_for = loaded->voted_for;
+    report->term = loaded->term;
+    report->voted_for = loaded->voted_for;
     if (loaded->snapshot != NULL) {
-        check->snapshot_index = loaded->snapshot->index;
-        check->snapshot_term = loaded->snapshot->term;
+        report->snapshot_index = loaded->snapshot->index;
+        report->snapshot_term = loaded->snapshot->term;
     }
-    check->first_index = loaded->first;
-    check->last_index = loaded->first + loaded->count - 1;
-    check->last_term =
-        loaded->count > 0 ? loaded->entries[loaded->count - 1].term : check->snapshot_term;
-    uint64_t last = MAX(check->last_index, check->snapshot_index);
-    check->applied_index = index > 0 ? index : last;
-    if (check->applied_index >= check->snapshot_index && check->applied_index <= last) return true;
+    report->first_index = loaded->first;
+    report->last_index = loaded->first + loaded->count - 1;
+    report->last_term =
+        loaded->count > 0 ? loaded->entries[loaded->count - 1].term : report->snapshot_term;
+    uint64_t last = MAX(report->last_index, report->snapshot_index);
+    report->applied_index = index > 0 ? index : last;
+    if (report->applied_index >= report->snapshot_index && report->applied_index <= last)
+        return true;
     g_set_error(error, RAFT_INSPECT_ERROR, RAFT_NOTFOUND,
                 "index %" G_GUINT64_FORMAT
                 " cannot be told: there is a snapshot of %" G_GUINT64_FORMAT
                 ", and the log ends with %" G_GUINT64_FORMAT,
-                index, check->snapshot_index, last);
+                index, report->snapshot_index, last);
     return false;
 }
 
-static bool check_locked(const char *data_dir, uint64_t index, struct raft_inspect *check,
-                         GError **error)
+static bool inspect_locked(const char *data_dir, uint64_t index, struct raft_inspect *report,
+                           GError **error)
 {
     struct raft_directory_mark mark;
     struct loaded loaded = {0};
@@ -270,11 +256,11 @@ static bool check_locked(const char *data_dir, uint64_t index, struct raft_inspe
     if (!load(data_dir, &mark, &loaded, error)) return false;
     bool done = measure(&loaded, index, &found, error) && make_state(&loaded, &found, error);
     loaded_clear(&loaded);
-    if (done) *check = found;
+    if (done) *report = found;
     return done;
 }
 
-bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_inspect *check,
+bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_inspect *report,
                             GError **error)
 {
     bool done = false;
@@ -283,7 +269,7 @@ bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_in
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT, "there is no such directory");
     else lock = raft_directory_lock(data_dir, error);
     if (lock >= 0) {
-        done = check_locked(data_dir, index, check, error);
+        done = inspect_locked(data_dir, index, report, error);
         close(lock);
     }
     if (!done) g_prefix_error(error, "check '%s': ", data_dir);

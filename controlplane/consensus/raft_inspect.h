@@ -28,7 +28,7 @@ struct raft_inspect {
  * committed). Needs room for a copy of DIR/raft in the directory for temporary files. Blocks; runs
  * a loop of its own. False: another server uses the directory, it has never been initialised, it
  * does not load, it does not reach `index`, or the state breaks its own rules. */
-bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_inspect *check,
+bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_inspect *report,
                             GError **error);
 
 #endif

@@ -1,5 +1,6 @@
 #include "controlplane/consensus/raft_segment.h"
 
+#include "base/little_endian.h"
 #include <string.h>
 
 #define FORMAT 1
@@ -12,13 +13,12 @@
 
 static uint32_t get32(const uint8_t *bytes)
 {
-    return (uint32_t)bytes[0] | (uint32_t)bytes[1] << 8 | (uint32_t)bytes[2] << 16 |
-           (uint32_t)bytes[3] << 24;
+    return (uint32_t)little_endian_get(bytes, 4);
 }
 
 static uint64_t get64(const uint8_t *bytes)
 {
-    return (uint64_t)get32(bytes) | (uint64_t)get32(bytes + 4) << 32;
+    return little_endian_get(bytes, 8);
 }
 
 uint32_t raft_crc32(const uint8_t *bytes, size_t size, uint32_t crc)
@@ -76,7 +76,7 @@ static int check_batch(const uint8_t *bytes, size_t size, size_t *batch_size)
     return WHOLE;
 }
 
-static void tell_batch(const uint8_t *bytes, raft_segment_visit visit, void *data)
+static void visit_batch(const uint8_t *bytes, raft_segment_visit visit, void *data)
 {
     uint64_t count = get64(bytes + WORD);
     const uint8_t *at = bytes + BATCH_HEAD + count * ENTRY_HEADER;
@@ -124,7 +124,7 @@ const char *raft_segment_read(const uint8_t *bytes, size_t size, bool open,
             bool unfinished = open && found != CUT && !holds_batch(bytes + at, size - at);
             return unfinished ? NULL : batch_faults[found];
         }
-        tell_batch(bytes + at, visit, data);
+        visit_batch(bytes + at, visit, data);
         at += batch_size;
     }
     return NULL;

@@ -1,4 +1,5 @@
 #include "controlplane/peers/peer_frame.h"
+#include "base/little_endian.h"
 #include <glib.h>
 #include <string.h>
 
@@ -12,14 +13,6 @@ enum { ENTRY_TYPES = 3, ROLES = 3, MEMBERS_VERSION = 1 };
 #define SNAPSHOT_SIZE                                                                              \
     48              /* four numbers, the size of the members; after these the size of the data */
 #define REST_SIZE 8 /* libraft counts a leader's id in both headers that it no longer writes */
-
-static uint64_t number_at(const uint8_t *at)
-{
-    uint64_t value = 0;
-    for (int i = 7; i >= 0; i--)
-        value = value << 8 | at[i];
-    return value;
-}
 
 static void next_part(struct peer_frame *frame, enum peer_frame_part part, size_t wanted)
 {
@@ -42,8 +35,8 @@ static void begin_payload(struct peer_frame *frame)
 
 static bool check_preamble(struct peer_frame *frame)
 {
-    uint64_t size = number_at(frame->bytes + 8);
-    frame->type = number_at(frame->bytes);
+    uint64_t size = little_endian_get(frame->bytes + 8, 8);
+    frame->type = little_endian_get(frame->bytes, 8);
     frame->header = size;
     switch (frame->type) {
     case APPEND:
@@ -69,7 +62,7 @@ static void next_entry(struct peer_frame *frame)
 
 static bool check_count(struct peer_frame *frame)
 {
-    frame->entries = number_at(frame->bytes + 32);
+    frame->entries = little_endian_get(frame->bytes + 32, 8);
     frame->payload = 0;
     if (frame->entries > PEER_ENTRIES_MAX ||
         frame->header != COUNT_SIZE + ENTRY_SIZE * frame->entries + REST_SIZE) {
@@ -83,7 +76,7 @@ static bool check_count(struct peer_frame *frame)
  * all entries are empty it waits for no payload and leaves pointers unset. */
 static bool check_entry(struct peer_frame *frame)
 {
-    uint64_t size = number_at(frame->bytes + 8) >> 32;
+    uint64_t size = little_endian_get(frame->bytes + 8, 8) >> 32;
     uint8_t type = frame->bytes[8];
     if (type < 1 || type > ENTRY_TYPES || size == 0 || size % 8 != 0) return false;
     frame->payload += size;
@@ -99,10 +92,10 @@ static bool check_members(const uint8_t *at, size_t size)
 {
     const uint8_t *end = at + size;
     if (size < 9 || size % 8 != 0 || at[0] != MEMBERS_VERSION) return false;
-    uint64_t count = number_at(at + 1);
+    uint64_t count = little_endian_get(at + 1, 8);
     at += 9;
     for (uint64_t i = 0; i < count; i++) {
-        if (end - at < 8 || number_at(at) == 0) return false;
+        if (end - at < 8 || little_endian_get(at, 8) == 0) return false;
         at += 8;
         const uint8_t *nul = memchr(at, '\0', (size_t)(end - at));
         if (nul == NULL || nul == at || end - nul < 2 || nul[1] >= ROLES) return false;
@@ -113,12 +106,12 @@ static bool check_members(const uint8_t *at, size_t size)
 
 static bool check_snapshot(struct peer_frame *frame)
 {
-    uint64_t members = number_at(frame->bytes + 32);
+    uint64_t members = little_endian_get(frame->bytes + 32, 8);
     if (members != frame->header - SNAPSHOT_SIZE - REST_SIZE ||
         !check_members(frame->bytes + 40, (size_t)members)) {
         return false;
     }
-    frame->payload = number_at(frame->bytes + 40 + members);
+    frame->payload = little_endian_get(frame->bytes + 40 + members, 8);
     if (frame->payload == 0 || frame->payload > PEER_PAYLOAD_MAX) return false;
     begin_payload(frame);
     return true;

@@ -1,5 +1,6 @@
 #include "controlplane/peers/peer_hello.h"
 #include "base/address.h"
+#include "base/little_endian.h"
 #include <glib.h>
 #include <string.h>
 
@@ -40,26 +41,6 @@ const char *peer_refusal_text(enum peer_refusal refusal)
 
 /* ---- bytes */
 
-static void put_number(uint8_t *at, uint64_t value, size_t size)
-{
-    for (size_t i = 0; i < size; i++)
-        at[i] = (uint8_t)(value >> (8 * i));
-}
-
-static uint64_t get_number(const uint8_t *at, size_t size)
-{
-    uint64_t value = 0;
-    for (size_t i = size; i > 0; i--)
-        value = value << 8 | at[i - 1];
-    return value;
-}
-
-static uint8_t *put_bytes(uint8_t *at, const void *bytes, size_t size)
-{
-    memcpy(at, bytes, size);
-    return at + size;
-}
-
 static const uint8_t *get_bytes(const uint8_t *at, void *bytes, size_t size)
 {
     memcpy(bytes, at, size);
@@ -68,13 +49,13 @@ static const uint8_t *get_bytes(const uint8_t *at, void *bytes, size_t size)
 
 static uint8_t *put_number64(uint8_t *at, uint64_t value)
 {
-    put_number(at, value, 8);
+    little_endian_put(at, value, 8);
     return at + 8;
 }
 
 static const uint8_t *get_number64(const uint8_t *at, uint64_t *value)
 {
-    *value = get_number(at, 8);
+    *value = little_endian_get(at, 8);
     return at + 8;
 }
 
@@ -88,16 +69,16 @@ static bool is_zero(const uint8_t *at, size_t size)
 static uint8_t *put_header(uint8_t *at, enum kind kind)
 {
     memcpy(at, magic, sizeof magic);
-    put_number(at + 8, PEER_PROTOCOL_VERSION, 4);
-    put_number(at + 12, kind, 4);
+    little_endian_put(at + 8, PEER_PROTOCOL_VERSION, 4);
+    little_endian_put(at + 12, kind, 4);
     return at + PEER_HEADER_SIZE;
 }
 
 static enum peer_refusal check_header(const uint8_t *at, enum kind kind)
 {
     if (memcmp(at, magic, sizeof magic) != 0) return PEER_REFUSED_PROTOCOL;
-    if (get_number(at + 8, 4) != PEER_PROTOCOL_VERSION) return PEER_REFUSED_VERSION;
-    return get_number(at + 12, 4) == kind ? PEER_ACCEPTED : PEER_REFUSED_PROTOCOL;
+    if (little_endian_get(at + 8, 4) != PEER_PROTOCOL_VERSION) return PEER_REFUSED_VERSION;
+    return little_endian_get(at + 12, 4) == kind ? PEER_ACCEPTED : PEER_REFUSED_PROTOCOL;
 }
 
 bool peer_message_begins(const uint8_t *bytes, size_t size)
@@ -143,8 +124,8 @@ void peer_hello_encode(const struct peer_hello *hello, uint8_t bytes[PEER_HELLO_
     g_assert(size < PEER_ADDRESS_SIZE);
     at = put_number64(at, hello->from);
     at = put_number64(at, hello->to);
-    at = put_bytes(at, hello->cluster, PEER_CLUSTER_SIZE);
-    at = put_bytes(at, hello->nonce, PEER_NONCE_SIZE);
+    at = mempcpy(at, hello->cluster, PEER_CLUSTER_SIZE);
+    at = mempcpy(at, hello->nonce, PEER_NONCE_SIZE);
     at = put_number64(at, hello->proves);
     memset(at, 0, PEER_ADDRESS_SIZE);
     memcpy(at, hello->address, size);
@@ -200,8 +181,8 @@ void peer_challenge_encode(const struct peer_challenge *challenge,
     at = put_number64(at, challenge->refusal);
     at = put_number64(at, challenge->from);
     at = put_number64(at, challenge->to);
-    at = put_bytes(at, challenge->cluster, PEER_CLUSTER_SIZE);
-    put_bytes(at, challenge->nonce, PEER_NONCE_SIZE);
+    at = mempcpy(at, challenge->cluster, PEER_CLUSTER_SIZE);
+    memcpy(at, challenge->nonce, PEER_NONCE_SIZE);
 }
 
 enum peer_refusal peer_challenge_decode(const uint8_t *bytes, struct peer_challenge *challenge)
@@ -235,7 +216,7 @@ enum peer_refusal peer_challenge_judge(const struct peer_self *self, uint64_t to
 
 void peer_prove_encode(const uint8_t proof[PEER_PROOF_SIZE], uint8_t bytes[PEER_PROVE_SIZE])
 {
-    put_bytes(put_header(bytes, KIND_PROVE), proof, PEER_PROOF_SIZE);
+    memcpy(put_header(bytes, KIND_PROVE), proof, PEER_PROOF_SIZE);
 }
 
 enum peer_refusal peer_prove_decode(const uint8_t *bytes, uint8_t proof[PEER_PROOF_SIZE])
@@ -248,7 +229,7 @@ enum peer_refusal peer_prove_decode(const uint8_t *bytes, uint8_t proof[PEER_PRO
 void peer_verdict_encode(const struct peer_verdict *verdict, uint8_t bytes[PEER_VERDICT_SIZE])
 {
     uint8_t *at = put_number64(put_header(bytes, KIND_VERDICT), verdict->refusal);
-    put_bytes(at, verdict->proof, PEER_PROOF_SIZE);
+    memcpy(at, verdict->proof, PEER_PROOF_SIZE);
 }
 
 enum peer_refusal peer_verdict_decode(const uint8_t *bytes, struct peer_verdict *verdict)
