@@ -133,8 +133,8 @@ int server_recover_command(int argc, char **argv)
     if (option_data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is needed");
     if (!g_file_test(option_data_dir, G_FILE_TEST_IS_DIR))
         return command_fail(EXIT_FAILED, "there is no directory '%s'", option_data_dir);
-    if ((option_http != NULL && !config_check_told("http", &option_http, &error)) ||
-        (option_raft != NULL && !config_check_told("raft", &option_raft, &error))) {
+    if ((option_http != NULL && !config_check_advertised("http", &option_http, &error)) ||
+        (option_raft != NULL && !config_check_advertised("raft", &option_raft, &error))) {
         return command_fail(EXIT_USAGE, "%s", error->message);
     }
     int lock = raft_directory_lock(option_data_dir, &error);

@@ -46,7 +46,7 @@ static void log_level(const struct disk_state *state, enum disk_level before)
               state->level == DISK_LOW ? "writes" : "all changes but those of the servers");
 }
 
-/* What cannot be asked is left as it was. */
+/* If statvfs failed, the level stays as it was. */
 static void judge(struct disk_watch *watch)
 {
     enum disk_level before = watch->state.level;

@@ -17,7 +17,7 @@ struct disk_watch;
 struct disk_watch *disk_watch_open(uv_loop_t *loop, const char *data_dir, int64_t reserve,
                                    void (*seen)(void *data, const struct disk_state *state),
                                    void *data);
-/* Gone from the loop once that has run dry; then disk_watch_free. NULL is taken. */
+/* Once the loop has closed its handles, call disk_watch_free. Accepts NULL. */
 void disk_watch_close(struct disk_watch *watch);
 void disk_watch_free(struct disk_watch *watch);
 

@@ -1,7 +1,7 @@
-/* guard_switch.h — each countermeasure against libraft asks here whether it stands. In the
- * program it always does: the question is answered by the compiler. Only test programs are built
- * with BROOD_GUARD_REMOVABLE: there the environment variable BROOD_TEST_WITHOUT_GUARD takes one of
- * them out, or "all", and the hazard's own tests must fail then (tests/guard_removed).
+/* guard_switch.h — each countermeasure against libraft asks here whether it is enabled. In the
+ * program that is the constant true. Only test programs are built with BROOD_GUARD_REMOVABLE: there
+ * the environment variable BROOD_TEST_WITHOUT_GUARD takes one of them out, or "all", and the
+ * hazard's own tests must fail then (tests/guard_removed).
  *
  * The numbers are those of docs/decisions/0002-libraft-guarded.md. */
 #ifndef BROOD_CONTROLPLANE_GUARD_SWITCH_H
@@ -32,18 +32,18 @@ enum raft_guard_hazard {
     RAFT_GUARD_H16, /* a leader whose disk hangs leads on, and commits nothing */
     RAFT_GUARD_H17, /* an entry that was deleted while it was written comes back: a crash */
     RAFT_GUARD_H18, /* the whole log is appended behind a snapshot's */
-    RAFT_GUARD_H19, /* new members that are stored during an election are never heeded */
-    RAFT_GUARD_H20, /* who is installing a snapshot is elected by the members before it */
+    RAFT_GUARD_H19, /* new members that are stored during an election are never adopted */
+    RAFT_GUARD_H20, /* a server that installs a snapshot is elected by the former members */
     RAFT_GUARD_H21, /* closing while the log is shortened crashes */
-    RAFT_GUARD_H22, /* who makes a snapshot drops the leader's, and waits long for the next */
-    RAFT_GUARD_H23, /* who hands over votes twice in a term */
+    RAFT_GUARD_H22, /* a server that takes a snapshot drops the leader's */
+    RAFT_GUARD_H23, /* a leader that hands over votes twice in a term */
     RAFT_GUARD_HAZARD_COUNT
 };
 
 #ifdef BROOD_GUARD_REMOVABLE
-bool raft_guard_stands(enum raft_guard_hazard hazard);
+bool raft_guard_enabled(enum raft_guard_hazard hazard);
 #else
-#define raft_guard_stands(hazard) ((void)(hazard), true)
+#define raft_guard_enabled(hazard) ((void)(hazard), true)
 #endif
 
 #endif

@@ -24,12 +24,11 @@ enum loop_work {
 struct loop_watch;
 /* Logs turns longer than `limit_ms`. Before the loop runs. */
 struct loop_watch *loop_watch_open(uv_loop_t *loop, unsigned limit_ms);
-/* Closes its handle; loop_watch_free once the loop has run dry. */
+/* Closes its handle; loop_watch_free once the loop has closed it. */
 void loop_watch_close(struct loop_watch *watch);
 void loop_watch_free(struct loop_watch *watch);
 
-/* From now on the loop does `work`, until the next call or the turn's end. `watch` NULL is taken.
- */
+/* The loop does `work` until the next call or the turn's end. `watch` may be NULL. */
 void loop_watch_begin(struct loop_watch *watch, enum loop_work work);
 
 /* The longest turn of the last 10 to 20 seconds, in microseconds. */

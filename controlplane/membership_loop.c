@@ -4,12 +4,12 @@
 #include "model/limits.h"
 
 #define PEERS_MAX 16
-#define RETRY_LOOKS 10 /* looks until what was proposed and has not come is proposed again */
+#define RETRY_LOOKS 10 /* before a step that had no effect is repeated */
 
 struct membership_loop {
     void (*propose)(void *data, Brood__Command *command);
     void *data;
-    unsigned pause;              /* looks that are still to be let pass */
+    unsigned pause;              /* looks to skip */
     struct membership_step step; /* under way */
 };
 

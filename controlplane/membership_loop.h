@@ -11,7 +11,7 @@ struct membership_loop;
 /* `propose(data, command)` proposes a command of the leader's own, and takes it over. */
 struct membership_loop *membership_loop_new(void (*propose)(void *data, Brood__Command *command),
                                             void *data);
-/* After the node has been closed. NULL is taken. */
+/* After the node has been closed. Accepts NULL. */
 void membership_loop_free(struct membership_loop *loop);
 
 /* Takes the next step, if one is due and possible; called every now and then by the leader. */

@@ -101,7 +101,7 @@ static void read_raft(const struct raft_node *node, struct server_status *status
     const Brood__ServerRecord *leader = state_find_server(state, status->leader_id);
     g_strlcpy(status->leader_http, leader != NULL ? leader->http : "", sizeof status->leader_http);
     status->term = raft_node_term(node);
-    status->commit_raft_index = raft_node_commit_index(node);
+    status->commit_raft_index = raft_node_commit_raft_index(node);
     status->log_entries = raft_node_log_entries(node);
     status->snapshot_age_ms = raft_node_snapshot_age_ms(node);
     for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++)

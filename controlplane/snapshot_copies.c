@@ -7,7 +7,7 @@
 #define RETRY_MS 60000 /* after one could not be stored */
 #define SLOW_MS 60000  /* a disk that takes longer is trouble itself */
 
-/* What a thread does, which may outlive all else here. */
+/* The work of one thread, which may outlive its snapshot_copies. */
 struct job {
     gint references, over, ends; /* atomic */
     struct snapshot_copies_options options;
@@ -105,7 +105,7 @@ static void job_finish(struct snapshot_copies *copies)
         copies->failed_ms = clock_wall_ms();
     }
     copies->newest_ms = job->newest_ms;
-    /* A look is no proof that the next copy can be stored: that one is made at once. */
+    /* Listing the folder does not clear a failure: only a stored copy does. */
     if (job->error != NULL || job->copies || copies->published.trouble[0] == '\0')
         publish(copies, job->error != NULL ? job->error->message : "");
     job_unref(job);

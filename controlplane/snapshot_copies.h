@@ -24,7 +24,7 @@ struct snapshot_copies;
 struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplane *plane,
                                              uint64_t server_id,
                                              const struct snapshot_copies_options *options);
-/* Gone from the loop once that has run dry; then snapshot_copies_free. NULL is taken. */
+/* Once the loop has closed its handles, call snapshot_copies_free. Accepts NULL. */
 void snapshot_copies_close(struct snapshot_copies *copies);
 void snapshot_copies_free(struct snapshot_copies *copies);
 

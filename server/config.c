@@ -57,7 +57,7 @@ static bool check_address(const char *flag, const char *address, GError **error)
     return true;
 }
 
-bool config_check_told(const char *flag, char **address, GError **error)
+bool config_check_advertised(const char *flag, char **address, GError **error)
 {
     if (!check_address(flag, *address, error)) return false;
     if (strcmp(flag, "raft") == 0 && g_str_has_prefix(*address, "localhost:")) {
@@ -72,7 +72,7 @@ bool config_check_told(const char *flag, char **address, GError **error)
 
 static bool check_raft(struct config *config, GError **error)
 {
-    if (!config_check_told("raft", &config->raft, error)) return false;
+    if (!config_check_advertised("raft", &config->raft, error)) return false;
     if (g_strcmp0(config->raft, config->http) == 0)
         return refuse_address(error, "raft", config->raft, "is that of --http too");
     if (config->peer_secret_file == NULL && config->tls_cert == NULL &&
@@ -85,7 +85,7 @@ static bool check_raft(struct config *config, GError **error)
     return true;
 }
 
-/* Takes the spaces beside the commas away, and refuses what is no address or stands there twice. */
+/* Takes the spaces beside the commas away, and refuses what is no address or is repeated. */
 static bool tidy_join(struct config *config, int *count, GError **error)
 {
     *count = 0;

@@ -1,4 +1,4 @@
-/* config.h — what `brood server` was told, checked. Pure. */
+/* config.h — the settings of `brood server`, and their validation. Pure. */
 #ifndef BROOD_SERVER_CONFIG_H
 #define BROOD_SERVER_CONFIG_H
 
@@ -6,8 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The flags of `brood server` under their own names; strings are NULL where a flag was not given.
- */
+/* The flags, under their own names; strings are NULL where a flag was not given. */
 struct config {
     gint64 id;
     char *data_dir;
@@ -27,15 +26,15 @@ struct config {
     int keep;             /* copies */
     int http_threads;
     char *pid_file;
-    char *peer_secret_file;            /* by what the servers know each other */
+    char *peer_secret_file;            /* authenticates the servers to each other */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */
 };
 
-/* Elections start after 1–2 × 300 ms of silence: nine heartbeats of 30 ms may be lost before. Names
- * must find a leader again well within a lease of 3 s, also when all servers start anew; pre-vote
- * keeps a server that was merely slow from deposing a leader. The log between two snapshots stays
- * in memory, about 300 bytes an entry, so 4096 + 4096 entries are 2.5 MiB; a state that is larger
- * than that has a longer log (raft_node_snapshot.c). */
+/* Elections start after 1–2 × 300 ms of silence: nine heartbeats of 30 ms may be lost before.
+ * Agents must find a leader again well within a lease of 3 s, also when all servers start again;
+ * pre-vote keeps a server that was merely slow from deposing a leader. The log between two
+ * snapshots stays in memory, about 300 bytes an entry, so 4096 + 4096 entries are 2.5 MiB; a state
+ * that is larger than that has a longer log (raft_node_snapshot.c). */
 #define CONFIG_DEFAULTS                                                                            \
     {.lease_ms = 10000,                                                                            \
      .election_ms = 300,                                                                           \
@@ -45,8 +44,8 @@ struct config {
      .keep = 24,                                                                                   \
      .http_threads = 1}
 
-/* An address that other servers are told: checked, and put as it is kept. */
-bool config_check_told(const char *flag, char **address, GError **error);
+/* Validates and normalises an address that is advertised to other servers. */
+bool config_check_advertised(const char *flag, char **address, GError **error);
 
 /* Checks ranges and addresses, and fills what follows from others. "localhost" becomes 127.0.0.1 in
  * `raft`, which must be a loopback address where neither a secret nor TLS tells a server from a

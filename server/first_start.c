@@ -124,7 +124,7 @@ struct join *join_open(const struct join_options *options, GError **error)
     join->self = identity_file_new(options);
     pthread_mutex_init(&join->mutex, NULL);
     show_unwritten(join);
-    /* Written anew, because an address may have changed as long as nobody has agreed on it. */
+    /* Written again, because an address may have changed as long as nobody has agreed on it. */
     if (read_document(join, options, error) && (!join->written || write_document(join, error))) {
         /* Flags may name servers that have gone since; one that joins has nobody else to ask. */
         if (join->self->token != NULL) {

@@ -123,7 +123,7 @@ uint64_t join_own_id(const char *data_dir, uint64_t given)
     return id;
 }
 
-/* What the servers of a cluster know each other by is made anew: former ones, which may still run
+/* What the servers of a cluster know each other by is made again: former ones, which may still run
  * somewhere, are none of this one. */
 bool identity_file_begin(const struct join_options *options, GError **error)
 {

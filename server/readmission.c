@@ -116,7 +116,7 @@ static void fail(struct readmission *readmission)
     end(readmission, READMISSION_FAILED);
 }
 
-/* Why it is not over yet: in the log when it is new, and every now and then. */
+/* Logs why it waits: when the reason changes, and every LOG_MS. */
 static void say(struct readmission *readmission, const char *why)
 {
     uint64_t now = uv_now(&readmission->loop);

@@ -24,7 +24,7 @@ struct readmission_options {
 };
 
 enum readmission_outcome {
-    READMISSION_DONE,    /* begin anew: join_own_id tells the new id */
+    READMISSION_DONE,    /* begin again: join_own_id tells the new id */
     READMISSION_STOPPED, /* SIGTERM or SIGINT */
     READMISSION_REMOVED, /* the cluster has removed this server before */
     READMISSION_FAILED,  /* it never will: there is an error */

@@ -28,7 +28,7 @@ struct removal_watch;
 /* Options are copied. */
 struct removal_watch *removal_watch_open(const struct removal_watch_options *options,
                                          GError **error);
-/* Waits for its thread. NULL is taken. */
+/* Waits for its thread. Accepts NULL. */
 void removal_watch_close(struct removal_watch *removal_watch);
 
 #endif

@@ -9,8 +9,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#define QUIESCE_MS                                                                                 \
-    2000 /* how long a stop waits for what is in flight, and for another server to lead */
+#define QUIESCE_MS 2000 /* a stop waits so long for what is in flight, and for a new leader */
 #define LOOK_MS 20
 #define SCARCE_PAUSE_MS 60000
 
@@ -27,8 +26,7 @@ struct server {
     struct controlplane *plane;
     struct raft_node *node;
     uint64_t stopped_ms;
-    uint64_t
-        scarce_until_ms; /* before which leadership is not handed over for want of room again */
+    uint64_t scarce_until_ms; /* no further transfer for a full disk before then */
     int exit_code;
     bool stopping, handing_over, node_closed;
 };
@@ -74,7 +72,7 @@ static void on_signal(uv_signal_t *handle, int signal_number)
     stop(handle->data);
 }
 
-/* It reads again what may have changed; it never ends by this, nor by the end of a terminal. */
+/* SIGHUP reloads the credentials; it never ends the server. */
 static void on_hangup(uv_signal_t *handle, int signal_number)
 {
     const struct server *server = handle->data;
@@ -83,8 +81,8 @@ static void on_hangup(uv_signal_t *handle, int signal_number)
     if (server->node != NULL) peer_stream_read_files(raft_node_peers(server->node));
 }
 
-/* SIG_BLOCK, before any other thread is there: what comes while nobody turns a loop waits for the
- * one that turns next, here or where the other servers are waited for (server/stop_signals.h). */
+/* The signals are blocked before any other thread exists. They stay pending until a loop runs that
+ * handles them: this one, or that of asker_wait. */
 static void mask_signals(int how)
 {
     sigset_t signals;
@@ -160,8 +158,8 @@ struct controlplane *server_controlplane(struct server *server)
     return server->plane;
 }
 
-/* With so little room not even the names of a lost node are moved; another server may have more. If
- * none has, leadership must not go round faster than leases end. */
+/* On so full a disk the leader cannot even move a lost node's children; another server may have
+ * more room. If none has, leadership must not rotate faster than leases end. */
 static void on_scarcity(struct server *server, const struct disk_state *disk)
 {
     struct raft_node_peer second;
@@ -236,9 +234,8 @@ static bool leads_others(const struct server *server)
            raft_node_peer(server->node, 1, &peer);
 }
 
-/* First what is in flight comes to its end, then another server leads, then Raft is closed: a
- * transfer before that would leave writes with an unknown outcome, and a close before it the others
- * without a leader until they notice. */
+/* Drains, transfers leadership, then closes Raft. An earlier transfer would leave writes with an
+ * unknown outcome; an earlier close would leave the others to an election timeout. */
 static void on_quiesce(uv_timer_t *timer)
 {
     struct server *server = timer->data;
@@ -297,7 +294,7 @@ void server_close(struct server *server)
     uv_close((uv_handle_t *)&server->terminate, NULL);
     uv_close((uv_handle_t *)&server->interrupt, NULL);
     uv_close((uv_handle_t *)&server->hangup, NULL);
-    signal(SIGHUP, SIG_IGN); /* libuv leaves it deadly */
+    signal(SIGHUP, SIG_IGN); /* libuv restores the default, which kills */
     uv_close((uv_handle_t *)&server->quiesce, NULL);
     uv_close((uv_handle_t *)&server->transfer, NULL);
     uv_close((uv_handle_t *)&server->removed, NULL);
@@ -313,7 +310,6 @@ void server_close(struct server *server)
     loop_watch_free(server->watch);
     uv_loop_close(&server->loop);
     if (server->options->pid_file != NULL) unlink(server->options->pid_file);
-    close(server->lock); /* last: until here nobody else may write a pid file, or anything, in this
-                            directory */
+    close(server->lock); /* last: it also guards the pid file */
     g_free(server);
 }

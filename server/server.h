@@ -52,7 +52,7 @@ int server_run(struct server *server);
 void server_transfer(struct server *server);
 /* Ends server_run, because the cluster has removed this server. Any thread, as before. */
 void server_end_removed(struct server *server);
-/* After http has been closed. NULL is taken. */
+/* After http has been closed. Accepts NULL. */
 void server_close(struct server *server);
 
 #endif

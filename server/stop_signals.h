@@ -14,7 +14,7 @@ struct stop_signals {
 /* Calls `asked(data)` from the loop, also for a signal that came before while it was blocked. */
 void stop_signals_open(struct stop_signals *signals, uv_loop_t *loop, void (*asked)(void *data),
                        void *data);
-/* Gone once the loop has run dry. */
+/* Gone once the loop has closed it. */
 void stop_signals_close(struct stop_signals *signals);
 
 #endif

@@ -105,8 +105,8 @@ static bool check_options(GError **error)
                     "--id must lie between 1 and %d", G_MAXINT32);
         return false;
     }
-    return config_check_told("http", &option_http, error) &&
-           config_check_told("raft", &option_raft, error);
+    return config_check_advertised("http", &option_http, error) &&
+           config_check_advertised("raft", &option_raft, error);
 }
 
 int snapshot_restore_command(int argc, char **argv)

@@ -55,7 +55,7 @@ bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t i
     return new_file_replace(path, text, strlen(text), error);
 }
 
-/* Both of its files are there, and hold something: libraft takes it for whole then, too. */
+/* libraft, too, takes a snapshot for complete when neither of its files is empty. */
 static bool has_snapshot_of(const char *files, uint64_t term, uint64_t index)
 {
     g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
@@ -75,7 +75,7 @@ static bool has_snapshot_of(const char *files, uint64_t term, uint64_t index)
     return false;
 }
 
-/* What follows an installation begins after `index`: this is of the log that it replaced. */
+/* Segments that begin at or before `index` belong to the log that was replaced. */
 static bool remove_log_up_to(const char *files, uint64_t index, GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(files, 0, error);
@@ -147,7 +147,7 @@ static bool mark_from_keys(GKeyFile *keys, struct raft_directory_mark *mark)
     mark->id = g_key_file_get_uint64(keys, MARK_GROUP, "id", NULL);
     mark->has_term =
         g_key_file_get_boolean(keys, MARK_GROUP, "has_term", NULL) ||
-        g_key_file_get_boolean(keys, MARK_GROUP, "bootstrapped", NULL); /* its first name */
+        g_key_file_get_boolean(keys, MARK_GROUP, "bootstrapped", NULL); /* its former name */
     mark->recovering = g_key_file_get_boolean(keys, MARK_GROUP, "recovering", NULL);
     if (phase == NULL || address == NULL || mark->id == 0) return false;
     if (g_strlcpy(mark->address, address, sizeof mark->address) >= sizeof mark->address)

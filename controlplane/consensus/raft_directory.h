@@ -33,22 +33,21 @@ struct raft_directory_mark {
  * damaged mark. */
 bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *mark,
                               GError **error);
-/* Is on the disk when it returns. */
+/* Durable when it returns. */
 bool raft_directory_write_mark(const char *data_dir, const struct raft_directory_mark *mark,
                                GError **error);
 
-/* The leader's snapshot of `term` up to `index` is about to take the log's place. libraft first
- * puts it there and then removes the log; with both it does not start. So this is noted before, and
- * who locks the directory next removes the rest of the log if the snapshot is there. Is on the disk
- * when it returns; without it such a crash would count as damage. The note stays until then: what
- * is written after the installation begins behind `index`. */
+/* Records durably that the leader's snapshot is about to replace the log. libraft writes the
+ * snapshot first and then removes the log, and cannot start after a crash in between. With this
+ * note, the next raft_directory_lock removes the old segments. The note may stay until then: newer
+ * segments begin after `index`. */
 bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t index,
                                  GError **error);
 
 /* DIR/raft, made when it is missing; for g_free. */
 char *raft_directory_files(const char *data_dir, GError **error);
 /* Moves DIR/raft and its mark into `into`, a directory below DIR that is made when it is missing;
- * what has been moved already is left there. Nothing is removed. Is on the disk when it returns. */
+ * what has been moved already is left there. Nothing is removed. Durable when it returns. */
 bool raft_directory_move_aside(const char *data_dir, const char *into, GError **error);
 /* Since the newest snapshot was written, by the wall clock; UINT64_MAX: there is none. */
 uint64_t raft_directory_snapshot_age_ms(const char *data_dir);

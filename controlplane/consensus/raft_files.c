@@ -22,7 +22,7 @@ struct reading {
     const char *files;
     struct raft_files *found;
     GArray *segments, *snapshots;
-    uint64_t index; /* of the last entry told */
+    uint64_t index; /* of the last entry read */
     GError *error;
 };
 

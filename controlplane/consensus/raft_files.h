@@ -21,8 +21,7 @@ struct raft_files {
     uint64_t last_index, last_term; /* of all, the snapshot included; 0: nothing is there */
     GPtrArray *members;             /* struct raft_files_member *, of the newest configuration */
     uint64_t members_index;
-    char *damage; /* the file, and what is wrong; NULL: nothing was found. What is above holds up to
-                     there */
+    char *damage; /* file and fault; NULL: none. The fields above describe what precedes it */
 };
 
 /* `files` is DIR/raft. False: something could not be read at all (rights, an I/O error, too many

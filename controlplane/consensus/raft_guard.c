@@ -1,4 +1,4 @@
-/* raft_guard.c — see the header for what is closed; each function says which hole it is about. */
+/* raft_guard.c — elections and messages. Each function names its hazard (guard_switch.h). */
 #include "controlplane/consensus/raft_guard_internal.h"
 
 #include <glib.h>
@@ -33,13 +33,12 @@ void raft_guard_count(struct raft_guard *guard, enum raft_guard_hazard hazard)
 
 bool raft_guard_intervene(struct raft_guard *guard, enum raft_guard_hazard hazard)
 {
-    if (!raft_guard_stands(hazard)) return false;
+    if (!raft_guard_enabled(hazard)) return false;
     raft_guard_count(guard, hazard);
     return true;
 }
 
-/* ---- elections: a barrier at each win, so that what earlier terms left is committed the safe way
- */
+/* ---- elections: each winner appends a barrier, which safely commits what earlier terms left */
 
 struct win_barrier {
     struct raft_barrier request;
@@ -96,20 +95,20 @@ void raft_guard_check(struct raft_guard *guard)
         guard->changed_ms = guard->io->time(guard->io);
     }
     guard->leader = leader;
-    if (state == RAFT_LEADER && guard->own_first == 0 && raft_guard_stands(RAFT_GUARD_H3))
+    if (state == RAFT_LEADER && guard->own_first == 0 && raft_guard_enabled(RAFT_GUARD_H3))
         guard_append_barrier(guard);
     if (changed && guard->hooks.changed) guard->hooks.changed(guard->hooks.data);
 }
 
 /* ---- ticks and messages */
 
-/* H20: while a snapshot is being installed libraft has the place in the log that it stands for, but
- * the members of before. Whom these elect may lack what the new ones have acknowledged. So it does
- * not campaign meanwhile, but only votes. */
+/* H20: during an installation libraft has the snapshot's Raft index, but the former members. A
+ * leader that those elect may lack what the new ones have acknowledged. So this server votes
+ * meanwhile, but does not campaign. */
 static bool guard_must_not_campaign(struct raft_guard *guard)
 {
     if (!guard->installing || guard->raft->state != RAFT_FOLLOWER) return false;
-    return raft_guard_stands(RAFT_GUARD_H20);
+    return raft_guard_enabled(RAFT_GUARD_H20);
 }
 
 /* Frees what a message that nobody handles carries, as libraft does when it is unavailable. */
@@ -158,11 +157,11 @@ static raft_index guard_steer(struct raft_guard *guard, raft_index quorum)
 {
     const struct raft *raft = guard->raft;
     bool own = guard->own_first != 0 && quorum >= guard->own_first;
-    if (!own && raft_guard_stands(RAFT_GUARD_H3)) {
+    if (!own && raft_guard_enabled(RAFT_GUARD_H3)) {
         if (quorum > raft->commit_index) raft_guard_count(guard, RAFT_GUARD_H3);
         return raft->commit_index;
     }
-    if (!raft_guard_stands(RAFT_GUARD_H4)) return raft->last_stored;
+    if (!raft_guard_enabled(RAFT_GUARD_H4)) return raft->last_stored;
     if (quorum > raft->commit_index && quorum < raft->last_stored)
         raft_guard_count(guard, RAFT_GUARD_H4);
     return quorum;
@@ -180,7 +179,7 @@ static void guard_receive_result(struct raft_guard *guard, struct raft_message *
     raft->last_stored = saved;
 }
 
-/* Who was heard longest ago gives its place to one that is new: servers come and go. */
+/* A new peer takes the slot of the one that was heard least recently. */
 static void guard_note_peer(struct raft_guard *guard, raft_id id)
 {
     struct peer *place = &guard->peers[0];
@@ -243,14 +242,13 @@ static bool guard_skips_members(const struct raft *raft)
     return false;
 }
 
-/* H10: before libraft goes back to an older configuration it looks for it in the log, and crashes
- * when it has gone into a snapshot. When two came at once it goes back from both, and keeps those
- * members although one of them may be committed. It is not to try: guard_truncate freezes instead.
- */
+/* H10: to roll a configuration back, libraft looks for the former one in the log, and crashes if
+ * that was compacted. If two came at once it rolls back both, although one may be committed. This
+ * hides the rollback from libraft; guard_truncate freezes the node instead. */
 static void guard_forget_uncommitted(struct raft_guard *guard, const struct raft_message *message)
 {
     struct raft *raft = guard->raft;
-    if (message->type != RAFT_IO_APPEND_ENTRIES || !raft_guard_stands(RAFT_GUARD_H10)) return;
+    if (message->type != RAFT_IO_APPEND_ENTRIES || !raft_guard_enabled(RAFT_GUARD_H10)) return;
     if (raft->state == RAFT_LEADER && message->append_entries.term <= raft->current_term) return;
     if (raft->configuration_uncommitted_index != 0 &&
         (raft->configuration_index <= raft->log.offset ||
@@ -282,11 +280,10 @@ static bool guard_brings_back(const struct raft *raft, const struct raft_message
     return false;
 }
 
-/* H18: libraft compares a message that begins with the log's first entry with nothing, and appends
- * all of it at its end when its own log begins later. A leader that has no snapshot sends such a
- * one after its first message to a follower got lost. Told of a place within its snapshot instead,
- * the follower refuses, and H15 answers what it has. (Of a snapshot that ends with the first entry
- * libraft knows that entry's term, and compares.) */
+/* H18: libraft skips the consistency check for a message that begins at index 1, and appends all of
+ * it even to a compacted log. A leader without a snapshot sends one when its first message was
+ * lost. With a previous index inside the snapshot the follower rejects it, and H15 answers with
+ * what it has. (If the snapshot ends at index 1, libraft knows that term, and does compare.) */
 static void guard_refuse_whole_log(struct raft_guard *guard, struct raft_message *message)
 {
     struct raft_append_entries *append = &message->append_entries;
@@ -297,8 +294,8 @@ static void guard_refuse_whole_log(struct raft_guard *guard, struct raft_message
     append->prev_log_index = append->prev_log_term = 1;
 }
 
-/* H22: while libraft makes a snapshot it drops the leader's without a word, and that one sends it
- * again only when it must have been lost. The newest is kept until then. */
+/* H22: while libraft takes a snapshot it silently drops the leader's, which is sent again only
+ * after a long timeout. The guard keeps the newest until libraft can take it. */
 static bool guard_keeps_snapshot(struct raft_guard *guard, const struct raft_message *message)
 {
     if (message->type != RAFT_IO_INSTALL_SNAPSHOT || guard->raft->snapshot.pending.term == 0)
@@ -310,8 +307,8 @@ static bool guard_keeps_snapshot(struct raft_guard *guard, const struct raft_mes
     return true;
 }
 
-/* H23: a server that hands over, or wanted to, votes for who is to lead next even when it has voted
- * in that term already: two would be elected. */
+/* H23: during a transfer of leadership, libraft votes for the target even if it has already voted
+ * in that term. Two leaders could be elected. */
 static bool guard_has_voted(const struct raft *raft, const struct raft_message *message)
 {
     const struct raft_request_vote *vote = &message->request_vote;
@@ -339,12 +336,11 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
     if (guard_keeps_snapshot(guard, message)) return;
     if (type == RAFT_IO_TIMEOUT_NOW && guard_must_not_campaign(guard)) {
         raft_guard_count(guard, RAFT_GUARD_H20);
-        return; /* it carries nothing */
+        return; /* the message owns no memory */
     }
-    if (guard_has_voted(raft, message) && raft_guard_intervene(guard, RAFT_GUARD_H23))
-        return; /* nor does this */
+    if (guard_has_voted(raft, message) && raft_guard_intervene(guard, RAFT_GUARD_H23)) return;
     /* H17: as if it had been lost, too; by the time it is sent again the write has ended. */
-    if (raft_guard_stands(RAFT_GUARD_H17) && guard_brings_back(raft, message)) {
+    if (raft_guard_enabled(RAFT_GUARD_H17) && guard_brings_back(raft, message)) {
         raft_guard_count(guard, RAFT_GUARD_H17);
         guard_drop(message);
         return;
@@ -396,7 +392,7 @@ static void guard_tick(struct raft_io *io)
         if (now - raft->election_timer_start >= raft->election_timeout) {
             raft_guard_count(guard, RAFT_GUARD_H20);
             raft->election_timer_start = now;
-            /* Who knows a leader votes for nobody else; libraft forgets it only by campaigning. */
+            /* A follower with a leader grants no vote; libraft forgets it only by campaigning. */
             raft->follower_state.current_leader.id = 0;
         }
     }
@@ -433,7 +429,7 @@ static void guard_correct(struct raft_guard *guard, struct raft_append_entries_r
     const struct raft *raft = guard->raft;
     if (guard->handled.term != raft->current_term || raft->state != RAFT_FOLLOWER) return;
     bool whole = raft->last_stored >= raft->commit_index; /* no installation is under way */
-    bool short_log = whole && raft_guard_stands(RAFT_GUARD_H15);
+    bool short_log = whole && raft_guard_enabled(RAFT_GUARD_H15);
     if (result->rejected == 0) {
         if (result->last_log_index > guard->handled.compared_up_to &&
             raft_guard_intervene(guard, RAFT_GUARD_H14)) {
@@ -447,8 +443,7 @@ static void guard_correct(struct raft_guard *guard, struct raft_append_entries_r
     }
 }
 
-/* Of a server of which a leader has not heard for a while, nor has a connection to; NULL: of no
- * other. */
+/* The progress of a follower that has long been silent, and is being probed; else NULL. */
 static struct raft_progress *guard_progress_of_silent(struct raft_guard *guard, raft_id id)
 {
     struct raft *raft = guard->raft;
@@ -473,8 +468,8 @@ static void guard_asked(struct raft_io_send *request, int status)
 
 /* H8: libraft keeps the last messages to a server that is not there, and with them all entries
  * that it lacks: for ever once it has been removed, or another one leads. Its table of the entries
- * in use then grows with the log. So who has been silent for a while is only asked whether it is
- * there, as libraft would in the same rhythm; what it lacks is sent once it has answered. */
+ * in use then grows with the log. So a silent follower gets only empty probes, at libraft's own
+ * rate; what it lacks is sent once it has answered. */
 static int guard_ask(struct raft_guard *guard, struct raft_progress *progress,
                      const struct raft_message *message)
 {
@@ -483,7 +478,7 @@ static int guard_ask(struct raft_guard *guard, struct raft_progress *progress,
     struct raft_io_send *request = g_new0(struct raft_io_send, 1);
     append->entries = NULL;
     append->n_entries = 0;
-    /* What comes after that may differ there, and is not to be taken for committed. */
+    /* The follower's later entries may differ, and must not count as committed. */
     append->leader_commit = MIN(append->leader_commit, append->prev_log_index);
     if (guard->original.send(guard->io, request, &question, guard_asked) != 0) g_free(request);
     progress->last_send = guard->io->time(guard->io);
@@ -496,7 +491,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     struct raft_guard *guard = raft_guard_of(io);
     bool result = message->type == RAFT_IO_APPEND_ENTRIES_RESULT;
     bool nobody = message->server_id == 0 || message->server_address == NULL;
-    bool wrong = raft_guard_stands(RAFT_GUARD_H7) && (nobody || (result && guard->mute));
+    bool wrong = raft_guard_enabled(RAFT_GUARD_H7) && (nobody || (result && guard->mute));
     /* libraft takes this for a lost message. */
     if (guard->frozen || wrong) {
         if (result && !guard->frozen) raft_guard_count(guard, RAFT_GUARD_H7);
@@ -504,7 +499,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     }
     if (message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.n_entries > 0) {
         struct raft_progress *silent = guard_progress_of_silent(guard, message->server_id);
-        if (silent != NULL && raft_guard_stands(RAFT_GUARD_H8))
+        if (silent != NULL && raft_guard_enabled(RAFT_GUARD_H8))
             return guard_ask(guard, silent, message);
     }
     if (result && guard->handled.active) {

@@ -1,6 +1,6 @@
 /* raft_guard.h — closes libraft 0.15's known holes from outside, over its public struct raft_io.
  *
- * What it closes stands in guard_switch.h and in docs/decisions/0002-libraft-guarded.md, which
+ * The holes are listed in guard_switch.h and in docs/decisions/0002-libraft-guarded.md, which
  * also says how. Each has a test that fails without the guard (tests/guard_removed).
  *
  * Loop thread only. */
@@ -31,11 +31,11 @@ struct raft_guard_hooks {
 
 struct raft_guard;
 
-/* Stands between `raft` and `io`, and between `raft` and its state machine: after raft_init, before
- * raft_start. It uses raft->data. */
+/* Interposes itself between `raft` and `io`, and between `raft` and its state machine: after
+ * raft_init, before raft_start. It uses raft->data. */
 struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
                                   const struct raft_guard_hooks *hooks);
-/* After libraft's close callback, or when raft_start was never reached. NULL is taken. */
+/* After libraft's close callback, or when raft_start was never reached. Accepts NULL. */
 void raft_guard_free(struct raft_guard *guard);
 
 /* Looks for a change; done by itself after each event, and by the caller after raft_start. */

@@ -49,14 +49,14 @@ static void guard_withhold(struct guarded_append *append)
  * several. A success makes it let go of them only, since by then it is unavailable. */
 static void guard_append_cancel(struct guarded_append *append)
 {
-    bool skipped = append->leading && raft_guard_stands(RAFT_GUARD_H6);
+    bool skipped = append->leading && raft_guard_enabled(RAFT_GUARD_H6);
     append->done(append->original, skipped ? 0 : RAFT_CANCELED);
     g_free(append);
 }
 
-/* H10: libraft takes a configuration that it found in its log at the start for committed, and does
- * not go back from it when the entry is deleted. A new process reads what is left. What comes
- * instead of the deleted is written first: closing waits for that (H21). */
+/* H10: libraft takes a configuration that it loaded at the start for committed, and does not roll
+ * it back on truncation. Only a restart corrects that. The entries that replace the truncated ones
+ * are written first: closing waits for them (H21). */
 static void guard_on_taken_back(struct raft_guard *guard)
 {
     if (!guard->members_taken_back) return;
@@ -65,8 +65,8 @@ static void guard_on_taken_back(struct raft_guard *guard)
                       "this server begins anew with those that are left");
 }
 
-/* H19: libraft takes new members over when a follower's write of them ends, and never later. One
- * that campaigns by then would count the votes of those before. */
+/* H19: libraft adopts new members only if it is still a follower when their write completes. A
+ * server that campaigns by then would count the votes of the former members. */
 static void guard_on_members(struct raft_guard *guard, const struct guarded_append *append)
 {
     if (!append->changes_members || guard->raft->state == RAFT_FOLLOWER) return;
@@ -82,7 +82,7 @@ static void guard_append_done(struct raft_io_append *request, int status)
     struct raft *raft = guard->raft;
     guard->writing--;
     guard->waited_ticks = 0;
-    guard->shortening = guard->shortening && guard->writing > 0;
+    guard->truncating = guard->truncating && guard->writing > 0;
     if (guard->closing) {
         guard_append_cancel(append);
         return;
@@ -95,7 +95,7 @@ static void guard_append_done(struct raft_io_append *request, int status)
     }
     bool same = raft->current_term == append->term;
     if (append->leading && !same && raft->state == RAFT_LEADER && status == 0 &&
-        raft_guard_stands(RAFT_GUARD_H13)) {
+        raft_guard_enabled(RAFT_GUARD_H13)) {
         /* It must not make this leadership count copies. libraft only takes note of it when it
          * does not lead. */
         raft_guard_count(guard, RAFT_GUARD_H13);
@@ -145,7 +145,7 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
 int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
                      const struct raft_buffer *buffers, unsigned count, raft_apply_cb done)
 {
-    for (unsigned i = 0; i < count && raft_guard_stands(RAFT_GUARD_H1); i++)
+    for (unsigned i = 0; i < count && raft_guard_enabled(RAFT_GUARD_H1); i++)
         g_assert(buffers[i].len > 0 && buffers[i].len % 8 == 0);
     if (guard->frozen) return RAFT_NOTLEADER;
     return raft_apply(guard->raft, request, buffers, count, done);
@@ -155,11 +155,11 @@ static int guard_truncate(struct raft_io *io, raft_index index)
 {
     struct raft_guard *guard = raft_guard_of(io);
     int status = guard->original.truncate(io, index);
-    guard->shortening = guard->shortening || status == 0;
+    guard->truncating = guard->truncating || status == 0;
     if (status != 0) {
         guard_freeze_disk(guard, "the log could not be shortened", status);
     } else if (guard->handled.active && index <= guard->unsettled &&
-               raft_guard_stands(RAFT_GUARD_H10)) {
+               raft_guard_enabled(RAFT_GUARD_H10)) {
         guard->members_taken_back = true;
     }
     return status;
@@ -169,7 +169,7 @@ static int guard_truncate(struct raft_io *io, raft_index index)
  * another one (uvAliveSegmentWriteCb): nobody is told, and what comes later waits for ever. */
 void raft_guard_watch_writes(struct raft_guard *guard)
 {
-    if (guard->writing == 0 || guard->frozen || !raft_guard_stands(RAFT_GUARD_H16)) return;
+    if (guard->writing == 0 || guard->frozen || !raft_guard_enabled(RAFT_GUARD_H16)) return;
     guard->waited_ticks++;
     if (guard->waited_ticks < WRITE_LIMIT_MS / guard->tick_ms) return;
     raft_guard_count(guard, RAFT_GUARD_H16);
@@ -199,7 +199,7 @@ static void guard_put_finish(struct guarded_put *put, int status)
     bool dropped = status != 0 || raft_state(guard->raft) == RAFT_UNAVAILABLE; /* it is closing */
     guard->restore_failed = false;
     put->done(put->original, status);
-    if (put->install && (dropped || guard->restore_failed) && raft_guard_stands(RAFT_GUARD_H5))
+    if (put->install && (dropped || guard->restore_failed) && raft_guard_enabled(RAFT_GUARD_H5))
         raft_free(put->buffers); /* which libraft forgets */
     g_free(put);
 }
@@ -293,13 +293,13 @@ static void guard_close(struct raft_io *io, raft_io_close_cb closed)
     guard->ready = false;
     guard->closed = closed;
     guard->close_waits =
-        guard->shortening && guard->writing > 0 && raft_guard_stands(RAFT_GUARD_H21);
+        guard->truncating && guard->writing > 0 && raft_guard_enabled(RAFT_GUARD_H21);
     if (guard->close_waits) raft_guard_count(guard, RAFT_GUARD_H21);
     else guard->original.close(io, guard_closed);
 }
 
-/* H21: libraft frees what a deletion at the log's end works with, even while another thread does.
- * Nothing tells when it is over; but what is written instead of the deleted waits for it. */
+/* H21: on closing, libraft frees what a truncation in another thread still uses. A truncation has
+ * no callback, but the next write waits for it: so the guard waits for that write. */
 bool raft_guard_finish_close(struct raft_guard *guard)
 {
     if (!guard->closing) return false;
@@ -310,7 +310,7 @@ bool raft_guard_finish_close(struct raft_guard *guard)
     return true;
 }
 
-/* ---- the state machine: what it cannot do must not become another state than the others have */
+/* ---- the state machine: a failure freezes the node, so that replicas cannot diverge */
 
 static struct raft_guard *guard_of_fsm(struct raft_fsm *fsm)
 {

@@ -39,15 +39,15 @@ struct raft_guard {
         raft_index previous;       /* AppendEntries: where its entries begin to compare */
         raft_index compared_up_to; /* what the logs have been compared up to, if it is accepted */
     } handled;
-    /* Where the log has a configuration that may not be committed, although libraft takes it so:
-     * matters while it is not applied. 0: nowhere. */
+    /* The Raft index of a configuration that libraft takes for committed, although it may not be;
+     * 0: none. It matters until it is applied. */
     raft_index unsettled;
-    bool members_taken_back; /* such a one has just been deleted */
-    /* Writes of the log: how many have not ended, and for how many ticks none has. Ticks, because a
-     * stopped process has none: what ends while it is stopped is told to it right afterwards. */
+    bool members_taken_back; /* that configuration has just been truncated */
+    /* Pending writes of the log, and ticks since one completed. Ticks, not time: a stopped process
+     * must not blame its disk for the pause. */
     unsigned writing, waited_ticks;
     /* The log's end was deleted, and the writes that came after that have not all ended. */
-    bool shortening;
+    bool truncating;
     bool close_waits;                /* for them (H21) */
     struct guarded_append *withheld; /* ended, but libraft is not to know before it is closed */
     struct guarded_put *withheld_put;
@@ -75,8 +75,7 @@ void raft_guard_freeze_for(struct raft_guard *guard, const char *what, int statu
 /* H16, at each tick: do writes of the log still end? */
 void raft_guard_watch_writes(struct raft_guard *guard);
 
-/* H21, at each tick: closes the disk when it had to wait for that. True: it is closing, or closed.
- */
+/* H21, at each tick: carries out a deferred close. True: it is closing, or closed. */
 bool raft_guard_finish_close(struct raft_guard *guard);
 
 /* Puts the functions of raft_guard_disk.c into the io's table, and before the state machine. */

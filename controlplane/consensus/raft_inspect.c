@@ -98,7 +98,7 @@ struct loaded {
 static void loaded_clear(struct loaded *loaded)
 {
     void *batch = NULL;
-    for (size_t i = 0; i < loaded->count; i++) { /* entries of one batch stand side by side */
+    for (size_t i = 0; i < loaded->count; i++) { /* entries of one batch are adjacent */
         if (loaded->entries[i].batch != batch) raft_free(loaded->entries[i].batch);
         batch = loaded->entries[i].batch;
     }

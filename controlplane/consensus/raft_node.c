@@ -1,5 +1,5 @@
-/* raft_node.c — a node while it runs: fed one batch at a time, and watched. The holes of libraft
- * are raft_guard.c's matter, opening and closing raft_node_open.c's. */
+/* raft_node.c — a running node: one batch at a time, changes of the members, and a failed disk.
+ * raft_guard.c works around libraft's bugs; raft_node_open.c opens and closes. */
 #include "controlplane/consensus/raft_node_internal.h"
 
 #include "controlplane/consensus/raft_directory.h"
@@ -8,7 +8,7 @@
 
 #define DISK_TRIAL_MS 1000
 
-/* ---- what libraft says, kept until it has returned */
+/* ---- callbacks from inside libraft */
 
 static void node_changed(void *data)
 {
@@ -38,8 +38,8 @@ static void node_unlock(void *data)
     loop_watch_begin(node->watch, LOOP_OTHER);
 }
 
-/* The batch's entries are known by their place in the log: as long as this leadership lasts nobody
- * else's can stand there. libraft counts an entry as applied only after this. */
+/* The batch's entries are recognised by their Raft index: during this leadership no other entry can
+ * have it. libraft counts an entry as applied only after this call. */
 static void node_applied(void *data, const struct entry_header *header, struct apply_result *result)
 {
     struct raft_node *node = data;
@@ -76,8 +76,8 @@ static void node_snapshot_taken(void *data)
     loop_watch_begin(node->watch, LOOP_OTHER);
 }
 
-/* Unnoted, a crash at its very end makes the directory count as damaged; it is no reason not to
- * install it. */
+/* Without the note, a crash at the very end of the installation makes the directory look damaged.
+ * That is no reason not to install. */
 static void node_installing(void *data, uint64_t term, uint64_t index)
 {
     const struct raft_node *node = data;
@@ -115,7 +115,7 @@ static void batch_called(struct batch *batch)
     if (batch->node == NULL) g_free(batch);
 }
 
-/* With status 0 it comes at the batch's first entry, and says nothing of the others. */
+/* libraft reports success at the batch's first entry; that says nothing of the others. */
 static void batch_apply_done(struct raft_apply *request, int status, void *result)
 {
     struct batch *batch = request->data;
@@ -196,8 +196,7 @@ void raft_node_entry_free(uint8_t *entry)
     raft_free(entry);
 }
 
-/* Tells that the batch is over, once. Not called from inside libraft: the next one may be proposed.
- */
+/* Runs outside libraft, so that the hook may propose the next batch. */
 static void node_finish_batch(struct raft_node *node)
 {
     struct batch *batch = node->batch;
@@ -211,7 +210,7 @@ static void node_finish_batch(struct raft_node *node)
     if (node->hooks.batch_over) node->hooks.batch_over(node->hooks.data, lost);
 }
 
-/* ---- the disk's trials while the node is frozen */
+/* ---- probing the disk while the node is frozen */
 
 static void trial_work(uv_work_t *work)
 {
@@ -225,8 +224,8 @@ static void trial_done(uv_work_t *work, int status)
     node->trying = false;
     if (node->closing) {
         raft_node_maybe_closed(node);
-    } else if (status == 0 && node->disk_works && !node->recovered_told) {
-        node->recovered_told = true;
+    } else if (status == 0 && node->disk_works && !node->recovery_reported) {
+        node->recovery_reported = true;
         g_warning("the disk takes writes again: this process ends, to be started anew");
         uv_timer_stop(&node->trial_timer);
         if (node->hooks.recovered) node->hooks.recovered(node->hooks.data);
@@ -277,8 +276,7 @@ static uint64_t entries_behind(const struct raft_node *node, size_t i)
 
 bool raft_node_peer(const struct raft_node *node, size_t i, struct raft_node_peer *peer)
 {
-    /* libraft frees its configuration when it has been closed, and the loop still turns after that.
-     */
+    /* libraft frees its configuration on closing, and the loop still runs after that. */
     if (node->closing || i >= node->raft.configuration.n) return false;
     const struct raft_server *server = &node->raft.configuration.servers[i];
     uint64_t heard_ms = raft_guard_peer_heard_ms(node->guard, server->id);
@@ -387,7 +385,7 @@ void raft_node_transfer_to(struct raft_node *node, uint64_t id)
 
 /* ---- once or twice in each turn of the loop */
 
-void raft_node_tell(struct raft_node *node)
+void raft_node_call_hooks(struct raft_node *node)
 {
     if (node->closing) return;
     node_finish_batch(node);
@@ -396,15 +394,15 @@ void raft_node_tell(struct raft_node *node)
         node->changed = false;
         if (node->hooks.changed) node->hooks.changed(node->hooks.data);
     }
-    if (node->failure != NULL && !node->failure_told) {
-        node->failure_told = true;
+    if (node->failure != NULL && !node->failure_reported) {
+        node->failure_reported = true;
         g_warning("takes no part in raft any more: %s", node->failure);
         uv_timer_start(&node->trial_timer, trial_due, DISK_TRIAL_MS, DISK_TRIAL_MS);
         if (node->hooks.failed) node->hooks.failed(node->hooks.data, node->failure);
     }
 }
 
-/* ---- what is known */
+/* ---- queries */
 
 struct state *raft_node_state(const struct raft_node *node)
 {
@@ -431,7 +429,7 @@ uint64_t raft_node_term(const struct raft_node *node)
     return node->raft.current_term;
 }
 
-uint64_t raft_node_commit_index(const struct raft_node *node)
+uint64_t raft_node_commit_raft_index(const struct raft_node *node)
 {
     return node->raft.commit_index;
 }

@@ -32,7 +32,7 @@ struct raft_node_options {
     /* A snapshot is also taken after so many bytes of entries, and no more than that is kept behind
      * it; 0: 16 MiB. */
     uint64_t snapshot_bytes;
-    struct loop_watch *watch; /* told what the loop does; NULL: nobody */
+    struct loop_watch *watch; /* may be NULL */
     /* First start only: the first members, sorted by id, the same on each of them. Ignored when the
      * directory has been initialised. NULL: wait to be contacted. */
     const struct raft_node_member *bootstrap;
@@ -62,8 +62,8 @@ struct raft_node_hooks {
     /* A log write or a snapshot's installation failed: nothing more is acknowledged, sent or
      * received by this node. */
     void (*failed)(void *data, const char *why);
-    /* After `failed`: the disk takes writes again (tried once a second). Only a new process is
-     * sound: exit, and be started anew. */
+    /* After `failed`: the disk takes writes again (tried once a second). libraft cannot resume: the
+     * process must exit and be restarted. */
     void (*recovered)(void *data);
 };
 
@@ -72,15 +72,14 @@ struct raft_node_hooks {
 struct raft_node *raft_node_open(const struct raft_node_options *options,
                                  const struct raft_node_hooks *hooks, GError **error);
 
-/* Was raft_node_open's error that the files of the log are damaged: that they do not hold any more
- * what this server has promised and stored? Not so when the disk is full, a right is missing, or
- * something cannot be read at the moment. */
+/* Did raft_node_open fail because the log's files no longer hold what this server had stored? A
+ * full disk, a missing permission or a read error is no damage. */
 bool raft_node_is_damage(const GError *error);
 
 /* Proposes `count` entries (each of raft_fsm/commands/apply.h's framing, from raft_node_entry_new)
  * as one batch. Only while no batch is in flight, and raft_node_is_ready. Takes the entries over in
- * any case. False: not proposed (it does not lead); the entries are freed. What becomes of them is
- * told by hooks->applied, one by one, then hooks->batch_over. */
+ * any case. False: not proposed (it does not lead); the entries are freed. Their outcome is
+ * reported by hooks->applied, one by one, then hooks->batch_over. */
 bool raft_node_propose(struct raft_node *node, uint8_t **entries, const size_t *sizes,
                        size_t count);
 bool raft_node_batch_in_flight(const struct raft_node *node);
@@ -89,8 +88,7 @@ bool raft_node_batch_in_flight(const struct raft_node *node);
 uint8_t *raft_node_entry_new(size_t size);
 void raft_node_entry_free(uint8_t *entry);
 
-/* A barrier: an entry of its own that carries nothing. hooks->batch_over tells its end; it counts
- * as the batch in flight. */
+/* Proposes an empty entry. It counts as the batch in flight, until hooks->batch_over. */
 bool raft_node_barrier(struct raft_node *node);
 
 struct state *raft_node_state(const struct raft_node *node);
@@ -100,11 +98,11 @@ uint64_t raft_node_id(const struct raft_node *node);
 enum raft_node_role raft_node_role(const struct raft_node *node);
 bool raft_node_is_ready(const struct raft_node *node);
 uint64_t raft_node_term(const struct raft_node *node);
-uint64_t raft_node_commit_index(const struct raft_node *node);
-uint64_t raft_node_leader(const struct raft_node *node, char *address,
-                          size_t size_max); /* 0: unknown */
-uint64_t raft_node_last_contact_ms(
-    const struct raft_node *node); /* since the leader was heard; UINT64_MAX: never */
+uint64_t raft_node_commit_raft_index(const struct raft_node *node);
+/* The leader's id; 0: unknown. */
+uint64_t raft_node_leader(const struct raft_node *node, char *address, size_t size_max);
+/* Since the leader was heard; UINT64_MAX: never. */
+uint64_t raft_node_last_contact_ms(const struct raft_node *node);
 /* How often the guard kept libraft from what `hazard` says (raft_guard.h). */
 uint64_t raft_node_interventions(const struct raft_node *node, enum raft_guard_hazard hazard);
 /* Entries of the log that are in memory, and on the disk. */
@@ -129,8 +127,8 @@ bool raft_node_peer(const struct raft_node *node, size_t i, struct raft_node_pee
 
 /* Leads, is ready, and no change or transfer is under way. */
 bool raft_node_can_change(const struct raft_node *node);
-/* Told once, from the loop: NULL when the change is committed, else why it is not. When leadership
- * is lost the outcome is unknown. Not told any more once the node is being closed. */
+/* Called once, from the loop: with NULL when the change is committed, else with the reason. When
+ * leadership is lost, the outcome is unknown. Not called after raft_node_close. */
 typedef void (*raft_node_change_done)(void *data, const char *why_not);
 /* False: not begun, and `done` is not called. An added server is a spare. One that does not answer
  * must not be made a voter: no other change is possible for ten seconds then. Do not remove the

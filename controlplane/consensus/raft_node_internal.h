@@ -1,5 +1,4 @@
-/* raft_node_internal.h — what raft_node.c (running) and raft_node_open.c (opening, closing) share.
- */
+/* raft_node_internal.h — what the files raft_node*.c share. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_INTERNAL_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_INTERNAL_H
 
@@ -14,8 +13,7 @@
 /* A segment of the log; libraft keeps three empty ones ready. */
 #define SEGMENT_BYTES (8 * 1024 * 1024)
 
-/* What libraft holds of the batch in flight. It outlives the batch where libraft calls back later.
- */
+/* The batch in flight. It is freed when it is over and libraft has called back. */
 struct batch {
     struct raft_apply apply;
     struct raft_barrier barrier;
@@ -31,8 +29,8 @@ struct batch {
 struct raft_node_snapshots {
     unsigned threshold, trailing; /* entries, as they were asked for */
     uint64_t bytes_max;           /* of the log after a snapshot */
-    uint64_t applied, taken_at,
-        counted_from;   /* bytes applied: ever; when one was last taken; up to the newest */
+    /* Bytes applied: in all; when a snapshot was last begun; up to the newest stored one. */
+    uint64_t applied, taken_at, counted_from;
     uint64_t failed_ms; /* when the last one could not be written; 0: it could */
     uint64_t newest_ms; /* when the newest was written; 0: there is none */
 };
@@ -68,15 +66,15 @@ struct raft_node {
 
     struct batch *batch;
     struct change *change; /* under way; NULL: none */
-    bool changed;          /* to be told */
+    bool changed;          /* the hook is due */
     char *failure;         /* why it is frozen */
-    bool failure_told;
+    bool failure_reported;
 
     uv_prepare_t prepare;
     uv_check_t check;
     uv_timer_t trial_timer, watchdog;
     uv_work_t trial;
-    bool trying, disk_works, recovered_told;
+    bool trying, disk_works, recovery_reported;
 
     bool started; /* libraft has its configuration */
     bool closing, raft_closed;
@@ -100,9 +98,9 @@ void raft_node_set_install_timeout(struct raft_node *node);
 /* The clock of `newest_ms` and `failed_ms`: never 0. */
 uint64_t raft_node_now_ms(void);
 
-/* Passes on what has happened since the last time: not from inside libraft. */
-void raft_node_tell(struct raft_node *node);
-/* The disk's trial has ended, or the node may be closed for another reason. */
+/* Calls the hooks that are due. Not from inside libraft. */
+void raft_node_call_hooks(struct raft_node *node);
+/* Calls `closed` if nothing of the node is left on the loop. */
 void raft_node_maybe_closed(struct raft_node *node);
 
 #endif

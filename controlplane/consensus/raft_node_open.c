@@ -10,8 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* How long to wait before a peer is dialled again: also what the first commit after a start waits
- * for. */
+/* Before a peer is dialled again. The first commit after a start may wait this long. */
 #define CONNECT_RETRY_MS 100
 #define CLOSE_LIMIT_MS 2000
 #define SNAPSHOT_BYTES (16 * 1024 * 1024)
@@ -70,7 +69,7 @@ static bool fail_damaged(GError **error, const char *data_dir, const char *what)
     return false;
 }
 
-/* libraft loads some damage silently, and crashes at other. */
+/* libraft loads some damaged files silently, and crashes on others. */
 static bool node_check_files(const struct raft_node *node, const struct raft_directory_mark *mark,
                              GError **error)
 {
@@ -86,8 +85,7 @@ static bool node_check_files(const struct raft_node *node, const struct raft_dir
     return whole;
 }
 
-/* Of what raft_start fails with, which cannot pass? What a snapshot holds has been looked at by
- * nobody before. */
+/* The errors of raft_start that are permanent. It is the first to read a snapshot's content. */
 static bool is_load_damage(int status, const char *detail)
 {
     return status == RAFT_CORRUPT || status == RAFT_MALFORMED ||
@@ -118,7 +116,7 @@ static bool node_bootstrap(struct raft_node *node, const struct raft_node_option
     struct raft_configuration members;
     int status = 0;
     if (options->bootstrap == NULL) {
-        /* One that joins has its term on the disk before it runs, so that it is missed later. */
+        /* A joining server stores a term before it runs, so that its loss can be detected. */
         status = node->io.set_term(&node->io, 1);
         return status == 0 || fail_raft(error, status, "write the first term", node->io.errmsg);
     }
@@ -258,12 +256,12 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
 
 static void node_prepared(uv_prepare_t *prepare)
 {
-    raft_node_tell(prepare->data);
+    raft_node_call_hooks(prepare->data);
 }
 
 static void node_checked(uv_check_t *check)
 {
-    raft_node_tell(check->data);
+    raft_node_call_hooks(check->data);
 }
 
 static void node_open_handles(struct raft_node *node)

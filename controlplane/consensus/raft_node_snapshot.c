@@ -35,10 +35,9 @@ static unsigned node_trailing(const struct raft_node *node)
     return MAX(count, 1);
 }
 
-/* libraft looks at its threshold after each run of entries that it has applied. A snapshot writes
- * the whole state, however little has changed: it is worth taking once the log since the newest one
- * has become as long as that was, so that each byte of the log costs no more than one of a
- * snapshot. The memory that the log takes bounds this. */
+/* libraft checks its threshold after each run of applied entries. A snapshot writes the whole
+ * state, however little has changed. So the next one is due when the log has grown by the size of
+ * the last: that bounds write amplification by two. bytes_max bounds the log's memory. */
 static void node_set_threshold(struct raft_node *node)
 {
     const struct raft_node_snapshots *snapshots = &node->snapshots;
@@ -62,8 +61,7 @@ bool raft_node_snapshot_allowed(struct raft_node *node)
     bool waits = snapshots->failed_ms != 0 && raft_node_now_ms() < snapshots->failed_ms + RETRY_MS;
     if (node->failure != NULL || waits) return false;
     snapshots->taken_at = snapshots->applied;
-    /* It must not change before this snapshot has been written; until then libraft takes no other.
-     */
+    /* This must not change until the snapshot is written; libraft takes no other meanwhile. */
     raft_set_snapshot_trailing(&node->raft, node_trailing(node));
     return true;
 }
@@ -111,7 +109,7 @@ uint64_t raft_node_snapshot_age_ms(const struct raft_node *node)
     return newest_ms == 0 ? UINT64_MAX : raft_node_now_ms() - newest_ms;
 }
 
-/* ---- the state that a leader's snapshot has replaced: as many records as there are children */
+/* ---- a state that the leader's snapshot has replaced is freed off the loop: it may be large */
 
 struct replaced {
     uv_work_t work;

@@ -96,10 +96,10 @@ static bool only_zeros(const uint8_t *bytes, size_t size)
     return size == 0 || (bytes[0] == 0 && memcmp(bytes, bytes + 1, size - 1) == 0);
 }
 
-/* What an unfinished write leaves is the end of the log: whatever stood behind it would have been
- * written after it had been finished. A batch's checksums do not fit by chance. (libraft writes
- * several batches at once when they have queued up. After a loss of power a later one may be there
- * without an earlier one; that cannot be told from damage, and counts as such.) */
+/* A torn write can only be the last one, so a whole batch after it means damage. A batch's
+ * checksums do not fit by chance. (libraft writes several batches at once when they have queued up.
+ * After a loss of power a later one may be there without an earlier one; that cannot be told from
+ * damage, and counts as such.) */
 static bool holds_batch(const uint8_t *bytes, size_t size)
 {
     size_t ignored;
@@ -119,8 +119,7 @@ const char *raft_segment_read(const uint8_t *bytes, size_t size, bool open,
     while (at < size) {
         int found = check_batch(bytes + at, size - at, &batch_size);
         if (found != WHOLE) {
-            /* An open file had its whole size from the start: one that is cut is none that was not
-             * written to its end. */
+            /* An open segment is preallocated: a torn write cannot make it too short. */
             bool unfinished = open && found != CUT && !holds_batch(bytes + at, size - at);
             return unfinished ? NULL : batch_faults[found];
         }

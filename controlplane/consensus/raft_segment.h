@@ -26,9 +26,8 @@ struct raft_segment_entry {
 /* The entries in their order; `data` is the caller's own. */
 typedef void (*raft_segment_visit)(void *data, const struct raft_segment_entry *entry);
 
-/* Reads a segment, and tells its entries. Returns NULL, or what is wrong with it: a literal. Then
- * the entries before that have been told. `open`: zeros, and what an unfinished write left, may
- * follow the last batch. */
+/* Visits a segment's entries up to the first fault, which it returns as a literal; NULL: none.
+ * `open`: zeros, or a torn write, may follow the last batch. */
 const char *raft_segment_read(const uint8_t *bytes, size_t size, bool open,
                               raft_segment_visit visit, void *data);
 
@@ -40,14 +39,12 @@ struct raft_metadata {
 /* `bytes` are what the file holds; false: no metadata. A file that is too short was never written
  * to the end. */
 bool raft_metadata_read(const uint8_t *bytes, size_t size, struct raft_metadata *metadata);
-/* Which of the two counts. They are written in turn, so that one alone, or two that do not follow
- * each other, are not all that was written: NULL, or what is wrong. `one` is of the odd versions.
- */
+/* Chooses the newer file. They are written in turn (`one` has the odd versions), so versions that
+ * are not consecutive mean that a write was lost. NULL, or what is wrong. */
 const char *raft_metadata_choose(const struct raft_metadata *one, const struct raft_metadata *two,
                                  struct raft_metadata *chosen);
 
-/* A configuration of the cluster, as it stands in an entry and beside a snapshot. False: it is
- * none. */
+/* A configuration, as encoded in an entry and beside a snapshot. False: it is malformed. */
 struct raft_members_visitor {
     void (*member)(void *data, uint64_t id, const char *address, unsigned role);
     void *data;

@@ -1,9 +1,9 @@
-/* credential_watch.h — reads the files by which servers know each other again: every two seconds,
- * and before each connection. So what an operator has replaced is in force at once, and no server
- * has to be started anew. What cannot be used is told, and the last good files stay in force.
+/* credential_watch.h — reloads the secret and the certificate every two seconds, and before each
+ * connection, so that they can be rotated without a restart. Unusable files are reported, and the
+ * last good ones stay in use.
  *
- * They are read in a thread of libuv's pool: a disk that stands still delays a connection by
- * CREDENTIAL_WAIT_MS, and nothing else. Loop thread only. */
+ * A thread of libuv's pool reads them: a stalled disk delays a connection by CREDENTIAL_WAIT_MS,
+ * and nothing else. Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_PEERS_CREDENTIAL_WATCH_H
 #define BROOD_CONTROLPLANE_PEERS_CREDENTIAL_WATCH_H
 
@@ -20,21 +20,20 @@ struct credential_watch;
 struct credential_watch *credential_watch_new(const struct peer_options *options,
                                               void (*looked)(void *data), void *data,
                                               GError **error);
-/* Once closed, or never opened. NULL is taken. */
+/* Once closed, or never opened. Accepts NULL. */
 void credential_watch_free(struct credential_watch *watch);
 
 void credential_watch_open(struct credential_watch *watch, uv_loop_t *loop);
 /* `closed(data)` comes from the loop. */
 void credential_watch_close(struct credential_watch *watch, void (*closed)(void *data));
 
-/* Has the files read, beginning after this call; credential_watch_has_looked(…, the number that is
- * returned) says when that is done. */
+/* Asks for a read that begins after this call. Returns its number, for the next function. */
 uint64_t credential_watch_look(struct credential_watch *watch);
 bool credential_watch_has_looked(const struct credential_watch *watch, uint64_t look);
 
-/* In force; the watch's. */
+/* The credentials in use; borrowed. */
 struct peer_credentials *credential_watch_current(const struct credential_watch *watch);
-/* Why what the files hold now is not in force; NULL: it is. */
+/* Why what the files hold now is not in use; NULL: it is. */
 const char *credential_watch_fault(const struct credential_watch *watch);
 
 #endif

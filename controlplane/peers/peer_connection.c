@@ -1,5 +1,4 @@
-/* peer_connection.c — one connection's handles, and how bytes are read and written, plain or TLS.
- */
+/* peer_connection.c — one connection: its handles, and reading and writing with or without TLS. */
 #include "controlplane/peers/peer_internal.h"
 
 #include <netinet/in.h>
@@ -50,7 +49,7 @@ void peer_connection_refuse(struct peer_connection *connection, enum peer_refusa
     peer_connection_close(connection);
 }
 
-/* What tells the peer why: it fits into the socket's buffer, or is not told. */
+/* Best effort: the reason for a refusal is sent if it fits into the socket's buffer. */
 static void write_last(struct peer_connection *connection, const uint8_t *bytes, size_t size)
 {
     uv_buf_t last = uv_buf_init((char *)bytes, (unsigned)size);
@@ -89,10 +88,10 @@ static void on_deadline(uv_timer_t *timer)
 {
     struct peer_connection *connection = timer->data;
     if (connection->look != 0) {
-        peer_handshake_go_on(connection);
+        peer_handshake_resume(connection);
         return;
     }
-    /* A server that does not answer is known by its heartbeats, not by a line here. */
+    /* Not logged for a server that was dialled: the status shows it as unreachable. */
     if (connection->role == PEER_ACCEPTOR) peer_connection_refuse(connection, PEER_REFUSED_SILENCE);
     else peer_connection_close(connection);
 }
@@ -130,7 +129,7 @@ void peer_connection_set_options(struct peer_connection *connection)
     unsigned unheard_ms = PEER_UNHEARD_MS;
     uv_tcp_nodelay(connection->tcp, 1);
     uv_tcp_keepalive(connection->tcp, 1, KEEPALIVE_S);
-    if (raft_guard_stands(RAFT_GUARD_H8) &&
+    if (raft_guard_enabled(RAFT_GUARD_H8) &&
         uv_fileno((uv_handle_t *)connection->tcp, &descriptor) == 0) {
         setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &unheard_ms, sizeof unheard_ms);
     }

@@ -10,7 +10,7 @@
 #include <gnutls/x509.h>
 #include <stdint.h>
 
-/* Fewer could be found by trying, by one who has heard a single handshake. */
+/* A shorter secret could be found by brute force from one recorded handshake. */
 #define PEER_SECRET_MIN 32
 #define PEER_SECRET_MAX 4096 /* of all secrets together */
 
@@ -19,7 +19,7 @@ struct peer_credentials {
     GPtrArray *secrets; /* GBytes *: the first one proves, each is accepted; NULL: none */
     gnutls_certificate_credentials_t certificate; /* NULL: no TLS */
     gnutls_priority_t priority;
-    int64_t good_until; /* seconds since 1970: the certificate, and who has signed it; 0: no TLS */
+    int64_t good_until; /* the first expiry in the chain, in seconds since 1970; 0: no TLS */
     uint8_t digest[32]; /* of all that was read */
 };
 
@@ -27,14 +27,14 @@ struct peer_credentials {
  * every user may read the secret, the key is another certificate's, the certificate is not for this
  * server, has expired, or is none that the other servers would accept.
  *
- * `former`: what was read before, or NULL. When the files hold the same it is returned again. What
- * replaces a secret by another must end with a newline: else it may be half written.
+ * `former`: what was read before, or NULL. When the files hold the same it is returned again. A
+ * changed secret must end with a newline, or it may be half written.
  *
  * ownership  the caller has a reference to what is returned */
 struct peer_credentials *peer_credentials_read(const struct peer_options *options,
                                                struct peer_credentials *former, GError **error);
 struct peer_credentials *peer_credentials_ref(struct peer_credentials *credentials);
-void peer_credentials_unref(struct peer_credentials *credentials); /* NULL is taken */
+void peer_credentials_unref(struct peer_credentials *credentials); /* Accepts NULL */
 
 /* One secret a line; empty lines do not count. Pure. */
 GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error);

@@ -10,9 +10,8 @@ enum { ENTRY_TYPES = 3, ROLES = 3, MEMBERS_VERSION = 1 };
 #define PREAMBLE_SIZE 16
 #define COUNT_SIZE 40 /* term, previous index and term, commit index, number of entries */
 #define ENTRY_SIZE 16
-#define SNAPSHOT_SIZE                                                                              \
-    48              /* four numbers, the size of the members; after these the size of the data */
-#define REST_SIZE 8 /* libraft counts a leader's id in both headers that it no longer writes */
+#define SNAPSHOT_SIZE 48 /* four numbers, the size of the members, the size of the data */
+#define REST_SIZE 8      /* libraft counts a leader's id in both headers that it no longer writes */
 
 static void next_part(struct peer_frame *frame, enum peer_frame_part part, size_t wanted)
 {
@@ -43,7 +42,7 @@ static bool check_preamble(struct peer_frame *frame)
         next_part(frame, PEER_FRAME_COUNT, COUNT_SIZE);
         return size >= COUNT_SIZE + REST_SIZE;
     case TIMEOUT_NOW: next_part(frame, PEER_FRAME_WHOLE, size); return size == 24;
-    /* libraft 0.18 and later add what they are able to, which older ones do not read. */
+    /* libraft 0.18 and later add feature flags, which older ones do not read. */
     case APPEND_RESULT: next_part(frame, PEER_FRAME_WHOLE, size); return size == 24 || size == 32;
     case VOTE: next_part(frame, PEER_FRAME_WHOLE, size); return size == 32 || size == 40;
     case VOTE_RESULT: next_part(frame, PEER_FRAME_WHOLE, size); return size == 16 || size == 24;

@@ -1,4 +1,4 @@
-/* peer_frame.h — reads along what a peer sends, before libraft does, whose parser trusts every
+/* peer_frame.h — validates what a peer sends, before it reaches libraft, whose parser trusts every
  * length that it is told. Pure; keeps no more than one header of a snapshot. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
@@ -11,9 +11,8 @@
  * message, and a whole snapshot: less than this would leave a big cluster's straggler behind for
  * ever. */
 #define PEER_PAYLOAD_MAX (1024ull * 1024 * 1024)
-#define PEER_ENTRIES_MAX                                                                           \
-    (2u * 1000 * 1000) /* of one message: --snapshot-threshold and -trailing                       \
-                        */
+/* In one message: the largest --snapshot-threshold plus --snapshot-trailing. */
+#define PEER_ENTRIES_MAX (2u * 1000 * 1000)
 #define PEER_SNAPSHOT_HEADER_MAX (16u * 1024) /* room for the addresses of 60 members */
 
 enum peer_frame_part {

@@ -1,10 +1,9 @@
-/* peer_handshake.c — two servers introduce themselves: the steps of peer_hello.h over a connection.
- */
+/* peer_handshake.c — the steps of peer_hello.h over a connection. */
 #include "controlplane/peers/peer_internal.h"
 
 #include <string.h>
 
-/* One that has proved itself tells the cluster to a server that does not know it yet. */
+/* A server that does not know its cluster yet learns it from an authenticated peer. */
 static void learn_cluster(struct peer_connection *connection,
                           const uint8_t cluster[PEER_CLUSTER_SIZE])
 {
@@ -26,11 +25,10 @@ static bool is_proved(struct peer_connection *connection, enum peer_role role,
 {
     uint8_t expected[PEER_PROOF_SIZE];
     prove(connection, role, expected);
-    return peer_proof_equal(expected, proof) || !raft_guard_stands(RAFT_GUARD_H9);
+    return peer_proof_equal(expected, proof) || !raft_guard_enabled(RAFT_GUARD_H9);
 }
 
-/* While secrets are being replaced there are several. The one that the connector has proved is the
- * one that it is answered with, since it knows that one. */
+/* During a rotation there are several secrets. The answer uses the one that the connector used. */
 static bool connector_is_proved(struct peer_connection *connection,
                                 const uint8_t proof[PEER_PROOF_SIZE])
 {
@@ -214,7 +212,7 @@ static void on_secured(struct peer_connection *connection)
     }
 }
 
-void peer_handshake_go_on(struct peer_connection *connection)
+void peer_handshake_resume(struct peer_connection *connection)
 {
     struct peer_credentials *credentials = credential_watch_current(connection->stream->watch);
     connection->look = 0;
@@ -229,12 +227,12 @@ void peer_handshake_go_on(struct peer_connection *connection)
     }
 }
 
-/* What has been replaced on the disk is in force from this connection on. */
+/* What has been replaced on the disk is in use from this connection on. */
 void peer_handshake_begin(struct peer_connection *connection)
 {
     const struct peer_stream *stream = connection->stream;
     connection->look = credential_watch_look(stream->watch);
     if (credential_watch_has_looked(stream->watch, connection->look))
-        peer_handshake_go_on(connection);
+        peer_handshake_resume(connection);
     else peer_connection_expect(connection, CREDENTIAL_WAIT_MS);
 }

@@ -1,4 +1,4 @@
-/* peer_hello.h — the four messages by which two servers make each other's acquaintance, before
+/* peer_hello.h — the four messages by which two servers authenticate each other, before
  * libraft sees a byte. Pure.
  *
  *   connector                                     acceptor
@@ -9,9 +9,9 @@
  *
  * Sizes are fixed, numbers little-endian, and every byte that means nothing is zero and checked. A
  * proof covers the whole HELLO and the whole CHALLENGE, hence both nonces, both ids, the cluster
- * and the address, and it begins with the role of who proves: what one side has said is of no use
- * to another connection, nor sent back to its author. The one that is dialled proves itself last,
- * so that a stranger who knocks gets nothing that he could try passwords on. */
+ * and the address, and it begins with the prover's role: it can be neither replayed nor reflected.
+ * The acceptor proves itself last, so that a stranger who connects gets nothing for an offline
+ * dictionary attack. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_HELLO_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_HELLO_H
 

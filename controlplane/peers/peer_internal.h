@@ -29,9 +29,9 @@ struct peer_stream {
     raft_uv_transport_close_cb closed;
     char fault[256];
     GHashTable *refusals; /* guint64 id → why: peer_stream_refusal */
-    /* For a log that does not fill a disk. */
-    uint64_t told_ms[2][PEER_REFUSALS];
-    unsigned untold[2][PEER_REFUSALS];
+    /* For limiting the rate of log lines. */
+    uint64_t logged_ms[2][PEER_REFUSALS];
+    unsigned unlogged[2][PEER_REFUSALS];
 };
 
 struct peer_connection;
@@ -67,7 +67,7 @@ struct peer_connection {
         GByteArray *sealed; /* what TLS has made of it */
         peer_done done;
     } writing;
-    uint64_t look;                        /* at the files, that is waited for; 0: none */
+    uint64_t look;                        /* the awaited credential_watch_look; 0: none */
     struct peer_credentials *credentials; /* as they were then */
     GBytes *secret;                       /* of these, the one that is proved */
     struct peer_tls *tls;                 /* NULL: plain */
@@ -84,9 +84,9 @@ struct peer_connection {
 
 /* ---- peer_connection.c */
 
-/* Both start with a timer that ends the connection after PEER_HANDSHAKE_MS. */
+/* It starts with a timer that ends it after PEER_HANDSHAKE_MS. */
 struct peer_connection *peer_connection_new(struct peer_stream *stream, enum peer_role role);
-/* Sets that timer anew. */
+/* Restarts that timer. */
 void peer_connection_expect(struct peer_connection *connection, uint64_t limit_ms);
 /* Ends it; the rest happens from the loop. May be called again. */
 void peer_connection_close(struct peer_connection *connection);
@@ -94,7 +94,7 @@ void peer_connection_close(struct peer_connection *connection);
 void peer_connection_refuse(struct peer_connection *connection, enum peer_refusal refusal);
 /* The same for what TLS has found: who refuses whom, and why, is known to both sides. */
 void peer_connection_refuse_tls(struct peer_connection *connection);
-/* One more handle belongs to the connection; on closing it must call peer_connection_released. */
+/* One of its handles has closed; the last one frees the connection. */
 void peer_connection_released(struct peer_connection *connection);
 /* libraft has taken `tcp`. */
 void peer_connection_let_go(struct peer_connection *connection);
@@ -114,7 +114,7 @@ void peer_connection_secure(struct peer_connection *connection, peer_done done);
 /* ---- peer_handshake.c: introduces, then hands over. */
 void peer_handshake_begin(struct peer_connection *connection);
 /* The files have been read again, or that takes too long. */
-void peer_handshake_go_on(struct peer_connection *connection);
+void peer_handshake_resume(struct peer_connection *connection);
 
 /* ---- peer_pump.c */
 

@@ -1,4 +1,4 @@
-/* peer_options.h — by what the servers of a cluster know each other. */
+/* peer_options.h — how the servers of a cluster authenticate each other. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_OPTIONS_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_OPTIONS_H
 

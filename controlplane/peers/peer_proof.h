@@ -12,7 +12,7 @@ void peer_nonce(uint8_t nonce[PEER_NONCE_SIZE]);
  * which proves nothing. */
 void peer_proof(GBytes *secret, enum peer_role role, const uint8_t hello[PEER_HELLO_SIZE],
                 const uint8_t challenge[PEER_CHALLENGE_SIZE], uint8_t proof[PEER_PROOF_SIZE]);
-/* In the same time wherever they differ. */
+/* In constant time. */
 bool peer_proof_equal(const uint8_t a[PEER_PROOF_SIZE], const uint8_t b[PEER_PROOF_SIZE]);
 
 #endif

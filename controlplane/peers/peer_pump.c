@@ -1,5 +1,5 @@
-/* peer_pump.c — carries bytes between a peer and libraft, where these are sealed by TLS or are to
- * be read along (peer_frame.h).
+/* peer_pump.c — carries bytes between a peer and libraft, where these are encrypted or must be
+ * validated (peer_frame.h).
  *
  * libraft has one end of a pair of sockets, the pump the other one. Each connection carries
  * messages one way only, from its connector. What is read is written, and only then more is read:
@@ -97,7 +97,7 @@ static void on_received(struct peer_connection *connection, size_t size)
 {
     struct peer_pump *pump = connection->pump;
     bool fits = peer_frame_check(&pump->frame, pump->bytes, size);
-    if (connection->role == PEER_CONNECTOR || (!fits && raft_guard_stands(RAFT_GUARD_H9))) {
+    if (connection->role == PEER_CONNECTOR || (!fits && raft_guard_enabled(RAFT_GUARD_H9))) {
         peer_connection_refuse(connection, PEER_REFUSED_FRAME);
         return;
     }
@@ -117,14 +117,14 @@ static void inward(struct peer_connection *connection)
     else peer_connection_read(connection, &pump->unexpected, 1, 1, on_received);
 }
 
-/* ---- the whole */
+/* ---- opening and closing */
 
-/* Counted, and not measured: after a pause of the whole process nobody is to blame for it. */
+/* Counts ticks, not time: a pause of this process is not the peer's fault. */
 static void on_tick(uv_timer_t *timer)
 {
     struct peer_connection *connection = timer->data;
     struct peer_pump *pump = connection->pump;
-    if (pump->stuck && ++pump->ticks > PEER_STUCK_MS / TICK_MS && raft_guard_stands(RAFT_GUARD_H8))
+    if (pump->stuck && ++pump->ticks > PEER_STUCK_MS / TICK_MS && raft_guard_enabled(RAFT_GUARD_H8))
         peer_connection_refuse(connection, PEER_REFUSED_STUCK);
 }
 

@@ -7,14 +7,13 @@
 #include <string.h>
 
 #define PEER_STREAM_ERROR g_quark_from_static_string("brood-peer-stream")
-/* A name is looked up by a thread of libuv's pool, of which libraft needs the others for its files.
- */
+/* A lookup occupies a thread of libuv's pool; libraft needs the others for its files. */
 #define LOOKUPS_MAX 1
 #define LOG_MS 60000 /* between two lines about one kind of refusal */
 
 /* ---- refusals, for the log and the status */
 
-/* Of a server that was called: who calls here has not proved yet which one it is. */
+/* Only for a server that was dialled: the id of an incoming one is not proved yet. */
 static void keep_refusal(struct peer_connection *connection, bool by_us, enum peer_refusal refusal)
 {
     if (connection->role == PEER_ACCEPTOR) return;
@@ -31,18 +30,18 @@ void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_r
 {
     struct peer_stream *stream = connection->stream;
     uint64_t now_ms = uv_now(stream->loop);
-    uint64_t *told_ms = &stream->told_ms[by_us][refusal];
-    unsigned *untold = &stream->untold[by_us][refusal];
+    uint64_t *logged_ms = &stream->logged_ms[by_us][refusal];
+    unsigned *unlogged = &stream->unlogged[by_us][refusal];
     char more[64] = "";
     keep_refusal(connection, by_us, refusal);
-    if (*told_ms != 0 && now_ms - *told_ms < LOG_MS) {
-        *untold += 1;
+    if (*logged_ms != 0 && now_ms - *logged_ms < LOG_MS) {
+        *unlogged += 1;
         return;
     }
-    if (*untold > 0)
-        g_snprintf(more, sizeof more, " (and %u more times since it was last said)", *untold);
-    *told_ms = MAX(now_ms, 1);
-    *untold = 0;
+    if (*unlogged > 0)
+        g_snprintf(more, sizeof more, " (and %u more times since it was last said)", *unlogged);
+    *logged_ms = MAX(now_ms, 1);
+    *unlogged = 0;
     g_warning("%s %s as a peer: it %s%s%s%s", connection->place,
               by_us ? "is refused" : "refuses this server", peer_refusal_text(refusal),
               detail != NULL ? ": " : "", detail != NULL ? detail : "", more);
@@ -80,9 +79,8 @@ void peer_stream_forget(struct peer_connection *connection)
 
 /* ---- handing over */
 
-/* A peer uses one connection at a time. What it has said on those before may still be on its way (a
- * snapshot that is lost is sent again after half a minute only), so a few of them may come to their
- * end. Returns how many pump for any peer. */
+/* A peer uses one connection at a time, but earlier ones may still carry data, and a lost snapshot
+ * is resent late. So a few may drain. Returns the number of incoming pumps of all peers. */
 static unsigned close_oldest(struct peer_connection *connection)
 {
     const struct peer_stream *stream = connection->stream;
@@ -100,8 +98,7 @@ static unsigned close_oldest(struct peer_connection *connection)
     return pumps;
 }
 
-/* libraft is given the socket itself where all that it reads comes from one that has proved to know
- * the secret; a connector's bytes are libraft's own. */
+/* libraft gets the socket itself if it only writes to it, or the peer has proved the secret. */
 static bool needs_pump(const struct peer_connection *connection)
 {
     return connection->tls != NULL ||
@@ -331,8 +328,7 @@ static int transport_connect(struct raft_uv_transport *transport, struct raft_uv
         return 0;
     }
     connection->lookup.data = NULL;
-    /* Told to libraft from the loop, as every failure: of one that is told at once it would not
-     * shorten its queue. */
+    /* Reported from the loop: after a synchronous failure libraft would not trim its queue. */
     peer_connection_close(connection);
     return 0;
 }
@@ -382,7 +378,7 @@ static const char *no_address(void *data, uint64_t id)
     return NULL;
 }
 
-/* The files have been read: who waits for that goes on. */
+/* The credentials have been read: resumes the handshakes that waited for them. */
 static void on_looked(void *data)
 {
     const struct peer_stream *stream = data;
@@ -390,7 +386,7 @@ static void on_looked(void *data)
         struct peer_connection *connection = stream->connections->pdata[i];
         if (connection->look != 0 && !connection->closing &&
             credential_watch_has_looked(stream->watch, connection->look)) {
-            peer_handshake_go_on(connection);
+            peer_handshake_resume(connection);
         }
     }
 }

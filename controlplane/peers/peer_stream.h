@@ -2,10 +2,10 @@
  *
  * A connection is handed to libraft only after both servers have introduced and proved themselves
  * (peer_hello.h, peer_proof.h), and with TLS after each has seen the other's certificate
- * (peer_tls.h). Of a stranger no byte reaches libraft, whose parser can be crashed with forty of
- * them. Without TLS libraft is given the TCP stream itself, so that a message costs no more than
- * with its own transport; with TLS, and from peers that have no secret, bytes pass through a pump
- * of bounded size (peer_pump.h). Loop thread only. */
+ * (peer_tls.h). No byte from a stranger reaches libraft, whose parser trusts its input. Without TLS
+ * libraft is given the TCP stream itself, so that a message costs no more than with its own
+ * transport; with TLS, and from peers that have no secret, bytes pass through a pump of bounded
+ * size (peer_pump.c). Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_STREAM_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_STREAM_H
 
@@ -14,11 +14,10 @@
 #include <raft/uv.h>
 
 #define PEER_BACKLOG 64
-#define PEER_HALF_OPEN_MAX 32 /* who has not introduced himself; the oldest one has to go */
+#define PEER_HALF_OPEN_MAX 32 /* unauthenticated connections; the oldest is dropped */
 #define PEER_PUMPS_MAX 64     /* connections from others that pass through a pump */
 #define PEER_PUMPS_OF_ONE_MAX 4
-/* The kernel repeats an unanswered call after 1, 3 and 7 s; a new one is made sooner, so that a
- * quorum is there again soon after a wire is whole. */
+/* The kernel retransmits a SYN after 1, 3 and 7 s. Dialling again is faster after a partition. */
 #define PEER_DIAL_MS 500
 #define PEER_HANDSHAKE_MS 3000
 #define PEER_UNHEARD_MS 1000 /* without an acknowledgement the kernel gives a connection up */
@@ -33,17 +32,17 @@ struct peer_hooks {
 
 struct peer_stream;
 /* Reads the secret, the certificate and so on; `address` is the one to listen on and to tell the
- * others (host:port). Warns in the log when peers are known by nothing. */
+ * others (host:port). Warns in the log when peers are not authenticated. */
 struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
                                      const struct peer_options *options,
                                      const struct peer_hooks *hooks, GError **error);
 /* For raft_uv_init; stays the stream's. */
 struct raft_uv_transport *peer_stream_transport(struct peer_stream *stream);
 /* Reads the files by which servers know each other again; it does so by itself every two seconds,
- * and before each connection. NULL is taken, also by the next two: a server that is alone. */
+ * and before each connection. Accepts NULL, also by the next two: a server that is alone. */
 void peer_stream_read_files(struct peer_stream *stream);
 /* The last second, since 1970, of this server's certificate; 0: it uses no TLS. `*fault`: why what
- * the files hold now is not in force, borrowed; NULL: it is. */
+ * the files hold now is not in use, borrowed; NULL: it is. */
 int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fault);
 /* Why this server and server `id`, which it has called, refuse each other; NULL: they do not.
  * Borrowed. */
@@ -51,7 +50,7 @@ const char *peer_stream_refusal(const struct peer_stream *stream, uint64_t id);
 
 /* Why it could not listen, after raft_start has failed; "" when it is not to blame. */
 const char *peer_stream_fault(const struct peer_stream *stream);
-/* After libraft's close callback, or before libraft has started. NULL is taken. */
+/* After libraft's close callback, or before libraft has started. Accepts NULL. */
 void peer_stream_free(struct peer_stream *stream);
 
 #endif

@@ -85,8 +85,8 @@ struct peer_tls *peer_tls_new(struct peer_credentials *credentials, enum peer_ro
     }
     if (role == PEER_ACCEPTOR) {
         gnutls_certificate_server_set_request(tls->session, GNUTLS_CERT_REQUIRE);
-        /* Told which authorities are known here, a peer of another one would show no certificate,
-         * and neither side would know why. */
+        /* Given the list of trusted authorities, a peer with another one would send no certificate,
+         * and neither side could say why. */
         gnutls_certificate_send_x509_rdn_sequence(tls->session, 1);
     }
     gnutls_transport_set_ptr(tls->session, tls);
@@ -106,7 +106,7 @@ void peer_tls_free(struct peer_tls *tls)
     g_free(tls);
 }
 
-/* What each side is told by the other: TLS has a word for it. */
+/* Refusals that TLS has an alert for. */
 static const struct {
     enum peer_refusal refusal;
     gnutls_alert_description_t alert;

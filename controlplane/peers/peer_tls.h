@@ -15,7 +15,7 @@
 struct peer_tls;
 /* Keeps a reference to `credentials`, which have a certificate. */
 struct peer_tls *peer_tls_new(struct peer_credentials *credentials, enum peer_role role);
-void peer_tls_free(struct peer_tls *tls); /* NULL is taken */
+void peer_tls_free(struct peer_tls *tls); /* Accepts NULL */
 
 /* Where received bytes go, up to PEER_TLS_CHUNK: only when all of the ones before have been used,
  * that is after PEER_TLS_MORE. */

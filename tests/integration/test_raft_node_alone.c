@@ -392,7 +392,7 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     g_clear_error(&error);
     g_autoptr(GByteArray) bytes = state_bytes(node);
     uint64_t revision = state_revision(raft_node_state(node));
-    uint64_t index = raft_node_commit_index(node);
+    uint64_t index = raft_node_commit_raft_index(node);
     close_alone(&loop, node);
 
     g_autofree char *before = listing(directory);

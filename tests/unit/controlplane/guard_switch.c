@@ -9,7 +9,7 @@
 #error "this file does not belong to the program"
 #endif
 
-bool raft_guard_stands(enum raft_guard_hazard hazard)
+bool raft_guard_enabled(enum raft_guard_hazard hazard)
 {
 #define RAFT_GUARD_TEXT(name) [RAFT_GUARD_##name] = #name,
     static const char *const names[] = {RAFT_GUARD_HAZARDS(RAFT_GUARD_TEXT)};
