@@ -2,6 +2,7 @@
 #ifndef BROOD_SERVER_CONFIG_H
 #define BROOD_SERVER_CONFIG_H
 
+#include "controlplane/decide/disk_reserve.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -20,10 +21,10 @@ struct config {
     gint64 lease_ms;      /* of a new cluster */
     int election_ms, heartbeat_ms;
     int snapshot_threshold, snapshot_trailing; /* log entries */
-    char *disk_reserve;   /* bytes, or with a unit; the caller reads it. NULL: a default */
-    char *snapshot_dir;   /* NULL: no copies are kept */
-    char *snapshot_every; /* a duration; the caller reads it. NULL: a default */
-    int keep;             /* copies */
+    int64_t disk_reserve;                      /* bytes; see disk_reserve_bytes */
+    char *snapshot_dir;                        /* NULL: no copies are kept */
+    int64_t snapshot_every_ms;
+    int keep; /* copies */
     int http_threads;
     char *pid_file;
     char *peer_secret_file;            /* authenticates the servers to each other */
@@ -41,6 +42,8 @@ struct config {
      .heartbeat_ms = 30,                                                                           \
      .snapshot_threshold = 4096,                                                                   \
      .snapshot_trailing = 4096,                                                                    \
+     .disk_reserve = DISK_RESERVE_DEFAULT,                                                         \
+     .snapshot_every_ms = 3600 * 1000,                                                             \
      .keep = 24,                                                                                   \
      .http_threads = 1}
 

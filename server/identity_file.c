@@ -1,31 +1,73 @@
 #include "server/identity_file.h"
+#include "base/message.h"
 #include "base/new_file.h"
 #include "controlplane/decide/bootstrap.h"
 #include "model/json.h"
 #include <string.h>
 
-Brood__ServerSelf *identity_file_new(const struct join_options *options)
+bool json_file_read(const char *folder, const char *name, const ProtobufCMessageDescriptor *type,
+                    void **message, GError **error)
 {
-    Brood__ServerSelf *self = g_new(Brood__ServerSelf, 1);
-    brood__server_self__init(self);
-    self->has_id = true;
-    self->id = options->id;
-    self->raft = g_strdup(options->raft);
-    self->http = g_strdup(options->http);
-    self->phase = g_strdup(options->initialised ? BOOTSTRAP_INITIALISED : BOOTSTRAP_PREPARED);
-    self->has_tls = self->has_peer_secret = true;
-    self->tls = options->tls;
-    self->peer_secret = options->peer_secret;
-    return self;
+    g_autofree char *path = g_build_filename(folder, name, NULL), *text = NULL;
+    g_autoptr(GError) problem = NULL;
+    gsize size;
+    *message = NULL;
+    if (!g_file_get_contents(path, &text, &size, &problem)) {
+        if (g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return true;
+        g_propagate_error(error, g_steal_pointer(&problem));
+        return false;
+    }
+    struct fault fault;
+    *message = json_decode_tolerant(type, text, size, &fault);
+    if (*message != NULL) return true;
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s' is damaged: %s", path, fault.detail);
+    return false;
 }
 
-/* An address is what the others know a server by. */
-#define OTHER_ADDRESS                                                                              \
-    "as a server with an empty directory and a new id it can join anew; should all others be "     \
-    "lost "                                                                                        \
-    "for good, `brood server recover` takes new addresses"
+bool json_file_write(const char *folder, const char *name, const ProtobufCMessage *message,
+                     GError **error)
+{
+    size_t size;
+    g_autofree char *path = g_build_filename(folder, name, NULL);
+    g_autofree char *text = json_encode_text(message, &size);
+    return new_file_replace(path, text, size, error);
+}
 
-char *identity_file_contradiction(const Brood__ServerSelf *kept, const struct join_options *options)
+/* NULL leaves it as it is. */
+static void replace(char **text, const char *with)
+{
+    if (with == NULL) return;
+    g_free(*text);
+    *text = g_strdup(with);
+}
+
+static void take_options(Brood__ServerSelf *self, const struct server_identity_options *options)
+{
+    self->has_id = self->has_tls = self->has_peer_secret = true;
+    self->id = options->id;
+    self->tls = options->tls;
+    self->peer_secret = options->peer_secret;
+    replace(&self->raft, options->raft);
+    replace(&self->http, options->http);
+    replace(&self->phase, options->initialised ? BOOTSTRAP_INITIALISED : BOOTSTRAP_PREPARED);
+}
+
+/* ---- a running server */
+
+#define OTHER_ADDRESS                                                                              \
+    "as a server with an empty directory and a new id it can join again; should all others be "    \
+    "lost for good, `brood server recover` takes new addresses"
+
+static char *other_http(const char *known, const char *given)
+{
+    return g_strdup_printf("says that the others know this server's API at %s: it cannot be "
+                           "started with %s; " OTHER_ADDRESS,
+                           known != NULL ? known : "?", given);
+}
+
+/* The end of a sentence about the file; NULL: it agrees with the options. */
+static char *find_contradiction(const Brood__ServerSelf *kept,
+                                const struct server_identity_options *options)
 {
     if (kept->id != options->id) {
         return g_strdup_printf("belongs to server %" G_GUINT64_FORMAT " with --raft %s", kept->id,
@@ -38,101 +80,186 @@ char *identity_file_contradiction(const Brood__ServerSelf *kept, const struct jo
     }
     if (!options->initialised && g_strcmp0(kept->phase, BOOTSTRAP_INITIALISED) == 0) {
         return g_strdup("says that this server has taken part in Raft, but its log is gone: a "
-                        "server that forgot "
-                        "its votes must not come back under its old id");
+                        "server that forgot its votes must not come back under its old id");
     }
-    if (kept->token != NULL && g_strcmp0(kept->http, options->http) != 0) {
-        return g_strdup_printf("says that the others know this server's API at %s: it cannot be "
-                               "started with %s; " OTHER_ADDRESS,
-                               kept->http != NULL ? kept->http : "?", options->http);
-    }
+    if (kept->token != NULL && g_strcmp0(kept->http, options->http) != 0)
+        return other_http(kept->http, options->http);
     for (size_t i = 0; i < kept->n_members; i++) {
         const Brood__Server *member = kept->members[i];
-        if (member->id == options->id && g_strcmp0(member->http, options->http) != 0) {
-            return g_strdup_printf(
-                "says that the others know this server's API at %s: it cannot be started with "
-                "%s; " OTHER_ADDRESS,
-                member->http != NULL ? member->http : "?", options->http);
-        }
+        if (member->id == options->id && g_strcmp0(member->http, options->http) != 0)
+            return other_http(member->http, options->http);
     }
     return NULL;
 }
 
-static Brood__ServerSelf *read_document(const char *path, GError **error)
+static void show(struct server_identity *identity)
 {
-    g_autofree char *text = NULL;
-    struct fault fault;
+    Brood__ServerSelf shown = *identity->self;
+    if (!identity->stored) shown.phase = NULL; /* the others must not rely on it yet */
     size_t size;
-    if (!g_file_get_contents(path, &text, &size, error)) return NULL;
-    Brood__ServerSelf *kept = (Brood__ServerSelf *)json_decode_tolerant(
-        &brood__server_self__descriptor, text, size, &fault);
-    if (kept == NULL) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s' is damaged: %s", path,
-                    fault.detail);
-    }
-    return kept;
+    char *text = json_encode_text(&shown.base, &size);
+    pthread_mutex_lock(&identity->mutex);
+    g_free(identity->shown);
+    identity->shown = text;
+    pthread_mutex_unlock(&identity->mutex);
 }
 
-static void replace_address(char **address, const char *with)
+struct server_identity *server_identity_open(const struct server_identity_options *options,
+                                             GError **error)
 {
-    if (with == NULL) return;
-    g_free(*address);
-    *address = g_strdup(with);
+    void *kept;
+    if (!json_file_read(options->data_dir, IDENTITY_FILE, &brood__server_self__descriptor, &kept,
+                        error))
+        return NULL;
+    g_autofree char *contradiction = kept != NULL ? find_contradiction(kept, options) : NULL;
+    if (contradiction != NULL) {
+        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s/" IDENTITY_FILE "' %s",
+                    options->data_dir, contradiction);
+        message_free(kept);
+        return NULL;
+    }
+    struct server_identity *identity = g_new0(struct server_identity, 1);
+    identity->self = kept != NULL ? kept : message_new(&brood__server_self__descriptor);
+    identity->data_dir = g_strdup(options->data_dir);
+    identity->join = g_strsplit(options->join != NULL ? options->join : "", ",", -1);
+    pthread_mutex_init(&identity->mutex, NULL);
+    take_options(identity->self, options);
+    show(identity);
+    /* Stored again: an address may change until the servers have agreed on it. */
+    if (kept == NULL || server_identity_store(identity, error)) return identity;
+    server_identity_close(identity);
+    return NULL;
+}
+
+void server_identity_close(struct server_identity *identity)
+{
+    if (identity == NULL) return;
+    message_free(identity->self);
+    pthread_mutex_destroy(&identity->mutex);
+    g_free(identity->shown);
+    g_strfreev(identity->join);
+    g_free(identity->data_dir);
+    g_free(identity);
+}
+
+bool server_identity_store(struct server_identity *identity, GError **error)
+{
+    Brood__ServerSelf kept = *identity->self;
+    kept.has_tls = kept.has_peer_secret = false; /* the next start may have other flags */
+    if (!json_file_write(identity->data_dir, IDENTITY_FILE, &kept.base, error)) return false;
+    identity->stored = true;
+    show(identity); /* only now: a crash must not take back what others have seen */
+    return true;
+}
+
+char *server_identity_json(void *data)
+{
+    struct server_identity *identity = data;
+    pthread_mutex_lock(&identity->mutex);
+    char *text = g_strdup(identity->shown);
+    pthread_mutex_unlock(&identity->mutex);
+    return text;
+}
+
+static void add_other(const struct server_identity *identity, GPtrArray *found, const char *address)
+{
+    bool own = address == NULL || *address == '\0' || g_strcmp0(address, identity->self->http) == 0;
+    if (own || g_ptr_array_find_with_equal_func(found, address, g_str_equal, NULL)) return;
+    g_ptr_array_add(found, g_strdup(address));
+}
+
+char **server_identity_other_addresses(const struct server_identity *identity)
+{
+    GPtrArray *found = g_ptr_array_new();
+    for (size_t i = 0; identity->join[i] != NULL; i++)
+        add_other(identity, found, identity->join[i]);
+    for (size_t i = 0; i < identity->self->n_members; i++)
+        add_other(identity, found, identity->self->members[i]->http);
+    for (size_t i = 0; i < identity->self->n_known; i++)
+        add_other(identity, found, identity->self->known[i]);
+    g_ptr_array_add(found, NULL);
+    return (char **)g_ptr_array_free(found, FALSE);
+}
+
+static bool is_known(const Brood__ServerSelf *self, char *const *addresses)
+{
+    if (g_strv_length((char **)addresses) != self->n_known) return false;
+    for (size_t i = 0; i < self->n_known; i++)
+        if (strcmp(addresses[i], self->known[i]) != 0) return false;
+    return true;
+}
+
+void server_identity_note_servers(struct server_identity *identity, const char *cluster_id,
+                                  char **addresses)
+{
+    Brood__ServerSelf *self = identity->self;
+    if (is_known(self, addresses) && g_strcmp0(self->cluster_id, cluster_id) == 0) return;
+    replace(&self->cluster_id, cluster_id);
+    for (size_t i = 0; i < self->n_known; i++)
+        g_free(self->known[i]);
+    g_free(self->known);
+    self->known = g_strdupv(addresses);
+    self->n_known = g_strv_length(addresses);
+    /* On a full disk, the next change writes it. */
+    g_autoptr(GError) error = NULL;
+    if (!server_identity_store(identity, &error)) g_warning("%s", error->message);
+}
+
+bool server_identity_set_initialised(struct server_identity *identity, GError **error)
+{
+    replace(&identity->self->phase, BOOTSTRAP_INITIALISED);
+    return server_identity_store(identity, error);
+}
+
+/* ---- a server that does not run */
+
+static Brood__ServerSelf *read_self(const char *data_dir, GError **error)
+{
+    void *self;
+    if (json_file_read(data_dir, IDENTITY_FILE, &brood__server_self__descriptor, &self, error) &&
+        self == NULL)
+        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT, "'%s' has no " IDENTITY_FILE,
+                    data_dir);
+    return self;
+}
+
+uint64_t identity_file_id(const char *data_dir, uint64_t given)
+{
+    message_autofree Brood__ServerSelf *self = read_self(data_dir, NULL);
+    for (size_t i = 0; self != NULL && i < self->n_former_ids; i++)
+        if (self->former_ids[i] == given) return self->id;
+    return given;
+}
+
+char *identity_file_http(const char *data_dir)
+{
+    message_autofree Brood__ServerSelf *self = read_self(data_dir, NULL);
+    return self != NULL ? g_strdup(self->http) : NULL;
+}
+
+bool identity_file_begin(const struct server_identity_options *options, GError **error)
+{
+    message_autofree Brood__ServerSelf *self = message_new(&brood__server_self__descriptor);
+    take_options(self, options);
+    /* A new name, so that former servers, which may still run somewhere, are refused. */
+    g_autofree char *random = g_uuid_string_random();
+    self->cluster = g_strconcat("restored ", random, NULL);
+    return json_file_write(options->data_dir, IDENTITY_FILE, &self->base, error);
 }
 
 bool identity_file_readdress(const char *data_dir, const char *raft, const char *http,
                              GError **error)
 {
-    g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
-    Brood__ServerSelf *self = read_document(path, error);
-    size_t size;
+    message_autofree Brood__ServerSelf *self = read_self(data_dir, error);
     if (self == NULL) return false;
-    /* The first members name the cluster among its servers: it keeps that name. */
+    /* The cluster's name is derived from its first members, and must outlast this change. */
     if (self->cluster == NULL) self->cluster = bootstrap_cluster_name(self);
-    replace_address(&self->raft, raft);
-    replace_address(&self->http, http);
+    replace(&self->raft, raft);
+    replace(&self->http, http);
     for (size_t i = 0; i < self->n_members; i++) {
         if (self->members[i]->id != self->id) continue;
-        replace_address(&self->members[i]->raft, raft);
-        replace_address(&self->members[i]->http, http);
+        replace(&self->members[i]->raft, raft);
+        replace(&self->members[i]->http, http);
     }
-    g_autofree char *text = json_encode_text(&self->base, &size);
-    brood__server_self__free_unpacked(self, NULL);
-    return new_file_replace(path, text, size, error);
-}
-
-char *identity_file_http(const char *data_dir)
-{
-    g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
-    Brood__ServerSelf *self = read_document(path, NULL);
-    if (self == NULL) return NULL;
-    char *http = g_steal_pointer(&self->http);
-    brood__server_self__free_unpacked(self, NULL);
-    return http;
-}
-
-uint64_t join_own_id(const char *data_dir, uint64_t given)
-{
-    g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
-    uint64_t id = given;
-    Brood__ServerSelf *kept = read_document(path, NULL);
-    if (kept == NULL) return given;
-    for (size_t i = 0; i < kept->n_former_ids; i++)
-        if (kept->former_ids[i] == given) id = kept->id;
-    brood__server_self__free_unpacked(kept, NULL);
-    return id;
-}
-
-/* What the servers of a cluster know each other by is made again: former ones, which may still run
- * somewhere, are none of this one. */
-bool identity_file_begin(const struct join_options *options, GError **error)
-{
-    g_autofree char *path = g_build_filename(options->data_dir, "server.json", NULL);
-    g_autofree char *random = g_uuid_string_random();
-    Brood__ServerSelf *self = identity_file_new(options);
-    size_t size;
-    self->cluster = g_strconcat("restored ", random, NULL);
-    g_autofree char *text = json_encode_text(&self->base, &size);
-    brood__server_self__free_unpacked(self, NULL);
-    return new_file_replace(path, text, size, error);
+    return json_file_write(data_dir, IDENTITY_FILE, &self->base, error);
 }

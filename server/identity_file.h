@@ -1,23 +1,68 @@
-/* identity_file.h — server.json: who this server is, as a document. */
+/* identity_file.h — DIR/server.json: who this server is, and which other servers it knows.
+ * Blocks on the disk. One thread at a time, except for server_identity_json. */
 #ifndef BROOD_SERVER_IDENTITY_FILE_H
 #define BROOD_SERVER_IDENTITY_FILE_H
 
-#include "server/first_start.h"
+#include "model/brood.pb-c.h"
+#include <glib.h>
+#include <pthread.h>
+#include <stdbool.h>
 
-/* Of a server that has none yet; for brood__server_self__free_unpacked. */
-Brood__ServerSelf *identity_file_new(const struct join_options *options);
-/* What a kept document and the flags contradict each other in, as the end of a sentence about the
- * file; NULL when in nothing. For g_free. */
-char *identity_file_contradiction(const Brood__ServerSelf *kept,
-                                  const struct join_options *options);
-/* Writes the one of a server that begins a cluster of its own. */
-bool identity_file_begin(const struct join_options *options, GError **error);
+struct server_identity_options {
+    const char *data_dir;
+    uint64_t id;
+    const char *raft, *http; /* as the others are told */
+    const char *join;        /* host:port,…; NULL: none */
+    bool initialised;        /* Raft has run in this directory */
+    bool tls, peer_secret;   /* how the servers authenticate each other */
+};
 
-/* The server of this directory is known under other addresses from now on; NULL: under the same.
- * For one that is the only server of its cluster. */
+/* The identity of a running server. */
+struct server_identity {
+    Brood__ServerSelf *self; /* server_identity_store follows each change */
+    bool stored;             /* the file exists */
+    char *data_dir;
+    char **join;           /* the addresses of --join */
+    pthread_mutex_t mutex; /* guards the next one */
+    char *shown;
+};
+
+/* NULL with an error when the file is damaged or contradicts the options: it is another server's,
+ * the log is gone, or the others know this server at another address. */
+struct server_identity *server_identity_open(const struct server_identity_options *options,
+                                             GError **error);
+/* Accepts NULL. */
+void server_identity_close(struct server_identity *identity);
+bool server_identity_store(struct server_identity *identity, GError **error);
+/* For http_options.self_json: what is on the disk, so that others may rely on it. Any thread. */
+char *server_identity_json(void *identity);
+/* Between Raft's start and its first turn: from now on a missing log is an error. */
+bool server_identity_set_initialised(struct server_identity *identity, GError **error);
+/* The HTTP addresses of all other known servers, each once: those of --join, the first servers,
+ * and those last seen. For g_strfreev. */
+char **server_identity_other_addresses(const struct server_identity *identity);
+/* Stores the cluster's id and its servers' addresses, if they changed, in case the log is lost. */
+void server_identity_note_servers(struct server_identity *identity, const char *cluster_id,
+                                  char **addresses);
+
+/* ---- the file of a server that does not run */
+
+/* The id of the server that is started with --id `given`: another one after a readmission. */
+uint64_t identity_file_id(const char *data_dir, uint64_t given);
+/* Where the others know its API; NULL: unknown. For g_free. */
+char *identity_file_http(const char *data_dir);
+/* Writes the file of a server that begins a cluster of its own. */
+bool identity_file_begin(const struct server_identity_options *options, GError **error);
+/* Gives the only server of a cluster new addresses; NULL: unchanged. */
 bool identity_file_readdress(const char *data_dir, const char *raft, const char *http,
                              GError **error);
-/* Where the others know the API of this directory's server; NULL: nothing says it. For g_free. */
-char *identity_file_http(const char *data_dir);
+
+/* A message as JSON in `folder`/`name`; readmission keeps its record so too. A missing file is no
+ * error: `*message` is NULL then. */
+bool json_file_read(const char *folder, const char *name, const ProtobufCMessageDescriptor *type,
+                    void **message, GError **error);
+bool json_file_write(const char *folder, const char *name, const ProtobufCMessage *message,
+                     GError **error);
+#define IDENTITY_FILE "server.json"
 
 #endif

@@ -1,12 +1,12 @@
 # server: the program `brood server`: its settings, how it enters and leaves its cluster, the order of its parts.
 noinst_LIBRARIES += server/libserver.a
 server_libserver_a_SOURCES = \
+	server/ask_servers.c server/ask_servers.h \
 	server/config.c server/config.h \
 	server/first_start.c server/first_start.h \
 	server/identity_file.c server/identity_file.h \
+	server/main.c server/main.h \
 	server/readmission.c server/readmission.h \
-	server/registration.c server/registration.h \
 	server/removal_watch.c server/removal_watch.h \
-	server/server.c server/server.h \
-	server/stop_signals.c server/stop_signals.h
+	server/server.c server/server.h
 SERVER_LIBS = server/libserver.a $(HTTP_LIBS)

@@ -1,154 +1,91 @@
 #include "server/readmission.h"
-#include "base/new_file.h"
-#include "client/client.h"
+#include "base/fail_errno.h"
+#include "base/message.h"
+#include "base/random_token.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/peers/peer_credentials.h"
-#include "model/json.h"
-#include "server/registration.h"
-#include "server/stop_signals.h"
-#include <errno.h>
-#include <string.h>
-#include <sys/random.h>
+#include "server/ask_servers.h"
 #include <unistd.h>
 
 #define READMISSION_ERROR g_quark_from_static_string("brood-rejoin")
 #define ASK_MS 1000
 #define ASK_TIMEOUT_MS 3000
-#define SAY_MS 10000
+#define LOG_MS 10000
+#define REJOIN_FILE "rejoin.json"
 
 struct readmission {
-    const struct readmission_options *options;
+    struct asker asker;
+    const char *data_dir, *damage;
+    const Brood__ServerSelf *self;
+    const struct peer_options *peers;
+    struct status_board *board;
     char **addresses;
-    Brood__Rejoin *kept; /* rejoin.json, or what it will be */
-    uv_loop_t loop;
-    uv_timer_t timer;
-    struct stop_signals signals;
-    struct client *client;
     unsigned round;
-    bool asking, over;
-    uint64_t said_ms;
-    char *said;
+    Brood__Rejoin *kept; /* rejoin.json, or what it will be */
+    char *reason;        /* to wait, as last logged */
+    uint64_t logged_ms;
     enum readmission_outcome outcome;
     GError *error;
 };
 
-/* ------------------------------------------------------------ rejoin.json */
-
-static char *kept_path(const char *data_dir)
+static void end(struct readmission *readmission, enum readmission_outcome outcome)
 {
-    return g_build_filename(data_dir, "rejoin.json", NULL);
+    readmission->outcome = outcome;
+    asker_stop(&readmission->asker);
 }
 
-static bool read_message(const char *path, const ProtobufCMessageDescriptor *descriptor,
-                         ProtobufCMessage **message, GError **error)
+/* On an error the wait ends. */
+static bool store(struct readmission *readmission)
 {
-    g_autofree char *text = NULL;
-    g_autoptr(GError) problem = NULL;
-    struct fault fault;
-    gsize size;
-    *message = NULL;
-    if (!g_file_get_contents(path, &text, &size, &problem)) {
-        if (g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return true;
-        g_propagate_error(error, g_steal_pointer(&problem));
-        return false;
-    }
-    *message = json_decode_tolerant(descriptor, text, size, &fault);
-    if (*message != NULL) return true;
-    g_set_error(error, READMISSION_ERROR, 0, "'%s' is damaged: %s", path, fault.detail);
+    if (json_file_write(readmission->data_dir, REJOIN_FILE, &readmission->kept->base,
+                        &readmission->error))
+        return true;
+    end(readmission, READMISSION_FAILED);
     return false;
 }
 
-static bool write_message(const char *path, const ProtobufCMessage *message, GError **error)
+/* The token is made once: by it the cluster recognises a repeated request. */
+static Brood__Rejoin *resume_or_begin(const char *data_dir, uint64_t id, GError **error)
 {
-    size_t size;
-    g_autofree char *text = json_encode_text(message, &size);
-    return new_file_replace(path, text, size, error);
-}
-
-static bool keep(struct readmission *readmission)
-{
-    g_autofree char *path = kept_path(readmission->options->data_dir);
-    return write_message(path, &readmission->kept->base, &readmission->error);
-}
-
-/* The token is made once: by it the cluster knows that the same server asks again. */
-static bool open_kept(struct readmission *readmission)
-{
-    g_autofree char *path = kept_path(readmission->options->data_dir);
-    ProtobufCMessage *message;
-    uint8_t random[16];
-    char token[2 * sizeof random + 1];
-    if (!read_message(path, &brood__rejoin__descriptor, &message, &readmission->error))
-        return false;
-    readmission->kept = (Brood__Rejoin *)message;
-    if (readmission->kept != NULL && readmission->kept->old_id == readmission->options->id &&
-        readmission->kept->token != NULL) {
-        return true;
-    }
-    if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
-    readmission->kept = g_new(Brood__Rejoin, 1);
-    brood__rejoin__init(readmission->kept);
-    if (getrandom(random, sizeof random, 0) != sizeof random) {
-        g_set_error_literal(&readmission->error, READMISSION_ERROR, 0, "cannot read random bytes");
-        return false;
-    }
-    for (size_t i = 0; i < sizeof random; i++)
-        g_snprintf(token + 2 * i, 3, "%02x", random[i]);
-    readmission->kept->has_old_id = true;
-    readmission->kept->old_id = readmission->options->id;
-    readmission->kept->token = g_strdup(token);
-    return true;
-}
-
-/* ------------------------------------------------------------ the waiting */
-
-static void end(struct readmission *readmission, enum readmission_outcome outcome)
-{
-    readmission->over = true;
-    readmission->outcome = outcome;
-    uv_timer_stop(&readmission->timer);
-    uv_stop(&readmission->loop);
-}
-
-static void fail(struct readmission *readmission)
-{
-    end(readmission, READMISSION_FAILED);
+    message_autofree void *found = NULL;
+    if (!json_file_read(data_dir, REJOIN_FILE, &brood__rejoin__descriptor, &found, error))
+        return NULL;
+    Brood__Rejoin *kept = found;
+    if (kept != NULL && kept->old_id == id && kept->token != NULL) return g_steal_pointer(&found);
+    char *token = random_token_new(error);
+    if (token == NULL) return NULL;
+    kept = message_new(&brood__rejoin__descriptor);
+    kept->has_old_id = true;
+    kept->old_id = id;
+    kept->token = token;
+    return kept;
 }
 
 /* Logs why it waits: when the reason changes, and every LOG_MS. */
-static void say(struct readmission *readmission, const char *why)
+static void explain(struct readmission *readmission, const char *why)
 {
-    uint64_t now = uv_now(&readmission->loop);
-    if (g_strcmp0(why, readmission->said) == 0 && now < readmission->said_ms + SAY_MS) return;
-    if (g_strcmp0(why, readmission->said) != 0) {
+    uint64_t now = uv_now(&readmission->asker.loop);
+    if (g_strcmp0(why, readmission->reason) == 0 && now < readmission->logged_ms + LOG_MS) return;
+    if (g_strcmp0(why, readmission->reason) != 0) {
         g_autofree char *whole = g_strdup_printf(
             "%s; no file is touched before the others take it in as a new server: %s",
-            readmission->options->damage, why);
-        readmission->options->explain(readmission->options->data, whole);
-        g_free(readmission->said);
-        readmission->said = g_strdup(why);
+            readmission->damage, why);
+        server_status_fail(readmission->board, whole);
+        g_free(readmission->reason);
+        readmission->reason = g_strdup(why);
     }
-    readmission->said_ms = now;
+    readmission->logged_ms = now;
     g_warning("server %" G_GUINT64_FORMAT " cannot take part, for %s. It waits until the others "
               "take it in as a new server, and touches no file before: %s",
-              readmission->options->id, readmission->options->damage, why);
-}
-
-/* Another id than any other server has or had; it is on the disk before it is asked for, since the
- * answer may get lost. */
-static bool choose_id(struct readmission *readmission, uint64_t id)
-{
-    readmission->kept->has_asked_id = true;
-    readmission->kept->asked_id = id;
-    return keep(readmission);
+              readmission->self->id, readmission->damage, why);
 }
 
 static bool has_certificate(struct readmission *readmission)
 {
     g_autoptr(GError) error = NULL;
-    if (readmission->options->peers->certificate_file == NULL) return true;
-    struct peer_options peers = *readmission->options->peers;
+    if (readmission->peers->certificate_file == NULL) return true;
+    struct peer_options peers = *readmission->peers;
     peers.id = readmission->kept->asked_id;
     struct peer_credentials *credentials = peer_credentials_read(&peers, NULL, &error);
     peer_credentials_unref(credentials);
@@ -157,217 +94,149 @@ static bool has_certificate(struct readmission *readmission)
         g_strdup_printf("it would be server %" G_GUINT64_FORMAT ", which needs a certificate for "
                         "server-%" G_GUINT64_FORMAT ".brood: %s",
                         readmission->kept->asked_id, readmission->kept->asked_id, error->message);
-    say(readmission, why);
+    explain(readmission, why);
     return false;
 }
 
-static void agreed(struct readmission *readmission)
+static void on_added(const struct reply *reply, void *data)
 {
+    struct readmission *readmission = data;
+    if (reply->failure != NULL) {
+        explain(readmission, reply->failure);
+        if (reply->refused) readmission->kept->asked_id = 0; /* another server has taken it */
+        return;
+    }
     g_autoptr(GDateTime) now = g_date_time_new_now_utc();
     g_autofree char *time = g_date_time_format(now, "%Y%m%dT%H%M%SZ");
     readmission->kept->has_new_id = true;
     readmission->kept->new_id = readmission->kept->asked_id;
     readmission->kept->aside =
-        g_strdup_printf("damaged-%s-server-%" G_GUINT64_FORMAT, time, readmission->options->id);
-    if (!keep(readmission)) {
-        fail(readmission);
-        return;
-    }
+        g_strdup_printf("damaged-%s-server-%" G_GUINT64_FORMAT, time, readmission->self->id);
+    if (!store(readmission)) return;
     g_message("the cluster takes server %" G_GUINT64_FORMAT
               " in again, as server %" G_GUINT64_FORMAT,
-              readmission->options->id, readmission->kept->new_id);
+              readmission->self->id, readmission->kept->new_id);
     end(readmission, READMISSION_DONE);
 }
 
-static void on_registered(void *data, enum registration_outcome outcome, const char *why)
+static const Brood__ClusterServer *find_server(const Brood__Cluster *cluster, uint64_t id)
 {
-    struct readmission *readmission = data;
-    readmission->asking = false;
-    if (readmission->over) return;
-    if (outcome == REGISTRATION_DONE) {
-        agreed(readmission);
-        return;
-    }
-    say(readmission, why);
-    if (outcome == REGISTRATION_REFUSED) {
-        readmission->kept->asked_id = 0;
-    } /* somebody else has it */
-}
-
-static uint64_t number_of(const cJSON *object, const char *name)
-{
-    const cJSON *number = cJSON_GetObjectItemCaseSensitive(object, name);
-    return cJSON_IsNumber(number) && number->valuedouble > 0 ? (uint64_t)number->valuedouble : 0;
-}
-
-static const cJSON *find_server(const cJSON *cluster, uint64_t id)
-{
-    const cJSON *server;
-    cJSON_ArrayForEach(server, cJSON_GetObjectItemCaseSensitive(cluster, "servers"))
-    {
-        if (id != 0 && number_of(server, "id") == id) return server;
-    }
+    for (size_t i = 0; id != 0 && i < cluster->n_servers; i++)
+        if (cluster->servers[i]->id == id) return cluster->servers[i];
     return NULL;
 }
 
-static bool is_at(const cJSON *server, const char *raft)
+/* A server that was removed on purpose does not come back by itself. */
+static bool should_ask(struct readmission *readmission, const Brood__Cluster *cluster)
 {
-    const cJSON *address = cJSON_GetObjectItemCaseSensitive(server, "raft");
-    return cJSON_IsString(address) && strcmp(address->valuestring, raft) == 0;
-}
-
-/* What to do, as the leader sees its cluster: whoever is removed on purpose does not come back by
- * itself. True: ask. */
-static bool judge(struct readmission *readmission, const cJSON *cluster)
-{
-    const cJSON *old = find_server(cluster, readmission->options->id);
-    const cJSON *asked = find_server(cluster, readmission->kept->asked_id);
-    uint64_t next_id = number_of(cluster, "next_server_id");
-    if (!cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(cluster, "leader")) || next_id == 0) {
-        say(readmission, "the others have no leader");
+    const Brood__ClusterServer *old = find_server(cluster, readmission->self->id);
+    const Brood__ClusterServer *asked = find_server(cluster, readmission->kept->asked_id);
+    if (cluster->leader == NULL || cluster->next_server_id == 0) {
+        explain(readmission, "the others have no leader");
         return false;
     }
-    if (asked != NULL && is_at(asked, readmission->options->raft)) return true;
-    if (old == NULL || cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(old, "leaving"))) {
+    if (asked != NULL && g_strcmp0(asked->raft, readmission->self->raft) == 0) return true;
+    if (old == NULL || old->leaving) {
         g_warning("server %" G_GUINT64_FORMAT " has been removed from the cluster, and its files "
                   "are damaged: it ends; a server that is to take its place needs an empty "
                   "directory and a new --id",
-                  readmission->options->id);
+                  readmission->self->id);
         end(readmission, READMISSION_REMOVED);
         return false;
     }
-    if (!is_at(old, readmission->options->raft)) {
-        say(readmission,
-            "the others know a server of its id at another address: is this its cluster?");
+    if (g_strcmp0(old->raft, readmission->self->raft) != 0) {
+        explain(readmission,
+                "the others know a server of its id at another address: is this its cluster?");
         return false;
     }
-    if (readmission->kept->asked_id < next_id && !choose_id(readmission, next_id)) {
-        fail(readmission);
-        return false;
+    if (readmission->kept->asked_id < cluster->next_server_id) {
+        /* Stored before it is asked for, since the answer may get lost. */
+        readmission->kept->has_asked_id = true;
+        readmission->kept->asked_id = cluster->next_server_id;
+        if (!store(readmission)) return false;
     }
     return has_certificate(readmission);
 }
 
-static void on_cluster(const struct client_answer *answer, void *data)
+static void on_cluster(const struct reply *reply, void *data)
 {
     struct readmission *readmission = data;
-    struct fault fault;
-    readmission->asking = false;
-    if (readmission->over) return;
-    const char *address =
-        readmission->addresses[readmission->round % g_strv_length(readmission->addresses)];
-    readmission->round++;
-    if (answer->outcome != CLIENT_ANSWERED || answer->status != 200) {
+    if (reply->failure != NULL) {
         g_autofree char *why =
-            answer->outcome != CLIENT_ANSWERED
-                ? g_strdup_printf("no answer from %s (%s)", address, answer->error)
-                : g_strdup_printf("%s answers with status %u: no quorum, it seems", address,
-                                  answer->status);
-        say(readmission, why);
-        return;
+            reply->status > 200
+                ? g_strdup_printf("%s answers with status %u: no quorum, it seems", reply->address,
+                                  reply->status)
+                : g_strdup_printf("no answer from %s (%s)", reply->address, reply->failure);
+        explain(readmission, why);
+    } else if (should_ask(readmission, reply->message)) {
+        Brood__ServerSelf successor = *readmission->self;
+        successor.id = readmission->kept->asked_id;
+        successor.token = readmission->kept->token;
+        ask_server_to_add(&readmission->asker, reply->address, &successor, readmission->self->id,
+                          on_added);
     }
-    cJSON *cluster = json_parse(answer->body, answer->size, &fault);
-    bool ask = cluster != NULL && judge(readmission, cluster);
-    cJSON_Delete(cluster);
-    if (!ask) return;
-    Brood__ServerSelf self = BROOD__SERVER_SELF__INIT;
-    self.id = readmission->kept->asked_id;
-    self.raft = (char *)readmission->options->raft;
-    self.http = (char *)readmission->options->http;
-    self.token = readmission->kept->token;
-    readmission->asking = true;
-    registration_ask(readmission->client, address, &self, readmission->options->id, on_registered,
-                     readmission);
 }
 
-/* Through the leader: what a server alone believes may be old. */
-static void on_ask(uv_timer_t *timer)
+static void on_round(void *data)
 {
-    struct readmission *readmission = timer->data;
-    if (readmission->asking) return;
-    g_autofree char *url = g_strdup_printf(
-        "http://%s/v1/cluster",
-        readmission->addresses[readmission->round % g_strv_length(readmission->addresses)]);
-    struct client_request request = {.method = "GET",
-                                     .url = url,
-                                     .timeout_ms = ASK_TIMEOUT_MS,
-                                     .body_size_max = 1024 * 1024,
-                                     .data = readmission,
-                                     .done = on_cluster};
-    readmission->asking = true;
-    client_send(readmission->client, &request);
+    struct readmission *readmission = data;
+    if (readmission->asker.pending > 0) return;
+    guint next = readmission->round++ % g_strv_length(readmission->addresses);
+    ask_server_cluster(&readmission->asker, readmission->addresses[next], on_cluster);
 }
 
-static void on_stop(void *data)
+enum readmission_outcome readmission_wait(const struct server_identity *identity,
+                                          const struct peer_options *peers, const char *damage,
+                                          struct status_board *board, GError **error)
 {
-    end(data, READMISSION_STOPPED);
-}
-
-static void run(struct readmission *readmission)
-{
-    uv_loop_init(&readmission->loop);
-    readmission->client = client_open(&readmission->loop, &readmission->error);
-    if (readmission->client == NULL) {
-        readmission->outcome = READMISSION_FAILED;
-        uv_loop_close(&readmission->loop);
-        return;
-    }
-    uv_timer_init(&readmission->loop, &readmission->timer);
-    readmission->timer.data = readmission;
-    stop_signals_open(&readmission->signals, &readmission->loop, on_stop, readmission);
-    uv_timer_start(&readmission->timer, on_ask, 0, ASK_MS);
-    while (!readmission->over)
-        uv_run(&readmission->loop, UV_RUN_DEFAULT);
-    stop_signals_close(&readmission->signals);
-    uv_close((uv_handle_t *)&readmission->timer, NULL);
-    client_close(readmission->client, NULL, NULL);
-    uv_run(&readmission->loop, UV_RUN_DEFAULT);
-    uv_loop_close(&readmission->loop);
-}
-
-enum readmission_outcome readmission_wait(struct join *join,
-                                          const struct readmission_options *options, GError **error)
-{
-    struct readmission readmission = {.options = options, .outcome = READMISSION_FAILED};
-    readmission.addresses = join_other_addresses(join);
-    if (readmission.addresses[0] == NULL) {
+    server_status_fail(board, damage);
+    g_auto(GStrv) addresses = server_identity_other_addresses(identity);
+    if (addresses[0] == NULL) {
         g_set_error(
-            &readmission.error, READMISSION_ERROR, 0,
+            error, READMISSION_ERROR, 0,
             "%s. No other server is known that could bring it back (--join), and nothing "
             "has been changed: put the data directory of a backup in its place, or see with "
             "`brood server recover --data-dir %s --show` how far the log can be read",
-            options->damage, options->data_dir);
-    } else if (open_kept(&readmission)) {
-        run(&readmission);
+            damage, identity->data_dir);
+        return READMISSION_FAILED;
     }
-    g_strfreev(readmission.addresses);
-    if (readmission.kept != NULL) brood__rejoin__free_unpacked(readmission.kept, NULL);
-    g_free(readmission.said);
-    if (readmission.error != NULL) g_propagate_error(error, readmission.error);
-    return readmission.outcome;
+    message_autofree Brood__Rejoin *kept =
+        resume_or_begin(identity->data_dir, identity->self->id, error);
+    if (kept == NULL) return READMISSION_FAILED;
+    struct readmission readmission = {.data_dir = identity->data_dir,
+                                      .damage = damage,
+                                      .self = identity->self,
+                                      .peers = peers,
+                                      .board = board,
+                                      .addresses = addresses,
+                                      .kept = kept};
+    readmission.asker = (struct asker){
+        .round = on_round, .data = &readmission, .every_ms = ASK_MS, .timeout_ms = ASK_TIMEOUT_MS};
+    bool done = asker_wait(&readmission.asker, &readmission.error);
+    g_free(readmission.reason);
+    if (readmission.error == NULL) return done ? readmission.outcome : READMISSION_STOPPED;
+    g_propagate_error(error, readmission.error);
+    return READMISSION_FAILED;
 }
 
-/* ------------------------------------------------------- the files' move */
+/* ---- once the cluster has agreed */
 
 /* The new server's document: it joins, and has never taken part. */
 static bool write_successor(const char *data_dir, const char *aside, const Brood__Rejoin *kept,
                             GError **error)
 {
-    g_autofree char *path = g_build_filename(data_dir, "server.json", NULL);
-    g_autofree char *copy = g_build_filename(aside, "server.json", NULL);
-    ProtobufCMessage *message;
-    if (!read_message(path, &brood__server_self__descriptor, &message, error)) return false;
-    Brood__ServerSelf *self = (Brood__ServerSelf *)message;
+    message_autofree void *found = NULL;
+    if (!json_file_read(data_dir, IDENTITY_FILE, &brood__server_self__descriptor, &found, error))
+        return false;
+    Brood__ServerSelf *self = found;
+    if (self != NULL && self->id == kept->new_id) return true; /* written before a crash */
     if (self == NULL || self->id != kept->old_id) {
-        bool done = self != NULL && self->id == kept->new_id; /* before a crash */
-        if (!done) {
-            g_set_error(error, READMISSION_ERROR, 0, "'%s' is not server %" G_GUINT64_FORMAT "'s",
-                        path, kept->old_id);
-        }
-        if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
-        return done;
+        g_set_error(error, READMISSION_ERROR, 0,
+                    "'%s/" IDENTITY_FILE "' is not server %" G_GUINT64_FORMAT "'s", data_dir,
+                    kept->old_id);
+        return false;
     }
-    bool written = write_message(copy, message, error);
+    if (!json_file_write(aside, IDENTITY_FILE, &self->base, error)) return false;
     char *cluster = bootstrap_cluster_name(self);
     g_free(self->cluster);
     self->cluster = cluster;
@@ -382,41 +251,31 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
     self->former_ids = g_renew(uint64_t, self->former_ids, self->n_former_ids + 1);
     self->former_ids[self->n_former_ids++] = kept->old_id;
     self->id = kept->new_id;
-    written = written && write_message(path, message, error);
-    protobuf_c_message_free_unpacked(message, NULL);
-    return written;
+    return json_file_write(data_dir, IDENTITY_FILE, &self->base, error);
 }
 
 bool readmission_is_pending(const char *data_dir)
 {
-    g_autofree char *path = kept_path(data_dir);
+    g_autofree char *path = g_build_filename(data_dir, REJOIN_FILE, NULL);
     return g_file_test(path, G_FILE_TEST_EXISTS);
 }
 
 bool readmission_finish(const char *data_dir, bool *moved, GError **error)
 {
-    g_autofree char *path = kept_path(data_dir);
-    ProtobufCMessage *message;
     *moved = false;
-    if (!read_message(path, &brood__rejoin__descriptor, &message, error)) return false;
-    Brood__Rejoin *kept = (Brood__Rejoin *)message;
-    bool done = true;
-    if (kept != NULL && kept->new_id != 0 && kept->aside != NULL) {
-        g_autofree char *aside = g_build_filename(data_dir, kept->aside, NULL);
-        done = raft_directory_move_aside(data_dir, aside, error) &&
-               write_successor(data_dir, aside, kept, error);
-        if (done && unlink(path) != 0) {
-            g_set_error(error, READMISSION_ERROR, errno, "remove '%s': %s", path,
-                        g_strerror(errno));
-            done = false;
-        }
-        *moved = done;
-        if (done) {
-            g_message("the damaged files of server %" G_GUINT64_FORMAT " are in '%s'; it is server "
-                      "%" G_GUINT64_FORMAT " from now on",
-                      kept->old_id, aside, kept->new_id);
-        }
-    }
-    if (message != NULL) protobuf_c_message_free_unpacked(message, NULL);
-    return done;
+    message_autofree void *found = NULL;
+    if (!json_file_read(data_dir, REJOIN_FILE, &brood__rejoin__descriptor, &found, error))
+        return false;
+    const Brood__Rejoin *kept = found;
+    if (kept == NULL || kept->new_id == 0 || kept->aside == NULL) return true;
+    g_autofree char *aside = g_build_filename(data_dir, kept->aside, NULL);
+    g_autofree char *path = g_build_filename(data_dir, REJOIN_FILE, NULL);
+    if (!raft_directory_move_aside(data_dir, aside, error)) return false;
+    if (!write_successor(data_dir, aside, kept, error)) return false;
+    if (unlink(path) != 0) return fail_errno(error, "remove", path);
+    g_message("the damaged files of server %" G_GUINT64_FORMAT " are in '%s'; it is server "
+              "%" G_GUINT64_FORMAT " from now on",
+              kept->old_id, aside, kept->new_id);
+    *moved = true;
+    return true;
 }

@@ -181,16 +181,6 @@ static void on_disk(void *data, const struct disk_state *disk)
     on_scarcity(server, disk);
 }
 
-bool server_is_damage(const GError *error)
-{
-    return raft_node_is_damage(error);
-}
-
-void server_explain(struct server *server, const char *why)
-{
-    server_status_fail(server->plane->status, why);
-}
-
 bool server_start(struct server *server, const struct raft_node_member *members, size_t count,
                   const char *cluster, GError **error)
 {

@@ -35,11 +35,6 @@ struct controlplane *server_controlplane(struct server *server);
  * cluster. `cluster`: see peer_options; used at once. */
 bool server_start(struct server *server, const struct raft_node_member *members, size_t count,
                   const char *cluster, GError **error);
-/* Did server_start fail because the files of the log are damaged? See raft_node_is_damage. */
-bool server_is_damage(const GError *error);
-/* It does not take part in Raft, for this reason: those who ask are told. Before or instead of
- * server_start. */
-void server_explain(struct server *server, const char *why);
 /* The exit code of a server that is no member any more: it must not be started again as it is
  * (EX_CONFIG). */
 #define SERVER_EXIT_REMOVED 78

@@ -42,17 +42,18 @@ static bool is_empty(const char *path, GError **error)
 /* The server's own document first: without its log it is none that could be started. */
 static bool make_server(const struct snapshot_file_contents *contents, GError **error)
 {
-    struct join_options join = {.data_dir = option_data_dir,
-                                .id = (uint64_t)option_id,
-                                .raft = option_raft,
-                                .http = option_http,
-                                .initialised = true};
+    struct server_identity_options identity = {.data_dir = option_data_dir,
+                                               .id = (uint64_t)option_id,
+                                               .raft = option_raft,
+                                               .http = option_http,
+                                               .initialised = true};
     struct raft_node_restore restore = {.id = (uint64_t)option_id,
                                         .raft = option_raft,
                                         .http = option_http,
                                         .records = contents->records,
                                         .size = contents->size};
-    return identity_file_begin(&join, error) && raft_node_restore(option_data_dir, &restore, error);
+    return identity_file_begin(&identity, error) &&
+           raft_node_restore(option_data_dir, &restore, error);
 }
 
 static bool restore_locked(const struct snapshot_file_contents *contents, GError **error)

@@ -1,0 +1,10 @@
+/* main.h — the program `brood server`, from its checked settings to its exit code. */
+#ifndef BROOD_SERVER_MAIN_H
+#define BROOD_SERVER_MAIN_H
+
+#include "server/config.h"
+
+/* Returns as server_run does, or EXIT_FAILURE with an error. Before any other thread is started. */
+int server_main(const struct config *config, GError **error);
+
+#endif
