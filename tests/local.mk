@@ -8,6 +8,7 @@ include tests/unit/client/local.mk
 include tests/unit/agent/local.mk
 include tests/unit/controlplane/local.mk
 include tests/unit/http/local.mk
+include tests/unit/server/local.mk
 include tests/unit/cli/local.mk
 include tests/unit/libbrood/local.mk
 include tests/simulation/local.mk

@@ -32,9 +32,7 @@ tests_unit_controlplane_test_loop_watch_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIB
 check_PROGRAMS += tests/unit/controlplane/test_aio_release
 tests_unit_controlplane_test_aio_release_SOURCES = tests/unit/controlplane/test_aio_release.c
 tests_unit_controlplane_test_aio_release_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/controlplane/test_config tests/unit/controlplane/test_bootstrap
-tests_unit_controlplane_test_config_SOURCES = tests/unit/controlplane/test_config.c
-tests_unit_controlplane_test_config_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/controlplane/test_bootstrap
 tests_unit_controlplane_test_bootstrap_SOURCES = tests/unit/controlplane/test_bootstrap.c \
 	tests/unit/controlplane/bootstrap_rig.c tests/unit/controlplane/bootstrap_rig.h
 tests_unit_controlplane_test_bootstrap_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
