@@ -22,9 +22,10 @@ static void on_turn(uv_prepare_t *turn)
     loop_watch_begin(watch, LOOP_ANSWERING);
     if (plane->changed) {
         plane->changed = false;
+        struct server_status status;
+        server_status_get(plane->status, &status);
         /* The first leader serves as soon as the cluster has its id. */
-        if (leader_loop_leads(plane->leader) && !server_status_peek(plane->status)->leads)
-            publish(plane);
+        if (leader_loop_leads(plane->leader) && !status.leads) publish(plane);
         shared_state_notify(plane->state);
     }
     loop_watch_begin(watch, LOOP_OTHER);

@@ -23,7 +23,7 @@ struct proposals {
     size_t collected; /* the length of `writes`, for other threads */
 
     struct raft_node *node;
-    const struct status_board *board;
+    struct status_board *board;
     void (*renew)(void *data, struct operation *renewal);
     void *renew_data;
     uv_async_t wake;
@@ -147,9 +147,9 @@ static bool is_leader(const struct proposals *proposals)
     return proposals->node != NULL && raft_node_role(proposals->node) == RAFT_NODE_LEADER;
 }
 
-static void collect_one(struct proposals *proposals, struct operation *operation)
+static void collect_one(struct proposals *proposals, const struct server_status *status,
+                        struct operation *operation)
 {
-    const struct server_status *status = server_status_peek(proposals->board);
     if (status->failed) {
         refuse(operation, FAULT_UNAVAILABLE, "this server's disk has failed; nothing has happened");
     } else if (proposals->stopped) {
@@ -179,8 +179,11 @@ void proposals_collect(struct proposals *proposals)
     g_queue_init(&proposals->incoming);
     proposals->collected = proposals->writes.length;
     pthread_mutex_unlock(&proposals->mutex);
+    if (incoming.length == 0) return;
+    struct server_status status;
+    server_status_get(proposals->board, &status);
     while (incoming.length > 0)
-        collect_one(proposals, pop(&incoming));
+        collect_one(proposals, &status, pop(&incoming));
 }
 
 /* Any entry that is proposed after a reader came serves as its barrier. */
@@ -337,7 +340,7 @@ static void on_wake(uv_async_t *async)
     (void)async; /* as on_gap */
 }
 
-struct proposals *proposals_open(uv_loop_t *loop, const struct status_board *board,
+struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
                                  void (*renew)(void *data, struct operation *renewal), void *data,
                                  GError **error)
 {

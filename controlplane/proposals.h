@@ -54,7 +54,7 @@ struct raft_node;
 struct status_board;
 
 /* `renew(data, renewal)` fills in the answer to a renewal that has passed its barrier. */
-struct proposals *proposals_open(uv_loop_t *loop, const struct status_board *board,
+struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
                                  void (*renew)(void *data, struct operation *renewal), void *data,
                                  GError **error);
 /* Until a node is attached, all is refused. */

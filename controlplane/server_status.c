@@ -70,7 +70,7 @@ bool server_status_describe_certificate(const struct server_status *status, int6
     return true;
 }
 
-/* ---- loop thread only */
+/* ---- posting */
 
 struct status_board *status_board_new(uint64_t server_id)
 {
@@ -84,11 +84,6 @@ void status_board_free(struct status_board *board)
 {
     pthread_mutex_destroy(&board->mutex);
     g_free(board);
-}
-
-const struct server_status *server_status_peek(const struct status_board *board)
-{
-    return &board->status;
 }
 
 static void read_raft(const struct raft_node *node, struct server_status *status)

@@ -55,15 +55,13 @@ void server_status_describe_disk(const struct disk_state *disk, char *text, size
 bool server_status_describe_certificate(const struct server_status *status, int64_t now_s,
                                         char *text, size_t text_size);
 
-/* ---- loop thread only */
+/* ---- posting; any thread, except for server_status_publish */
 
 struct loop_watch;
 struct raft_node;
 
 struct status_board *status_board_new(uint64_t server_id);
 void status_board_free(struct status_board *board);
-/* As it was posted, without a lock; `last_contact_ms` and `moves_held_ms` are not filled in. */
-const struct server_status *server_status_peek(const struct status_board *board);
 /* Posts what Raft and the loop's watch (NULL: none) say now. */
 void server_status_publish(struct status_board *board, const struct raft_node *node,
                            const struct loop_watch *watch);
