@@ -229,16 +229,16 @@ class Cluster:
 
     # ------------------------------------------------------------ what the children recorded (tests/e2e/witness.c)
 
-    def testimonies(self):
-        """name → list of (word, fence, pid, ns, node), in the order of writing."""
-        found = {}
-        for name in os.listdir(self.testimony):
-            if name.endswith(".lock"):
-                continue
+    def testimony_of(self, name):
+        """A list of (word, fence, pid, ns, node), in the order of writing."""
+        try:
             with open(os.path.join(self.testimony, name), encoding="ascii") as file:
-                lines = [line.split() for line in file]
-            found[name] = [(word, int(fence), int(pid), int(ns), node) for word, fence, pid, ns, node in lines]
-        return found
+                return [(word, int(fence), int(pid), int(ns), node) for word, fence, pid, ns, node in map(str.split, file)]
+        except FileNotFoundError:
+            return []
+
+    def testimonies(self):
+        return {name: self.testimony_of(name) for name in os.listdir(self.testimony) if not name.endswith(".lock")}
 
     def check_testimonies(self):
         """No name ever had two live processes, and its fencing token grew with every start."""
@@ -259,7 +259,7 @@ class Cluster:
         expect(not faults, "; ".join(faults[:5]) + (f" and {len(faults) - 5} more" if len(faults) > 5 else ""))
 
     def starts(self, name):
-        return [line for line in self.testimonies().get(name, []) if line[0] == "start"]
+        return [line for line in self.testimony_of(name) if line[0] == "start"]
 
     def check_sanitizers(self):
         for name in sorted(os.listdir(self.directory)):
