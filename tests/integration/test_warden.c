@@ -175,7 +175,7 @@ START_TEST(one_that_ignores_sigterm_and_forks_twice_is_gone_after_a_stop)
     ck_assert(exited.exited.stopped);
     rig_expect(rig, WARDEN_EMPTY, "web");
     /* Without cgroups a session of its own is out of reach. */
-    if (rig->hello.weak) kill(daemon, SIGKILL);
+    if (rig->hello.weak) kill(-daemon, SIGKILL);
     else ck_assert(!rig_is_alive(daemon));
     ck_assert_uint_eq(rig_count_cgroups(rig), 0);
     rig_free(rig);
@@ -193,7 +193,7 @@ START_TEST(what_the_main_process_leaves_behind_is_killed)
     ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 3);
     rig_expect(rig, WARDEN_EMPTY, "web");
     /* Without cgroups a session of its own is out of reach. */
-    if (rig->hello.weak) kill(daemon, SIGKILL);
+    if (rig->hello.weak) kill(-daemon, SIGKILL);
     else ck_assert(!rig_is_alive(daemon));
     rig_free(rig);
 }

@@ -146,7 +146,7 @@ START_TEST(a_limit_keeps_no_stop_from_killing_all_of_a_child)
     rig_stop(rig, "web", SIGTERM, 100);
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
-    if (rig->hello.weak) kill(daemon, SIGKILL);
+    if (rig->hello.weak) kill(-daemon, SIGKILL);
     else ck_assert(!rig_is_alive(daemon));
     rig_free(rig);
 }

@@ -244,7 +244,8 @@ START_TEST(children_die_with_the_warden_and_the_next_one_clears_up)
     rig_lose_agent(rig);
     rig_start_warden(rig);
     rig_await_ready(rig);
-    if (rig->hello.weak) kill(daemon, SIGKILL);
+    if (rig->hello.weak) kill(-started.started.pid, SIGKILL); /* the `sleep` of its shell */
+    if (rig->hello.weak) kill(-daemon, SIGKILL);
     else ck_assert(!rig_is_alive(daemon)); /* before READY */
     ck_assert_uint_eq(rig->listed, 0);
     ck_assert_uint_eq(rig_count_cgroups(rig), 0);
