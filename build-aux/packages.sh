@@ -4,8 +4,9 @@
 # To build and to run the examples.
 packages_build="libc6-dev ca-certificates $(build-aux/needs debian | tr '\n' ' ')"
 # For the tests besides.
-packages_test="check man-db clang clang-format-19 binutils openssl xz-utils shellcheck iproute2 nftables"
-# For the dashboard's test; it is skipped where they cannot be had.
+packages_test="check man-db clang binutils openssl xz-utils shellcheck iproute2 nftables"
+# For the suites `format` and `web`, which are skipped where these cannot be installed.
+packages_format="clang-format-19"
 packages_web="chromium chromium-driver"
 # For the test of a fresh machine.
 packages_fresh="debootstrap git iproute2"
