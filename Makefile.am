@@ -6,7 +6,7 @@ LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLA
 AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
 	-DGLIB_VERSION_MIN_REQUIRED=GLIB_VERSION_2_70 -DGLIB_VERSION_MAX_ALLOWED=GLIB_VERSION_2_70 \
 	-DBROOD_LIBEXECDIR='"$(pkglibexecdir)"'
-AM_CFLAGS = -std=gnu11 $(WARNING_FLAGS) $(SANITIZER_FLAGS)
+AM_CFLAGS = -std=gnu11 $(WARNING_FLAGS) $(SANITIZER_FLAGS) $(PRECOMPILED)
 AM_LDFLAGS = $(SANITIZER_FLAGS)
 # A relative path, as it has one, is seen from three folders further down.
 AM_DISTCHECK_CONFIGURE_FLAGS = --with-libraft=$(if $(filter /%,$(LIBRAFT_PREFIX)),,../../../)$(LIBRAFT_PREFIX)
@@ -25,6 +25,18 @@ BUILT_SOURCES =
 CLEANFILES =
 EXTRA_DIST = autogen.sh findings quickstart runtests README.md CONTRIBUTING.md build-aux/packages.sh build-aux/libraft build-aux/needs build-aux/format .clang-format .git-blame-ignore-revs .ci/run
 dist_noinst_SCRIPTS =
+
+# Parsing glib.h is a quarter of the compile time. The directory has a precompiled copy for each value of CFLAGS; gcc takes one that fits.
+EXTRA_DIST += base/precompiled.h
+CLEANFILES += base/precompiled.h.gch/*
+if PRECOMPILE
+without_glib = agent/warden/% libbrood/% examples/% %warden_core.o
+PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include base/precompiled.h)
+BUILT_SOURCES += $(precompiled)
+precompiled := base/precompiled.h.gch/$(firstword $(shell echo $(CFLAGS) | cksum))
+$(precompiled): base/precompiled.h Makefile
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(COMPILE) -o $@ $<
+endif
 
 # From left to right: a folder uses only what stands above it here.
 include base/local.mk

@@ -105,5 +105,8 @@ WARNING_FLAGS="-Wall -Wextra -Wconversion -Wno-sign-conversion -Wshadow -Wstrict
 AS_IF([test "x$enable_werror" = xyes], [WARNING_FLAGS="$WARNING_FLAGS -Werror"])
 AC_SUBST([WARNING_FLAGS])
 
+# Only for gcc itself: behind a wrapper such as ccache, a precompiled header defeats the cache.
+AM_CONDITIONAL([PRECOMPILE], [test "$CC" = gcc])
+
 AC_CONFIG_FILES([Makefile libbrood/brood.pc])
 AC_OUTPUT
