@@ -1,4 +1,4 @@
-"""What the groups of figures share: how they are named and said, a cluster, the clients."""
+"""What the groups of figures share: registration, output, clusters and load generators."""
 
 import os
 import re
@@ -35,7 +35,7 @@ def note(text):
 
 
 def busy_share(seconds=1.0):
-    """Of all processors, over so long."""
+    """The share of all processors that is busy during `seconds`."""
     def look():
         with open("/proc/stat", encoding="ascii") as file:
             fields = [int(field) for field in file.readline().split()[1:9]]
@@ -47,7 +47,7 @@ def busy_share(seconds=1.0):
 
 
 def note_machine():
-    """A busy machine tells of itself; figures from one are worth little."""
+    """Prints the load, because figures from a busy machine are worth little."""
     load = os.getloadavg()
     note(f"machine: {os.cpu_count()} processors, load {load[0]:.2f} {load[1]:.2f}, {busy_share():.0%} busy before this begins")
 
@@ -57,7 +57,7 @@ def median(values):
 
 
 class Table:
-    """Cells of several values each; says one figure of each cell, and the table."""
+    """Collects several values per cell; prints one combined figure for each cell, then the table."""
 
     def __init__(self, title, columns):
         self.title, self.columns, self.rows = title, columns, {}  # columns: name → (unit, how several values become one)
@@ -100,7 +100,7 @@ class Writers:
         self.gaps, self.refused = [], []
 
     def finish(self, end=False):
-        """What it says: name → value. `gaps` are those it was asked to tell, (from, to) on time.monotonic()'s clock."""
+        """Waits for it, and returns its figures by name. Fills `gaps` with (from, to) pairs on time.monotonic()'s clock."""
         if end:
             self.process.terminate()
         out, _ = self.process.communicate(timeout=3600)

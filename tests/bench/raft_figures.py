@@ -28,7 +28,7 @@ def check_none_failed(table):
 
 @group
 def steady_figures(bench):
-    """A steady stream of writes commits at any rate: closed loops of 1 to 256 writers, and rates that do not wait."""
+    """Write rate and latency: closed loops of 1 to 256 writers, and open loops at fixed rates."""
     table = Table("steady", STREAM)
     servers = Servers(bench)
     try:
@@ -100,7 +100,7 @@ def remove(servers, number):
 
 
 def gaps_within(gaps, begin, end):
-    """Lengths in ms of those that touch it."""
+    """Lengths in ms of the gaps that overlap the interval."""
     return [1000 * (to - since) for since, to in gaps if to >= begin and since <= end]
 
 
@@ -131,7 +131,7 @@ def membership_figures(bench):
                 began = time.monotonic()
                 step()
                 spans[name] = (began, time.monotonic())
-                time.sleep(0.5)  # what a step leaves behind counts to it
+                time.sleep(0.5)  # gaps just after a step count towards it
             found = writers.finish(end=True)
             for name, (began, ended) in spans.items():
                 lengths = gaps_within(writers.gaps, began, ended + 0.5)

@@ -1,4 +1,4 @@
-"""What a snapshot costs: the writes beside it, the time that it takes, and the way back."""
+"""The cost of a snapshot: its effect on writes, the time to save it, and the time to restore it."""
 
 import os
 import subprocess
@@ -30,7 +30,7 @@ def fill(servers):
 
 
 def restore(bench, file):
-    """From the command to the first answer that is current."""
+    """Milliseconds from the restore command to the first linearizable read."""
     directory, port = bench.directory(), free_port()
     address = f"127.0.0.1:{port}"
     where = ["--data-dir", f"{directory}/data", "--id", "9", "--http", address, "--raft", f"127.0.0.1:{port + 1}"]

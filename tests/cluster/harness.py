@@ -28,7 +28,7 @@ def expect_equal(found, wanted, what):
 
 
 def wait_until(what, question, seconds=10.0, every=0.02):
-    """Asks until the answer is true, and returns it. OSError and Failure count as not yet."""
+    """Calls `question` until it returns a true value, and returns that. Network errors and Failure count as not yet."""
     deadline = time.monotonic() + seconds
     last = None
     while True:

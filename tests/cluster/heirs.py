@@ -1,4 +1,4 @@
-"""Children that have something to hand over (heir.py): their specs, and what they told."""
+"""Children that hand their state over (heir.py): their specs, and what they recorded."""
 
 import json
 import os
@@ -16,7 +16,7 @@ def heir_spec(cluster, name, *options, **fields):
 
 
 def told(cluster, name, word):
-    """What the child's processes told of this kind: (fence, number)."""
+    """The child's records of this kind, as (fence, number)."""
     with open(os.path.join(cluster.directory, "heirs", name), encoding="ascii") as file:
         return [(fence, value) for kind, fence, value in map(json.loads, file) if kind == word]
 

@@ -10,7 +10,7 @@ NOWHERE = {"placement": {"require": ["planet == mars"]}}  # a spec that no node 
 
 
 class Writer(threading.Thread):
-    """Creates one child after another, so many a second, each under a name of its own, and repeats what may not have happened."""
+    """Creates children with unique names at a fixed rate, and repeats a write whose outcome is unknown."""
 
     def __init__(self, cluster, prefix, rate, servers=(1, 2, 3)):
         super().__init__(daemon=True)

@@ -11,8 +11,8 @@ from harness import Failure
 from servers import SERVERS
 
 NAMES_AT_ONCE, PLACED = 5, 3  # so many names are in use at a time, and so many of them have processes
-NAMES_FOR_S = 8.0  # then others: the search of a name is longer with each operation whose outcome is unknown
-PATIENCE_S = (0.7, 1.5, 4.0)  # of one client or another: some wait for a server that is stopped, so that it finds old questions
+NAMES_FOR_S = 8.0  # then new names: each unknown outcome makes the search for a name's order longer
+PATIENCE_S = (0.7, 1.5, 4.0)  # timeouts vary by client: some outwait a stopped server, which then finds old requests
 TRIES = 6  # of a POST with one Idempotency-Key
 
 WEIGHTS = {"put": 14, "set": 10, "insert": 3, "touch": 2, "create": 12, "delete": 7, "stop": 4, "start": 4, "restart": 2, "get": 26,
@@ -91,8 +91,7 @@ class Answer:
 
 
 class Client(threading.Thread):
-    """One who asks, waits for the answer, and asks again: half of them always the same server, so that a server that does not
-    answer holds up only a part of them."""
+    """Sends one request at a time. Half of the clients keep to one server, so that a silent server blocks only some of them."""
 
     def __init__(self, number, cluster, history, seed, pause_s, end_at):
         super().__init__(daemon=True)
@@ -147,7 +146,7 @@ class Client(threading.Thread):
                 name = f"name{window}-{self.order.randrange(NAMES_AT_ONCE)}"
                 self.ask(kind, name)
                 time.sleep(self.order.uniform(0, 2 * self.pause_s))
-        except Exception as error:  # whatever it was, the run has not held
+        except Exception as error:  # any error fails the run
             self.error = error
 
     def ask(self, kind, name):
@@ -251,7 +250,7 @@ class Client(threading.Thread):
         answer = self.exchange(server, method, path, body)
         returned = self.history.now()
         if answer.status in (0, None):
-            return  # a read that nobody was answered changes nothing
+            return  # an unanswered read changes nothing
         if answer.status == 404:
             answered = "missing"
             self.learn(name, answer, None)
@@ -280,7 +279,7 @@ class StaleReader(Client):
             while time.monotonic() < self.end_at:
                 self.look()
                 time.sleep(self.order.uniform(0, 2 * self.pause_s))
-        except Exception as error:  # whatever it was, the run has not held
+        except Exception as error:  # any error fails the run
             self.error = error
 
     def look(self):
@@ -304,7 +303,7 @@ class StaleReader(Client):
 
 
 def check_facts(facts):
-    """Every answer, of whichever server, shows the one sequence of states that the index counts. Returns how many were compared."""
+    """Checks that the answers of all servers fit one sequence of states, ordered by index. Returns how many were compared."""
     for name, shown in facts.items():
         before = None
         for fact in sorted(shown, key=lambda fact: fact[:2]):

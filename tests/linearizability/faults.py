@@ -1,4 +1,4 @@
-"""What goes wrong meanwhile, chosen by a seed: one fault after the other, each healed again, with a pause between them."""
+"""Faults chosen by a seed: one at a time, each healed again, with a pause between them."""
 
 import signal
 import threading
@@ -23,7 +23,7 @@ class Faults(threading.Thread):
                             self.cut_two_followers]
 
     def run(self):
-        # Also a short run has those that a leader fares worst with.
+        # Even a short run includes the faults that are hardest on a leader.
         deck = self.order.sample([self.stop_leader, self.stop_leader, self.kill_leader], 3)
         try:
             while not self.ending.wait(self.order.uniform(0.5, 2.0)):
@@ -31,7 +31,7 @@ class Faults(threading.Thread):
                 fault = deck.pop()
                 self.counts[fault.__name__] = self.counts.get(fault.__name__, 0) + 1
                 fault()
-        except Exception as error:  # whatever it was, the run has not held
+        except Exception as error:  # any error fails the run
             self.error = error
 
     def finish(self):

@@ -15,7 +15,7 @@ WRITERS, RATE, BREAK_S = 16, 64, 0.5  # writers, writes a second of each, betwee
 
 
 class StrictWriter(threading.Thread):
-    """Writes to the leader, so many a second, and repeats nothing: a write that fails is a fault."""
+    """Writes to the leader at a fixed rate without retries: any failed write fails the test."""
 
     def __init__(self, cluster, prefix, leader):
         super().__init__(daemon=True)

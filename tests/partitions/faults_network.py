@@ -1,4 +1,4 @@
-"""What goes wrong on the wires."""
+"""Faults of the network."""
 
 import os
 import time
@@ -49,7 +49,7 @@ def the_names_of_a_node_that_is_cut_off_run_elsewhere_in_time(cluster):
 def a_node_that_hears_but_is_not_heard_and_one_that_is_heard_but_hears_nothing_are_fenced(cluster):
     cluster.witnesses(9)
     count, slowest = lose_and_await(cluster, "n2", lambda: cluster.wires.sever([("n2", None)]))
-    # On a connection that stands the next renewal still arrives, and is granted: only its answer is lost.
+    # On an established connection the next renewal still arrives and is granted; only its answer is lost.
     more, other = lose_and_await(cluster, "n3", lambda: cluster.wires.sever([(None, "n3")]), 0.3 * cluster.lease_ms / 1000)
     remark(f"{count} names after {slowest:.2f} s, {more} that were still heard for a while after {other:.2f} s")
 
@@ -224,7 +224,7 @@ def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_a
 
 
 def wait_elsewhere(cluster, child):
-    """Until its name runs on another node; returns what is said of it then."""
+    """Waits until the child runs on another node, and returns it."""
     def there():
         found = cluster.child(child["spec"]["name"])
         return found if found["node"] not in (None, child["node"]) and found["state"] == "running" else None
@@ -238,7 +238,7 @@ def living(cluster, name):
 
 @scenario(short=True)
 def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one_and_hands_over_when_it_is_back(cluster):
-    """Beside it one that is fenced: of that there are never two."""
+    """A fenced child runs beside it, and must never run twice."""
     cluster.may_overlap.add("twice")
     cluster.ask("PATCH", "/v1/nodes/n1", {"labels": {"wire": "cut"}})
     here = {"placement": {"prefer": ["wire == cut"]}}

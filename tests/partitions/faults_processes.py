@@ -1,4 +1,4 @@
-"""What goes wrong on the machines: programs that are halted or killed, clocks that are wrong, disks that are full."""
+"""Faults of machines: stopped or killed programs, wrong clocks, full disks."""
 
 import os
 import signal
@@ -53,7 +53,7 @@ def a_leader_that_is_halted_for_longer_than_a_lease_changes_nothing_when_it_wake
 
 @scenario(short=True)
 def a_halted_agent_loses_its_names_in_time_and_returns_without_them(cluster):
-    """Nothing renews the lease; the warden keeps it."""
+    """The lease is not renewed, and the warden enforces its expiry."""
     cluster.witnesses(9, "stubborn", "fork")
     names = on(cluster.places(), "n1")
     slowest = move_away(cluster, "n1", lambda: cluster.kill("agent-n1", signal.SIGSTOP), cluster.bound())
@@ -65,7 +65,7 @@ def a_halted_agent_loses_its_names_in_time_and_returns_without_them(cluster):
 
 @scenario(short=True)
 def the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_it_wakes(cluster):
-    """Its agent renews all the time, so nothing is moved: what ends is ended here, and started here again."""
+    """The agent keeps renewing the lease, so nothing moves: children are stopped and restarted on the same node."""
     cluster.witnesses(6)
     before = cluster.places()
     cluster.kill("warden-n1", signal.SIGSTOP)
@@ -81,7 +81,7 @@ def the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_it_wak
 
 @scenario(short=True)
 def a_halted_warden_on_a_node_that_is_cut_off_is_outlived_by_its_fence(cluster):
-    """Two faults at once: nobody renews, and who should fence cannot; its guardian does."""
+    """Two faults at once: the lease is not renewed and the warden cannot fence, so its guardian does."""
     cluster.witnesses(9)
     cluster.kill("warden-n1", signal.SIGSTOP)
     move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
@@ -133,7 +133,7 @@ def the_names_of_a_machine_that_is_switched_off_with_the_leader_run_elsewhere_in
 
 @scenario(short=True, lease_ms=3000, seconds=90)
 def a_follower_that_goes_with_a_node_makes_its_names_wait_no_longer(cluster):
-    """Whoever asks the lost server for assignments has noticed before there are any."""
+    """An agent that polls the lost server must switch to another before the new assignments are made."""
     cluster.witnesses(9)
     cluster.front = 2
     if cluster.leader() == 1:  # it is the first that the agents ask

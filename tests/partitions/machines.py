@@ -84,7 +84,7 @@ class Wires:
         self._apply()
 
     def cut(self, *machines):
-        """These reach no other machine, and no other reaches them. Whoever watches still does."""
+        """Cuts these off from all other machines. The test itself still reaches them."""
         self.sever([pair for machine in machines for pair in ((machine, None), (None, machine))])
 
     def mend(self):
@@ -190,7 +190,7 @@ class Machines(Cluster):
         self.program(machine).start()
 
     def stop(self):
-        """Ends it all the ordinary way, and says what was left behind."""
+        """Ends all programs with SIGTERM. Fails if any process is left behind."""
         if self.wires is None:
             return
         self.wires.mend()
@@ -230,7 +230,7 @@ class Machines(Cluster):
         harness.kill_all(self.members(machine), number)
 
     def power_off(self, *machines):
-        """No goodbye: the wire goes dead before the processes do, so that no connection is closed."""
+        """Cuts the network before killing the processes, so that no peer sees a connection close."""
         self.wires.cut(*machines)
         for machine in machines:
             with open(os.path.join(self.cgroup, machine, "cgroup.kill"), "w", encoding="ascii") as file:
@@ -243,7 +243,7 @@ class Machines(Cluster):
         return self.kill(unit, signal.SIGKILL)
 
     def leader(self):
-        """The number of the server that leads, as a majority says that names the same term."""
+        """The number of the server that a majority names as the leader of one term."""
         votes = {}
         for server in range(1, self.server_count + 1):
             try:

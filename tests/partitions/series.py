@@ -18,7 +18,7 @@ def chosen(name, options):
 
 
 def limit_s(name, options):
-    """After so long a run counts as stuck."""
+    """The time limit of a series, in seconds."""
     each = {"random": options.rounds * (2 * options.seconds + 60), "node-loss": options.count * (3 * options.lease + 20),
             "blips": options.count * (3 * options.lease + 5)}
     return (each[name] + 120) * options.slow
@@ -36,7 +36,7 @@ def say(text):
 # ------------------------------------------------------------ node losses
 
 def restore(cluster, *machines):
-    """The machines are whole again and known to be; so is the cluster."""
+    """Restores the machines and waits until the cluster is ready."""
     cluster.wires.mend()
     for machine in machines:
         if not cluster.members(machine):
@@ -137,7 +137,7 @@ def halt(cluster, unit):
 
 
 def random_fault(cluster, dice):
-    """Chooses one that concerns a minority of the servers, so that something is promised all the time."""
+    """Chooses a fault that affects only a minority of the servers, so that the promises apply throughout."""
     node, server, leader = dice.choice(cluster.agents), dice.choice(cluster.servers), f"s{cluster.wait_leader()}"
     other = dice.choice([machine for machine in cluster.servers if machine != leader])
     wires, number = cluster.wires, server[1:]
@@ -175,14 +175,14 @@ def random_fault(cluster, dice):
 
 
 def settle(cluster):
-    """Whole again: so say the servers, and the children themselves (a fenced one may not have been reported yet)."""
+    """Recovery as both the servers and the children's own records show it: a fenced child may not have been reported yet."""
     cluster.wait_ready()
     cluster.wait_all_running(NAMES, query="prefix=w-")
     wait_until("all names testify", lambda: cluster.testimony_reader.count_living() == NAMES, 20 * cluster.slow)
 
 
 def suffer(cluster, dice):
-    """One fault, from whole to whole. Returns (fault, how long it lasted, names moved, longest time without a process, bound)."""
+    """Applies one fault and waits for recovery. Returns (fault, duration, names moved, longest time without a process, bound)."""
     fault = random_fault(cluster, dice)
     before = {name: (child["node"], child["epoch"]) for name, child in cluster.places().items()}
     cluster.testimony_reader.mark()

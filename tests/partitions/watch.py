@@ -14,7 +14,7 @@ Start = collections.namedtuple("Start", "ns fence pid node")
 
 
 class Testimony:
-    """Reads on where it stopped, and keeps of each name its starts, and the longest time without a line since `mark`."""
+    """Reads the children's records incrementally. Keeps each name's starts, and its longest gap since `mark`."""
 
     def __init__(self, directory, offsets):
         self.directory = directory
@@ -114,7 +114,7 @@ class Census(threading.Thread):
     def run(self):
         while not self._ending.is_set():
             for name, places in self.living().items():
-                # Two that were seen one after the other lived at once only if the first still does.
+                # Two processes that were seen one after the other count as overlapping only if the first is still alive.
                 if len(places) > 1 and self._is_populated(places[0]):
                     key = (name, *(place[len(self.cgroup) + 1:] for place in places[:2]))
                     self.overlaps[key] = self.overlaps.get(key, 0) + 1

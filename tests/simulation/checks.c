@@ -11,7 +11,7 @@
 
 #define DIGEST_EVERY 100 /* revisions */
 
-/* What is remembered of a name. */
+/* The history of one name. */
 struct past {
     uint64_t epoch; /* of the newest start */
     uint32_t incarnation;
@@ -27,7 +27,7 @@ static struct {
     GHashTable *done;      /* "proposer/sequence" → revision at which it took effect */
     GHashTable *lost;      /* names of nodes that were called lost, and have not come back */
     uint64_t applied;      /* the highest revision that any server has had */
-    uint64_t acknowledged; /* the highest revision that an operator was told */
+    uint64_t acknowledged; /* the highest revision acknowledged to an operator */
     unsigned excused[NODES_MAX + 1];
     uint64_t excused_overlaps;
 } checks;
@@ -148,7 +148,7 @@ void checks_lease(unsigned number, uint64_t end_ms)
     if (leader == NULL || node->running == NULL) return;
     uint64_t leader_ms = leases_end_ms(leader_loop_leases(leader->plane->leader),
                                        node->machine.name, session_id(node->running->session));
-    if (leader_ms == 0) return; /* registered again, or given up by a word of its own */
+    if (leader_ms == 0) return; /* the node has registered again, or has left */
     moment here = machine_when_boot(&node->machine, end_ms * 1000);
     moment there = machine_when_boot(&leader->machine, leader_ms * 1000);
     if (here <= there) return;
@@ -189,7 +189,7 @@ void checks_ended(const struct task *task)
     g_ptr_array_remove(checks.live, (void *)(uintptr_t)task);
     if (!checks.options.gentle || !task->main || task->ended || !task->executed) return;
     const struct state *state = newest_state();
-    /* Who knew why has died just now, and the others will hear of it. */
+    /* The only server that applied the latest entry has just died: the reason may be in there. */
     if (state == NULL || state_revision(state) < checks.applied) return;
     const struct child_record *child = state_child(state, task->name);
     if (child != NULL && child->epoch == task->epoch && child->node != NULL && !child->want_down) {
@@ -289,8 +289,8 @@ static bool look_before(const struct child_record *other, void *data)
     return place->first;
 }
 
-/* Under rest_for_one one that was just being started goes on when the end of a later one begins a
- * plan: that waits for it, too. */
+/* Under rest_for_one, a child that is already starting continues when a later sibling's exit
+ * begins a sibling restart. That restart waits for it too. */
 static bool starts_before_the_rest(const struct state *state, const struct child_record *child)
 {
     struct place_in_order place = {child, child->turn == TURN_STARTS};
@@ -301,7 +301,7 @@ static bool starts_before_the_rest(const struct state *state, const struct child
     return place.first;
 }
 
-/* Those that its plan is about to start have all ended before. */
+/* Every child that a sibling restart is about to start must have ended first. */
 static void check_all_stopped(const struct state *state, const char *supervisor)
 {
     for (guint i = 0; i < checks.live->len; i++) {
@@ -374,7 +374,7 @@ static void check_digest(const struct state *state)
     snapshot_free(snapshot);
 }
 
-/* The linker puts these before the product's own (see local.mk). */
+/* The linker wraps the product's function with this one (see local.mk). */
 bool __real_state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
                               struct apply_result *result);
 bool __wrap_state_apply_entry(struct state *state, const uint8_t *entry, size_t size,

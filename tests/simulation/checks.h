@@ -1,4 +1,4 @@
-/* checks.h — brood's promises, looked at after every step. A broken one is told to world_fail. */
+/* checks.h — brood's promises, checked after every step. A violation is reported to world_fail. */
 #ifndef BROOD_SIMULATION_CHECKS_H
 #define BROOD_SIMULATION_CHECKS_H
 
@@ -6,23 +6,23 @@
 
 struct checks_options {
     int64_t lease_ms;
-    /* Nothing but agents and a minority of servers fails, and not for long: then nothing that an
-     * operator did not ask for may end. */
+    /* Only agents and a minority of servers fail, and briefly: then no child may be stopped
+     * unless an operator asked for it. */
     bool gentle;
 };
 void checks_open(const struct checks_options *options);
 void checks_close(void);
 
-/* From the kernel: a process was made (its program may not run yet); it will end by itself; it
- * has ended. */
+/* Called by the kernel when a process is created (perhaps before its exec), when it is going to
+ * exit by itself, and when it has ended. */
 void checks_began(const struct task *task);
 void checks_will_end(const struct task *task);
 void checks_ended(const struct task *task);
-/* A node's warden was told of a lease: the leader must not end it before. */
+/* A node's warden received a lease: the leader must not let it expire before `end_ms`. */
 void checks_lease(unsigned node, uint64_t end_ms);
 /* That lease has ended, and the warden runs. */
 void checks_lease_ended(unsigned node);
-/* What happens on these nodes from now on is no promise broken: their fences do not run on time. */
+/* Ignores violations on this node, which cannot fence in time and so is outside the assumptions. */
 void checks_excuse(unsigned node, bool excused);
 void checks_warden_died(unsigned node);
 void checks_node_leaves(unsigned node);
@@ -32,14 +32,14 @@ bool checks_lives(const char *name, uint64_t *epoch, unsigned *node);
 /* How often was it started? */
 unsigned checks_starts(const char *name);
 
-/* An operator was told that this was done. */
+/* This write was acknowledged to an operator. */
 void checks_acknowledged(uint64_t revision);
 
-/* After the last fault: is everything as it should be? The first thing that is not, for g_free;
- * NULL: all is well. `waits`: it is a child that waits for a time, having spent its budget too
+/* After the last fault: returns the first thing that has not settled, for g_free, or NULL.
+ * `waits` is set when that is a child which is delayed for exhausting its restart budget too
  * often. */
 char *checks_unsettled(bool *waits);
-/* Are all servers' states alike, and sound? */
+/* Checks that all servers have the same state, and that its invariants hold. */
 void checks_states(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* coverage.h — how often things happened that a simulation must have seen to be worth anything. */
+/* coverage.h — counts the situations that a simulation must reach to be meaningful. */
 #ifndef BROOD_SIMULATION_COVERAGE_H
 #define BROOD_SIMULATION_COVERAGE_H
 
@@ -70,7 +70,7 @@ static inline void coverage_count(enum covered what)
     coverage[what]++;
 }
 const char *coverage_name(enum covered what);
-/* Prints all of them; how many are zero? */
+/* Prints the counters and returns how many are zero. */
 unsigned coverage_print(FILE *file, const uint64_t counts[static COVERED_COUNT]);
 
 #endif

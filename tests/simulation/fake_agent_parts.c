@@ -1,5 +1,5 @@
-/* fake_agent_parts.c — what the agent stands on and the simulation has no use for: output,
- * channels, its own HTTP, its log; and agent/warden_link.h over the simulated kernel. */
+/* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
+ * (output, HTTP, log), and agent/warden_link.h over the simulated kernel. */
 #include "agent/log.h"
 #include "agent/loop_thread.h"
 #include "agent/stop_signal.h"
@@ -127,7 +127,7 @@ void agent_http_close(struct agent_http *http)
     (void)http;
 }
 
-/* Specs of the simulation have nothing to be checked. */
+/* Simulated specs have no health checks. */
 struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
                                        const struct child_checks_hooks *hooks)
 {

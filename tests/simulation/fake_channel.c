@@ -1,5 +1,5 @@
-/* fake_channel.c — agent/channel.h over simulated programs that hand their state over, or not, by
- * the habits of their name and start; and what must be so of it: see fake_channel.h. */
+/* fake_channel.c — agent/channel.h for simulated programs, whose habits decide whether they hand
+ * their state over. Also checks the promises in fake_channel.h. */
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
@@ -8,7 +8,7 @@
 
 #define READS_LATE (8 * SECOND)
 
-/* What waits for a name's next process. */
+/* The state that waits for a name's next process. */
 struct waiting {
     uint64_t index, create_index;
     char *text;
@@ -46,7 +46,7 @@ void fake_channels_close(void)
 struct channel_call {
     struct agent_node *node;
     struct warden_identity identity;
-    char *text; /* to give; NULL: it is asked */
+    char *text; /* the state to deliver; NULL for a handoff request */
     bool cancelled;
     channel_done done;
     void *data;
@@ -203,7 +203,7 @@ static void check_delivery(const struct waiting *waiting, const Brood__ChildStat
 {
     struct warden_identity identity = {.epoch = status->epoch};
     g_strlcpy(identity.name, status->name, sizeof identity.name);
-    /* The one that has read it may have ended before this was told. */
+    /* The process that read it may have ended before this was reported. */
     while (++identity.incarnation <= status->incarnation) {
         g_autofree char *words = words_of(&identity, "");
         if (g_strcmp0(g_hash_table_lookup(world.read, words), waiting->text) == 0) {

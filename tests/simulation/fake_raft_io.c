@@ -19,8 +19,7 @@ struct inner {
     GQueue writes;  /* struct write *, oldest first */
     GQueue pending; /* struct pending * */
     bool closing;
-    bool failed; /* a truncation came to nothing: as libraft's own backend, it takes no writes then
-                  */
+    bool failed; /* a truncation failed: like libraft's backend, it then refuses writes */
     raft_io_close_cb closed;
 };
 
@@ -143,8 +142,8 @@ static int io_append(struct raft_io *io, struct raft_io_append *request,
     struct inner *inner = io->impl;
     struct raft_disk *disk = inner->host->disk;
     struct write *write = g_new0(struct write, 1);
-    /* Also what fails: libraft's own backend keeps it in its buffer, and writes it with the next
-     * that does not. */
+    /* Failed writes too: libraft's backend keeps them in its buffer and writes them with the
+     * next one that succeeds. */
     for (unsigned i = 0; i < count && !inner->failed; i++) {
         g_ptr_array_add(disk->entries, raft_disk_entry_new(entries[i].buf.base, entries[i].buf.len,
                                                            entries[i].term, entries[i].type));
@@ -261,7 +260,7 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *vote,
     if (*count == 0) return 0;
     for (guint i = 0; i < disk->entries->len; i++)
         size += ((const struct disk_entry *)disk->entries->pdata[i])->size;
-    /* One piece of memory for all, which libraft frees with the last of them. */
+    /* One allocation for all entries; libraft frees it with the last of them. */
     uint8_t *batch = raft_malloc(MAX(size, 1));
     *entries = raft_calloc(*count, sizeof **entries);
     size = 0;
@@ -296,7 +295,7 @@ static void receive_message(void *data)
 {
     struct raft_wire *message = data;
     struct inner *inner = raft_host(message->to)->io->impl;
-    inner->receive(inner->io, &message->message); /* takes what it carries over */
+    inner->receive(inner->io, &message->message); /* takes ownership of the payload */
     g_free(message);
 }
 
@@ -323,8 +322,8 @@ static int io_send(struct raft_io *io, struct raft_io_send *request,
     struct pending *pending = pending_new(inner, 50);
     request->cb = cb;
     pending->send = request;
-    /* Told later, as libraft's own backend does: a handler of 0.15 that hears of it at once frees
-     * what it has received twice. */
+    /* Completes later, like libraft's backend: libraft 0.15 does not support a callback from
+     * within the call. */
     pending->status = reached ? 0 : RAFT_NOCONNECTION;
     if (!reached) return 0;
     struct raft_wire *copy = raft_wire_new(message, inner->id, inner->host->disk->mark.address, to);

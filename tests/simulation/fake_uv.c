@@ -1,7 +1,7 @@
 #include "tests/simulation/loop.h"
 #include <string.h>
 
-#define TURNS_MAX 100000 /* more without waiting: it spins */
+#define TURNS_MAX 100000 /* more turns without waiting mean a busy loop */
 
 enum { HANDLE_ACTIVE = 1, HANDLE_CLOSING = 2 };
 
@@ -173,7 +173,7 @@ static bool has_tasks(const struct inner *inner)
     return inner->tasks.length > 0 || inner->closing->len > 0;
 }
 
-/* Goes on until there is nothing to do but to wait. */
+/* Runs turns until the loop would block. */
 static void turn(struct inner *inner)
 {
     for (unsigned i = 0;; i++) {
@@ -267,7 +267,7 @@ int uv_loop_init(uv_loop_t *loop)
 
 int uv_loop_close(uv_loop_t *loop)
 {
-    (void)loop; /* loop_free does it, once nobody needs to know whose it was */
+    (void)loop; /* left to loop_free, because its owner is still looked up */
     return 0;
 }
 
@@ -285,7 +285,7 @@ void loop_free(uv_loop_t *loop)
     loop->internal_fields = NULL;
 }
 
-/* Only for what a part does while it closes: until nothing more comes of it. */
+/* Only used while a part closes: runs until no callback is left. */
 int uv_run(uv_loop_t *loop, uv_run_mode mode)
 {
     struct inner *inner = inner_of(loop);
@@ -370,7 +370,7 @@ int uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout, uint64_t
 {
     struct inner *inner = inner_of(timer->loop);
     if (timer->flags & HANDLE_CLOSING) return UV_EINVAL;
-    g_assert(timer != inner->firing || timeout > 0); /* until 1.45 nothing else has a turn before */
+    g_assert(timer != inner->firing || timeout > 0); /* would starve the loop before libuv 1.45 */
     timer->timer_cb = cb;
     timer->timeout = timer->loop->time + timeout;
     timer->repeat = repeat;

@@ -9,12 +9,12 @@
 
 #define RATE_ZERO 10000
 #define STEP_ZERO 100000
-#define EXCUSE_AFTER (3 * SECOND) /* a node that was frozen has so long to end what it must */
+#define EXCUSE_AFTER (3 * SECOND) /* the time that a thawed node has for fencing */
 
 static const struct {
     const char *name;
     enum covered covered;
-    bool node; /* whom it befalls; else a server */
+    bool node; /* its target is a node, not a server */
     bool gentle;
     unsigned weight;
 } kinds[FAULT_KINDS] = {
@@ -209,7 +209,7 @@ static void mend_node(void *data)
     cut_node(GPOINTER_TO_UINT(data), ~0u, true, true, false);
 }
 
-/* Its successor finds what could be written last. */
+/* Kills the agent or warden; the next one finds only what was written before the disk failed. */
 static void end_with_disk(void *data)
 {
     struct fault_event *fault = data;
@@ -306,7 +306,8 @@ static void lose_machine(struct running *running)
     node_reboot(running->fault.target, running->fault.lasts);
 }
 
-/* A leader that stands still, hears of no other one afterwards, and is all that a node reaches. */
+/* A leader that is paused, then hears of no successor, and is the only server that one node
+ * reaches. */
 static void make_stale(struct running *running)
 {
     running->server = leader_number(1);
@@ -394,7 +395,7 @@ static enum fault_kind draw_kind(bool gentle)
     g_assert_not_reached();
 }
 
-/* Around the lengths at which something is decided: short, about the lease, well beyond it. */
+/* Durations near the thresholds that matter: short, about a lease, and much longer. */
 static moment draw_length(const struct faults_profile *profile)
 {
     if (profile->gentle) return luck_between(LUCK_PLAN, 20 * MILLISECOND, profile->lease / 6);

@@ -1,5 +1,5 @@
-/* faults.h — what befalls the world: drawn up front from the seed as a list, so that any part of it
- * can be run alone. */
+/* faults.h — the faults of a world. They are drawn from the seed in advance, as a list, so that
+ * any subset can be run alone. */
 #ifndef BROOD_SIMULATION_FAULTS_H
 #define BROOD_SIMULATION_FAULTS_H
 
@@ -7,8 +7,8 @@
 
 enum fault_kind {
     FAULT_CUT_NODE,       /* a node from all servers */
-    FAULT_CUT_SOME,       /* a node from the servers of the bits `other` */
-    FAULT_CUT_ONE_WAY,    /* a node's words to the servers, or the servers' to it (`other` 1) */
+    FAULT_CUT_SOME,       /* a node from the servers in the bit mask `other` */
+    FAULT_CUT_ONE_WAY,    /* from a node to the servers, or the reverse (`other` 1) */
     FAULT_CUT_SERVER,     /* a server from the others; nodes reach it */
     FAULT_ISOLATE_SERVER, /* from everybody */
     FAULT_WEATHER,        /* `target`: how bad */
@@ -57,7 +57,7 @@ struct faults_profile {
 };
 /* struct fault_event, in the order of time. */
 GArray *faults_draw(const struct faults_profile *profile);
-/* Sets them all up. `skipped[i]` (may be NULL): not this one. */
+/* Schedules all faults except those with `skipped[i]`; `skipped` may be NULL. */
 void faults_begin(const GArray *faults, const bool *skipped);
 /* How many are under way. */
 unsigned faults_active(void);

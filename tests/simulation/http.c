@@ -52,7 +52,7 @@ static void take_arrival(void *data)
     g_free(arrival);
 }
 
-/* In nobody's name: a process that is dead refuses, one that is stopped lets it wait. */
+/* Runs outside any process: a dead server refuses the request, a stopped one leaves it waiting. */
 static void arrive(void *data)
 {
     struct arrival *arrival = data;

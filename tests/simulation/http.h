@@ -31,18 +31,18 @@ struct request {
     unsigned caller_life;
     void (*answered)(void *data, const struct answer *answer); /* in the caller's name */
     void (*lost)(void *data);                                  /* it never will be */
-    void (*doubled)(void *data); /* it was sent twice: one of the two above comes once more */
+    void (*doubled)(void *data); /* it was duplicated: expect one more call of the two above */
     void *data;
 };
 struct request *request_copy(const struct request *request);
 /* No answer comes, and the caller is not told. */
 void request_free(struct request *request);
 
-/* Sends `request`, which is taken over, to the server. When that is reached but dead, the caller
- * hears status 0 soon; what is lost on its way it does not hear of. */
+/* Sends `request` to the server and takes ownership of it. A dead but reachable server soon
+ * yields status 0; a request that the network loses gets no answer. */
 void http_send(struct request *request, unsigned server);
-/* In the name of the server: sends the answer back, and frees the request. `answer.text` is taken
- * over. */
+/* Called as the server: sends the answer and frees the request. Takes ownership of
+ * `answer.text`. */
 void http_answer(struct request *request, unsigned server_machine, const struct answer *answer);
 
 /* The number of the server in "http://s2:80/v1/…", and the path after it. 0: it is none. */

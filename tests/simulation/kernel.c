@@ -54,7 +54,7 @@ static void call_wake_at(void *data, uint64_t time_ms)
     world_at(at, kernel->warden, wake, g_free, waking);
 }
 
-/* A warden that has let a lease end, and that does not answer its guardian, is killed by it. */
+/* The guardian kills a warden that has let a lease expire and does not answer. */
 struct doubt {
     struct kernel *kernel;
     unsigned life, questions;
@@ -84,7 +84,7 @@ static void begin_doubt(struct kernel *kernel)
     world_in(SECOND, NULL, question, g_free, doubt);
 }
 
-/* It is a process of its own, which nothing but the machine's sleep keeps from running. */
+/* The guardian is a separate process: only a suspended machine keeps it from running. */
 static void guard(void *data)
 {
     struct kernel *kernel = data;
@@ -232,7 +232,7 @@ static void call_listen(void *data, int number, uint32_t slot)
 
 /* ---- the warden's code */
 
-/* Each machine has a file of its own with the same bytes: the loader takes equal files for one. */
+/* Each machine gets its own copy of the library, because dlopen loads one file only once. */
 static int library_file(unsigned number)
 {
     static int files[NODES_MAX + 1];

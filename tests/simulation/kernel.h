@@ -1,5 +1,5 @@
-/* kernel.h — the kernel of a simulated machine, as far as its warden sees it: cgroups, processes
- * that end, heed signals or do not, fork, and outlive their parents. */
+/* kernel.h — the kernel of a simulated machine, as its warden sees it: cgroups, and processes
+ * that exit, handle or ignore signals, fork, and outlive their parents. */
 #ifndef BROOD_SIMULATION_KERNEL_H
 #define BROOD_SIMULATION_KERNEL_H
 
@@ -21,7 +21,7 @@ struct task {
 };
 
 struct kernel;
-/* For the machine of node `number`; its warden's process hears of what happens. */
+/* For the machine of node `number`; events are delivered to its warden's process. */
 struct kernel *kernel_new(unsigned number, struct machine *machine, struct process *warden,
                           struct process *agent);
 void kernel_free(struct kernel *kernel);
@@ -30,7 +30,7 @@ void kernel_free(struct kernel *kernel);
 const struct warden_core *kernel_load_warden(struct kernel *kernel);
 /* The warden's process has died: its children get the death signal, its guardian kills the rest. */
 void kernel_warden_died(struct kernel *kernel);
-/* Everything ends at once, and nobody hears of it. */
+/* All processes end at once, without any notification. */
 void kernel_power_off(struct kernel *kernel);
 /* Kills what a former warden left; true once nothing is left of it. */
 bool kernel_clear(struct kernel *kernel);
@@ -40,7 +40,7 @@ void kernel_tell_warden(struct kernel *kernel, const void *message, size_t size)
 void kernel_on_agent_message(struct kernel *kernel,
                              void (*hear)(void *data, const void *message, size_t size),
                              void *data);
-/* One end was closed: what is under way to it is lost. */
+/* One end was closed: messages in flight to it are lost. */
 void kernel_forget_messages(struct kernel *kernel);
 
 /* From now on no process ends by itself. */

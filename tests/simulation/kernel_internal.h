@@ -34,7 +34,7 @@ struct kernel {
     GHashTable *descriptors; /* number → struct descriptor */
     int next_descriptor, next_pid;
     unsigned wardens; /* that have begun */
-    unsigned boots;   /* what was meant for tasks of an earlier one is dropped */
+    unsigned boots;   /* events for tasks of an earlier boot are dropped */
     moment wake_at;
     unsigned wakes;
     GQueue to_warden;  /* GBytes */
@@ -43,8 +43,8 @@ struct kernel {
     void *hear_data;
     uint64_t lease_end_ms; /* that the warden was told last */
     uint64_t guard_ms;     /* when the guardian kills what is fenced */
-    bool starting_missing; /* … its program does not exist */
-    bool starting_fence;   /* of the start that is being carried out */
+    bool starting_missing; /* the program being started does not exist */
+    bool starting_fence;   /* the child being started is fenced */
     void *library;
     const struct warden_core *core;
 };

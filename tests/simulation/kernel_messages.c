@@ -36,7 +36,7 @@ void kernel_send(void *data, const void *message, size_t size)
     world_in(60, kernel->agent, tell_agent, told_free, told);
 }
 
-/* By the end of the lease nothing lives that may not outlive it. */
+/* When the lease expires, no fenced child may be alive. */
 static void lease_ends(void *data)
 {
     struct kernel *kernel = data;

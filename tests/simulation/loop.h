@@ -20,7 +20,7 @@ void loop_turn_in(uv_loop_t *loop, moment delay, void (*io)(void *data),
 /* uv_stop was called. */
 bool loop_is_stopped(const uv_loop_t *loop);
 struct process *loop_process(const uv_loop_t *loop);
-/* Called, from a turn's end, when uv_stop was. */
+/* Called at the end of a turn after uv_stop. */
 void loop_on_stop(uv_loop_t *loop, void (*stopped)(void *data), void *data);
 /* Delivers a signal to the loop's uv_signal_t of that number. */
 void loop_signal(uv_loop_t *loop, int number);

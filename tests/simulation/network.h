@@ -1,5 +1,5 @@
-/* network.h — what lies between the simulated machines: each direction between two of them can be
- * cut, slow or lossy by itself. Machines are numbered by network_add. */
+/* network.h — the network between simulated machines. Each direction of each link can be cut,
+ * slow or lossy. Machines are numbered by network_add. */
 #ifndef BROOD_SIMULATION_NETWORK_H
 #define BROOD_SIMULATION_NETWORK_H
 
@@ -8,14 +8,13 @@
 #define NETWORK_MACHINES_MAX 16
 
 void network_open(void);
-/* Nobody has to be told when a link is cut: what is sent over it is lost. Cuts are counted: each
- * must be undone. */
+/* A cut link silently drops messages. Cuts are counted: each must be undone. */
 void network_cut(unsigned from, unsigned to);
 void network_mend(unsigned from, unsigned to);
 bool network_is_cut(unsigned from, unsigned to);
 /* What a bad link does to each message; all 0 is a good one. */
 struct network_weather {
-    moment delay_max;    /* added to each message: up to so much */
+    moment delay_max;    /* the most that is added to each message */
     unsigned lost;       /* per mille */
     unsigned duplicated; /* per mille; only where the message allows it */
 };
@@ -26,8 +25,8 @@ enum network_way {
     NETWORK_STREAM,   /* in order: lost only when the link is cut (libraft's connections) */
     NETWORK_EXCHANGE, /* alone: may be lost, overtake others (an HTTP request or answer) */
 };
-/* Calls `deliver(data)` in the name of `receiver` when the message arrives; otherwise
- * `discard(data)`. False: it was lost at once. */
+/* Calls `deliver(data)` as `receiver` when the message arrives, or `discard(data)` if it is
+ * lost. Returns false if it was lost at once. */
 bool network_send(unsigned from, unsigned to, enum network_way way, struct process *receiver,
                   void (*deliver)(void *data), void (*discard)(void *data), void *data);
 /* Should this message be sent twice? */

@@ -239,7 +239,7 @@ static void begin_leave(void *data)
     else node->core->stop_all();
 }
 
-/* Leaving, the warden ends with its last child. */
+/* A leaving warden exits after its last child. */
 static void poll_left(void *data)
 {
     struct agent_node *node = data;

@@ -1,5 +1,5 @@
-/* node.h — a machine that runs children: a warden (its own code on a simulated kernel), an agent
- * (the product's own, from agent.c down, with what it keeps on disk), and what may befall them. */
+/* node.h — a machine that runs children, and its faults: the real warden on a simulated kernel,
+ * and the real agent with a simulated disk. */
 #ifndef BROOD_SIMULATION_NODE_H
 #define BROOD_SIMULATION_NODE_H
 

@@ -18,7 +18,7 @@ struct process_habits process_habits(const char *name, uint64_t epoch, uint32_t 
     g_snprintf(words, sizeof words, "%s/%" G_GUINT64_FORMAT "/%u", name, epoch, incarnation);
     uint64_t luck = luck_of(words), nature = luck_of(name);
     struct process_habits habits = {.lives = MOMENT_NEVER};
-    /* Of a name: whether it is stubborn and whether it forks. */
+    /* The name alone decides whether it ignores SIGTERM and whether it forks. */
     habits.stubborn = nature % 6 == 0;
     habits.grandchildren = nature / 6 % 4 == 0 ? 1 + (unsigned)(nature / 24 % 2) : 0;
     /* Of one start. */

@@ -194,7 +194,7 @@ int raft_directory_lock(const char *data_dir, GError **error)
     return -1;
 }
 
-/* While a node is frozen its disk is tried: which one, its loop's owner says. */
+/* Probes the disk of a frozen Raft node; `data_dir` holds the server's number. */
 bool raft_directory_try_disk(const char *data_dir, uint64_t room)
 {
     (void)room;

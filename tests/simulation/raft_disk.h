@@ -24,7 +24,7 @@ struct raft_disk {
     raft_id vote;
     raft_index first;   /* index of the first entry */
     GPtrArray *entries; /* struct disk_entry * */
-    guint durable;      /* so many of them are on the platter; of the rest a part may be */
+    guint durable;      /* this many are durable; some of the rest may be */
     struct raft_disk_snapshot snapshot;
     moment latency;    /* of a write: up to so much */
     bool failing;      /* writes end with an error */
@@ -32,7 +32,7 @@ struct raft_disk {
 };
 void raft_disk_open(struct raft_disk *disk);
 void raft_disk_close(struct raft_disk *disk);
-/* The server was killed: what was being written is there in part. */
+/* The server was killed: writes in progress survive in part. */
 void raft_disk_crash(struct raft_disk *disk);
 /* As a backup would have it; `copy` must not be open. */
 void raft_disk_copy(struct raft_disk *copy, const struct raft_disk *disk);
@@ -49,7 +49,7 @@ struct disk_entry *raft_disk_entry_new(const void *bytes, size_t size, raft_term
 void raft_disk_snapshot_clear(struct raft_disk_snapshot *snapshot);
 void raft_disk_members_copy(const struct raft_configuration *from, struct raft_configuration *to);
 
-/* Who is who: the disk and the process of the server with this id. */
+/* The disk and the process of the server with this id. */
 struct raft_host {
     struct raft_disk *disk;
     struct process *process;

@@ -1,4 +1,4 @@
-/* raft_wire.h — a message of libraft on its way: a copy of its own. */
+/* raft_wire.h — a deep copy of a libraft message that is in flight. */
 #ifndef BROOD_SIMULATION_RAFT_WIRE_H
 #define BROOD_SIMULATION_RAFT_WIRE_H
 
@@ -11,7 +11,7 @@ struct raft_wire {
 /* `address` is the sender's, and borrowed. */
 struct raft_wire *raft_wire_new(const struct raft_message *message, raft_id from,
                                 const char *address, raft_id to);
-/* With what it carries; who hands that over to libraft frees the rest with g_free. */
+/* Frees the payload too. After passing the payload to libraft, use g_free instead. */
 void raft_wire_free(void *wire);
 
 #endif

@@ -8,7 +8,7 @@
 #include "tests/simulation/workload.h"
 #include <string.h>
 
-#define LOOK SECOND /* how often one looks whether all has settled */
+#define LOOK SECOND /* the interval of checking whether all has settled */
 
 /* What a seed decides before anything happens. */
 struct setting {
@@ -93,7 +93,7 @@ static bool undrain_node(const struct node_record *node, void *data)
     return true;
 }
 
-/* Everything works from now on. */
+/* Ends all faults. */
 static void calm_down(void)
 {
     kernel_calm(true);
@@ -101,7 +101,7 @@ static void calm_down(void)
         if (!node_get(i)->machine.off) node_boot(i);
 }
 
-/* Who drains is known to a leader, which there may not be yet. */
+/* Only a leader knows which nodes are draining, and there may be none yet. */
 static bool undrain_all(void)
 {
     const struct server *leader = servers_leader();
@@ -110,7 +110,7 @@ static bool undrain_all(void)
     return true;
 }
 
-/* What waits for a spent budget waits up to LIMIT_RESTART_WAIT_MS more. */
+/* A child that exhausted its restart budget waits up to LIMIT_RESTART_WAIT_MS longer. */
 static void settle(const struct setting *setting)
 {
     moment begun = world_now();

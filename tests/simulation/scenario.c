@@ -12,7 +12,7 @@
 #define POLL (100 * MILLISECOND)
 
 static struct {
-    char *where;              /* the line at hand, for a failure's report */
+    char *where;              /* the current line, for the report of a failure */
     GHashTable *was;          /* name → the node where it last ran, when that was asked */
     moment last;              /* the latest time that was named */
     unsigned pending, leader; /* as it was noted */
@@ -205,7 +205,7 @@ static bool do_event(char **words)
 
 struct line {
     char *where, *text;
-    moment until; /* a condition has so long to become true; 0: it holds at once */
+    moment until; /* the time a condition has to become true; 0: at once */
 };
 
 static void line_free(void *data)

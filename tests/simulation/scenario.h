@@ -18,7 +18,7 @@
 
 #include <stdbool.h>
 
-/* Runs one file; prints its name and what is wrong. True: it went as it says. */
+/* Runs one file, and prints its name and any failure. Returns whether it passed. */
 bool scenario_run(const char *path, const char *scratch, bool shown);
 
 #endif

@@ -53,7 +53,7 @@ static void reboot(void *data)
     server_boot(((struct server *)data)->number);
 }
 
-/* The process has ended itself, because its disk works again: it is started anew. */
+/* The server exited because its disk works again: restart it. */
 static void on_recovered(void *data)
 {
     struct server *server = data;
@@ -118,7 +118,7 @@ static void on_closed(void *data)
     (void)data;
 }
 
-/* Frees what a dead process had. Nothing of it can be seen by others. */
+/* Frees a dead server's resources, with no effect that others can see. */
 static void bury(void *data)
 {
     struct server *server = data;

@@ -46,7 +46,7 @@ const struct state *server_state(const struct server *server);
 /* The server whose life the current event belongs to; NULL: none. */
 struct server *server_current(void);
 
-/* server_requests.c. In the name of the server. */
+/* In server_requests.c. Called as the server. */
 void server_take(unsigned number, struct request *request);
 void server_requests_open(struct server *server);
 void server_requests_close(struct server *server);

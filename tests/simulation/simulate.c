@@ -22,7 +22,7 @@
 
 static char *scratch;
 
-/* That this process has run: other work on the machine does not count. */
+/* Processor time of this process, so that other load does not count. */
 static double processor_seconds(void)
 {
     struct timespec now;
@@ -66,10 +66,10 @@ struct report {
     uint64_t failed, events, faults;
     moment simulated;
     double took;
-    uint64_t seed; /* that is being run; the end: all were */
+    uint64_t seed; /* the current one; past the end when all have run */
 };
 
-/* Shared by all jobs: somebody has found something, and that is enough. */
+/* Shared by all jobs: one has found a failure, so the others stop. */
 static bool *found;
 static bool first_only;
 
@@ -111,8 +111,8 @@ static void add_report(struct report *sum, const struct report *part)
     sum->took += part->took;
 }
 
-/* In processes of their own, which share their reports with this one. One that dies has found
- * something; another one goes on after its seed. */
+/* Runs the jobs in forked processes that share their reports with this one. A crash counts as a
+ * failure of its seed, and a new process continues with the next. */
 static void run_jobs(struct report *reports, unsigned jobs, uint64_t end)
 {
     g_autofree pid_t *pids = g_new0(pid_t, jobs);
@@ -165,7 +165,7 @@ static int run_many(uint64_t from, uint64_t count, unsigned jobs, bool all_cover
 
 /* ---- fewer faults */
 
-/* In a process of its own, as what is broken may crash. */
+/* Forks, because a failing seed may crash. */
 static bool still_fails(uint64_t seed, const bool *skipped)
 {
     int status = 0;

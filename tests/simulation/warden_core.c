@@ -72,7 +72,7 @@ int kernel_pipe2(int ends[2], int flags)
 {
     (void)flags;
     int status = kernel.pipe(kernel.machine, ends);
-    last_outcome = ends[0]; /* the last of the three of a start is the one that tells its outcome */
+    last_outcome = ends[0]; /* a start's third pipe reports the outcome of exec */
     return status;
 }
 
@@ -217,7 +217,7 @@ bool cgroup_is_populated(int watch)
 
 void members_signal(const struct process *process, int number, uint64_t before_ms)
 {
-    (void)before_ms; /* all of a simulated child are started with it */
+    (void)before_ms; /* a simulated child's processes all start together */
     kernel.signal_others(kernel.machine, &process->identity, number);
 }
 
@@ -271,7 +271,7 @@ pid_t launch_clone(int cgroup, bool *shared, int *pidfd)
 
 _Noreturn void launch_run(const struct launch *launch)
 {
-    (void)launch; /* the simulated process is the kernel's matter */
+    (void)launch; /* the simulated kernel runs the process */
     abort();
 }
 

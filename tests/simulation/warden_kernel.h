@@ -24,8 +24,8 @@
 #include <time.h>
 #include <unistd.h>
 
-/* The simulated kernel of the warden's machine; `machine` comes back with each call. Descriptors
- * are the simulation's own numbers. What fails sets errno. */
+/* The simulated kernel of the warden's machine; `machine` is passed to each call. Descriptors
+ * are the simulation's own numbers. A call that fails sets errno. */
 struct warden_kernel {
     void *machine;
     uint64_t (*now_ms)(void *machine); /* CLOCK_BOOTTIME */
@@ -45,13 +45,13 @@ struct warden_kernel {
     int (*pipe)(void *machine, int ends[2]);
     ssize_t (*take)(void *machine, int descriptor, void *bytes, size_t size);
     void (*forget)(void *machine, int descriptor);
-    /* Something comes of the descriptor: the library is told with `slot`. */
+    /* Watches the descriptor; its events reach the library with `slot`. */
     void (*listen)(void *machine, int descriptor, uint32_t slot);
     void (*send)(void *machine, const void *message, size_t size);
     ssize_t (*receive)(void *machine, void *buffer, size_t size); /* 0: there is nothing */
 };
 
-/* What the library offers, in the name of the warden's process. */
+/* The library's entry points, called as the warden's process. */
 struct warden_core {
     void (*begin)(const struct warden_kernel *kernel, uint64_t lease_ms);
     void (*tick)(void);
@@ -61,7 +61,7 @@ struct warden_core {
     void (*on_outcome)(uint32_t slot);
     void (*on_empty)(uint32_t slot);
     void (*on_end)(int pid, int code, int signal);
-    void (*leave)(void); /* asked by a signal: what its agent does not stop it stops later */
+    void (*leave)(void); /* as on a signal; later it stops what the agent has not */
     void (*stop_all)(void);
     unsigned (*live_count)(void);
     bool (*shutdown_was_asked)(void);

@@ -18,12 +18,12 @@ static struct {
     unsigned next_job;
 } workload;
 
-/* One command, sent until it is known what came of it. */
+/* One command, repeated until its outcome is known. */
 struct wish {
     gatomicrefcount references;
     char *text;
     Brood__Command *command;
-    unsigned tries, try_number; /* answers of earlier tries say nothing any more */
+    unsigned tries, try_number; /* answers to earlier attempts are ignored */
     bool known;
     void (*told)(void *data, enum fault_code fault);
     void *data;
@@ -236,7 +236,7 @@ Brood__Command *workload_node(const char *name, Brood__NodeChange__Kind kind)
 
 /* ---- wishes of its own */
 
-/* Which one a child belongs to is of its name's nature. */
+/* A child's name decides its supervisor. */
 static const struct {
     const char *name, *json; /* NULL: it is there already */
 } supervisors[] = {
@@ -263,7 +263,7 @@ static char *draw_spec(const char *name)
                                            "temporary"};
     static const int shutdowns[] = {0, 300, 2000, 5000, -1};
     int shutdown_ms = shutdowns[nature / 17 % 5];
-    /* Who waits for ever for one that never ends has what he asked for. */
+    /* A child that ignores SIGTERM needs a finite shutdown_ms, or it would never stop. */
     if (process_habits(name, 0, 0).stubborn) shutdown_ms = MAX(shutdown_ms, 0);
     return g_strdup_printf(
         "{\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT "\"],"
@@ -279,7 +279,7 @@ static char *draw_spec(const char *name)
         nature / 211 % 2 == 0 ? "true" : "false", 2 + (unsigned)(nature / 7 % 3));
 }
 
-/* Of something that brood does not run; refreshed by chance alone. */
+/* An external name; it is refreshed only when it happens to be drawn again. */
 static Brood__Command *draw_name(void)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_NAME);

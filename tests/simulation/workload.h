@@ -11,10 +11,10 @@ struct workload_options {
     unsigned network; /* the operators' machine */
     unsigned names;
     moment until; /* no new wish after that */
-    moment gap;   /* between two wishes, on average */
+    moment gap;   /* between two commands, on average */
 };
 void workload_open(const struct workload_options *options);
-/* Wishes of its own from now on. */
+/* Starts sending random commands. */
 void workload_begin(void);
 
 /* For scenarios: sends one command to a server until its outcome is known. `told` may be NULL. */

@@ -370,7 +370,7 @@ char *trace_tail(void)
 void world_fail(const char *format, ...)
 {
     va_list arguments;
-    if (world.failure != NULL) return; /* what follows is a consequence */
+    if (world.failure != NULL) return; /* later failures are consequences of the first */
     va_start(arguments, format);
     world.failure = g_strdup_vprintf(format, arguments);
     va_end(arguments);

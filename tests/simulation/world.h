@@ -24,7 +24,7 @@ uint64_t luck_below(enum luck stream, uint64_t limit);
 /* From `low` to `high`, both included. */
 uint64_t luck_between(enum luck stream, uint64_t low, uint64_t high);
 bool luck_happens(enum luck stream, unsigned per_mille);
-/* The same words always give the same number: luck that does not depend on the order of events. */
+/* A number that depends only on the seed and these arguments, not on the order of events. */
 uint64_t luck_of(const char *words);
 
 /* ---- machines and processes */
@@ -49,7 +49,7 @@ void machine_set_rate(struct machine *machine, int64_t rate_ppm);
 struct process {
     const char *name;
     struct machine *machine;
-    unsigned life; /* grows with every start and end: what was meant for another life is dropped */
+    unsigned life; /* grows at each start and end; events for an earlier life are dropped */
     bool alive;
     bool stopped;    /* SIGSTOP: its events wait */
     GQueue deferred; /* struct event * */
@@ -59,19 +59,19 @@ void process_end(struct process *process);
 void process_stop(struct process *process);
 void process_continue(struct process *process);
 bool process_runs(const struct process *process);
-/* Its machine may have been resumed: what has waited happens now. */
+/* Fires the events that were held back, if the process can run again. */
 void process_wake(struct process *process);
 
 /* ---- events */
-/* Calls `fire(data)` at that moment in the name of `owner` (NULL: of nobody), when it is alive
- * still in the same life; later, when it is stopped then. Otherwise `discard(data)` (may be NULL).
- * Events of one moment keep their order. */
+/* Calls `fire(data)` at that moment as `owner` (may be NULL), or when a stopped owner continues.
+ * If the owner has died since, calls `discard(data)` (may be NULL) instead. Events of the same
+ * moment keep their order. */
 void world_at(moment at, struct process *owner, void (*fire)(void *data),
               void (*discard)(void *data), void *data);
 void world_in(moment delay, struct process *owner, void (*fire)(void *data),
               void (*discard)(void *data), void *data);
 
-/* The same for a timer: when its process was stopped, what has come meanwhile is handled before. */
+/* The same for a timer: when a stopped process continues, its pending I/O is handled first. */
 void world_timer_at(moment at, struct process *owner, void (*fire)(void *data),
                     void (*discard)(void *data), void *data);
 
@@ -79,11 +79,12 @@ void world_open(uint64_t seed);
 void world_close(void);
 moment world_now(void);
 uint64_t world_seed(void);
-/* Whose event is being handled; NULL: nobody's. */
+/* The process whose event is being handled, or NULL. */
 struct process *world_current(void);
-/* Does something in somebody's name: clocks are that machine's meanwhile. */
+/* Runs code as that process, which then sees its machine's clocks. */
 void world_as(struct process *process, void (*work)(void *data), void *data);
-/* Fires the next event if it comes before `until`; otherwise it is `until`, and false. */
+/* Fires the next event if it is due before `until`. Otherwise advances to `until` and returns
+ * false. */
 bool world_step(moment until);
 uint64_t world_events(void); /* that have fired */
 

@@ -1,4 +1,4 @@
-"""What is done to the servers, one round at a time, by the dice of the run's seed."""
+"""The faults of the servers, one round at a time, chosen by the run's seed."""
 
 import ctypes
 import http.client
@@ -19,7 +19,7 @@ def count(counts, what):
 
 
 class Faults:
-    """Nothing but what the rounds share. `counts`: fault → how often. `padding`: by how many bytes specs may be larger."""
+    """The base of each kind of fault. `counts`: fault → how often. `padding`: by how many bytes specs may be larger."""
     padding = 0
 
     def __init__(self, torture):
@@ -30,7 +30,7 @@ class Faults:
         """Before its first start."""
 
     def heal(self):
-        """Whatever has happened: nothing fails any more."""
+        """Ends all faults."""
 
     def close(self, keep):
         """The servers have ended."""
@@ -127,7 +127,7 @@ class Disk(Faults):
             pass
 
     def await_notice(self, full, seconds):
-        """Until one of them has noticed that there is no room: it takes no writes any more. What snapshots set free is filled again."""
+        """Waits until one of them reports its disk as full. Space that snapshots free is filled again."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             for server in full:

@@ -1,4 +1,4 @@
-"""One follower is stopped for a long time under load: the leader holds no more for it than it holds anyway."""
+"""One follower is stopped for a long time under load: the leader's memory must not grow because of it."""
 
 import time
 
@@ -58,7 +58,7 @@ def frozen_peer(torture, minutes):
 
 
 def thaw(torture, leader, follower):
-    """Under load, the follower comes as far as the leader was when it was let go."""
+    """Continues the follower, which must catch up under load."""
     target, began = leader.position()[1], time.monotonic()
     follower.thaw()
     wait_until("the follower has caught up", lambda: follower.position()[1] >= target, 60 * torture.slow, 0.02)

@@ -118,7 +118,7 @@ class Servers(Cluster):
         return wait_until("all servers have applied the same index", rests, 100 * self.slow, 0.02)
 
     def tell(self):
-        """Where each is, for whoever reads of a failure."""
+        """Each server's position, for the report of a failure."""
         lines = []
         for server in self.all:
             try:

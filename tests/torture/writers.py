@@ -26,7 +26,7 @@ REQUEST_SECONDS = 2.0  # then the outcome is unknown
 AGAIN_SECONDS = 0.02   # between two tries
 SILENT_SECONDS = 5.0   # for which a server that did not answer is left alone
 KEPT_NAMES = 8         # of a writer; the oldest is removed then
-ABANDONED = 0.25       # share of the unknown outcomes that are left so
+ABANDONED = 0.25       # the share of unknown outcomes that are not retried
 NOWHERE = '"placement":{"require":["planet == mars"]}'  # no node fits: a write without a process
 
 
@@ -83,7 +83,7 @@ class Writer:
         self.counter = f"counter-{number}"
         self.writes = 0        # of the counter, tried
         self.value, self.generation, self.index = None, 0, 0  # of the counter, as last known
-        self.doubts = {}       # values of the counter that may yet be, or not
+        self.doubts = {}       # counter values whose write has an unknown outcome
 
     # ------------------------------------------------------------ one request
 
@@ -210,8 +210,8 @@ class Writer:
                 return
 
     def take_counter(self, answer, wrote):
-        """What an answer says of the counter: the last known, or one more change, which is one that may have been. The index
-        grows besides, with its state and the reason of it."""
+        """The counter in an answer must be the last known value, or one change later whose outcome was unknown. Its index also grows
+        when the child's state or reason changes."""
         found, generation, index = answer.value, answer.number(GENERATION), answer.number(MODIFY_INDEX)
         if wrote is not None and found == wrote and generation == self.generation + 1:
             pass
@@ -223,7 +223,7 @@ class Writer:
             self.fault(kind, f"{self.counter} is {found} at generation {generation}; {self.value} at generation {self.generation} "
                              f"was acknowledged, {self.doubts} may be: {answer.body[:600]}")
         self.value, self.generation, self.index = found, generation, index
-        self.doubts.clear()  # they asked for an index that is over
+        self.doubts.clear()  # their If-Match index is outdated now
 
     def look(self):
         own = self.dice.random() < 0.3
@@ -419,7 +419,7 @@ class Writers(threading.Thread):
     # ------------------------------------------------------------ from another thread
 
     def pause(self, seconds):
-        """Each finishes what it is doing. False: not all have within this time."""
+        """Lets each writer finish its operation. Returns False if not all have within this time."""
         for writer in self.writers:
             writer.pausing = True
         deadline = time.monotonic() + seconds
@@ -430,7 +430,7 @@ class Writers(threading.Thread):
         return True
 
     def resume(self):
-        self.tally.last = time.monotonic()  # the pause is no gap of the servers
+        self.tally.last = time.monotonic()  # the pause must not count as an outage
         for writer in self.writers:
             writer.pausing = False
 
