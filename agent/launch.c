@@ -4,6 +4,7 @@
 #include "agent/decide/environment.h"
 #include "agent/decide/restart_policy.h"
 #include "agent/port_owner.h"
+#include "model/signals.h"
 #include "model/spec.h"
 #include <errno.h>
 #include <string.h>

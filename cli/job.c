@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/log_follower.h"
 #include "cli/wait.h"
+#include "model/signals.h"
 #include "model/spec.h"
 #include <stdio.h>
 #include <string.h>

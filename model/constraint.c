@@ -1,8 +1,6 @@
-/* constraint.c — "label == value" and its kin (CONSTRAINT_FORMS), and what a node's labels may
- * be. */
+#include "model/constraint.h"
 #include "model/json_internal.h"
 #include "model/limits.h"
-#include "model/spec.h"
 #include <glib.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
 noinst_LIBRARIES += model/libmodel.a
 model_libmodel_a_SOURCES = \
 	model/arena.c model/arena.h \
-	model/constraint.c \
+	model/constraint.c model/constraint.h \
 	model/fault.c model/fault.h \
 	model/json.h \
 	model/json_decode.c \
@@ -13,11 +13,11 @@ model_libmodel_a_SOURCES = \
 	model/json_text.c model/json_text.h \
 	model/json_time.c \
 	model/limits.h \
-	model/manifest.c \
+	model/manifest.c model/manifest.h \
 	model/message_check.c model/message_check.h \
 	model/name_spec.c \
 	model/nearest.c model/nearest.h \
-	model/signals.c \
+	model/signals.c model/signals.h \
 	model/spec.c model/spec.h \
 	model/spec_form.c \
 	model/spec_health.c model/spec_health.h

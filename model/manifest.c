@@ -1,5 +1,4 @@
-/* manifest.c — many children in one document: reads it, expands `count`, and checks that the whole
- * fits together. */
+#include "model/manifest.h"
 #include "model/json_internal.h"
 #include "model/limits.h"
 #include "model/nearest.h"

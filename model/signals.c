@@ -1,5 +1,4 @@
-/* signals.c — signals by name. */
-#include "model/spec.h"
+#include "model/signals.h"
 #include <signal.h>
 #include <string.h>
 

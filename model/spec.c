@@ -1,8 +1,10 @@
 /* spec.c — is a spec one that brood can run? Every refusal names its field, and says what is
  * allowed. */
 #include "model/spec.h"
+#include "model/constraint.h"
 #include "model/json_path.h"
 #include "model/limits.h"
+#include "model/signals.h"
 #include "model/spec_health.h"
 #include <glib.h>
 #include <string.h>

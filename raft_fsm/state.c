@@ -1,7 +1,7 @@
 #include "raft_fsm/state.h"
 #include "base/compare.h"
+#include "model/constraint.h"
 #include "model/limits.h"
-#include "model/spec.h"
 #include "raft_fsm/state_internal.h"
 #include <glib.h>
 #include <string.h>

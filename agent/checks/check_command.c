@@ -3,6 +3,7 @@
 #include "agent/log.h"
 #include "agent/warden/become.h"
 #include "base/deadline.h"
+#include "model/signals.h"
 #include "model/spec.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 #include "agent/decide/exit_reason.h"
+#include "model/signals.h"
 #include "model/spec.h"
 #include <glib.h>
 #include <signal.h>

@@ -1,4 +1,5 @@
 #include "agent/decide/restart_policy.h"
+#include "model/signals.h"
 #include "model/spec.h"
 
 /* What ends sooner does no work worth the start, whatever its reset_after_ms says. */

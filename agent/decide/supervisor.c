@@ -1,6 +1,7 @@
 #include "agent/decide/supervisor_child.h"
 #include "agent/decide/supervisor_internal.h"
 #include "base/compare.h"
+#include "model/signals.h"
 #include "model/spec.h"
 #include <signal.h>
 #include <string.h>

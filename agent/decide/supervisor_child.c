@@ -1,6 +1,7 @@
 #include "agent/decide/supervisor_child.h"
 #include "agent/decide/exit_reason.h"
 #include "agent/decide/supervisor_child.h"
+#include "model/signals.h"
 #include "model/spec.h"
 #include <glib.h>
 #include <stdarg.h>

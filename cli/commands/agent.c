@@ -5,6 +5,7 @@
 #include "cli/command.h"
 #include "cli/config_file.h"
 #include "client/endpoints.h"
+#include "model/constraint.h"
 #include "model/limits.h"
 #include "model/spec.h"
 #include <errno.h>

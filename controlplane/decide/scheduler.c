@@ -1,5 +1,6 @@
 #include "controlplane/decide/scheduler.h"
 #include "model/arena.h"
+#include "model/constraint.h"
 #include "model/limits.h"
 #include "model/spec.h"
 #include <math.h>

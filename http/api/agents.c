@@ -4,6 +4,7 @@
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "model/constraint.h"
 #include "model/limits.h"
 #include "model/spec.h"
 

@@ -9,6 +9,7 @@
 #include "http/reading.h"
 #include "http/response.h"
 #include "model/limits.h"
+#include "model/signals.h"
 #include "model/spec.h"
 
 #include <string.h>

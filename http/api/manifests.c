@@ -2,7 +2,7 @@
 #include "http/api/handlers.h"
 #include "http/response.h"
 #include "model/json.h"
-#include "model/spec.h"
+#include "model/manifest.h"
 
 #include <string.h>
 

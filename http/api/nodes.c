@@ -6,6 +6,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "model/constraint.h"
 #include "model/limits.h"
 #include "model/spec.h"
 

@@ -2,6 +2,7 @@
  * shown and read again. Built with fuzz_main.c by default; with clang's -fsanitize=fuzzer it needs
  * no other file. */
 #include "model/json.h"
+#include "model/manifest.h"
 #include "model/spec.h"
 #include "tests/fuzz/fuzz.h"
 #include <glib.h>

@@ -1,5 +1,6 @@
 #include "tests/unit/agent/scenario.h"
 #include "model/json.h"
+#include "model/signals.h"
 #include "model/spec.h"
 #include <check.h>
 #include <signal.h>

@@ -1,4 +1,5 @@
 /* test_constraint.c — constraints on a node's labels. */
+#include "model/constraint.h"
 #include "model/limits.h"
 #include "tests/unit/model/model_test.h"
 

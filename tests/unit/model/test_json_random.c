@@ -16,7 +16,7 @@ static const ProtobufCMessageDescriptor *const types[] = {
     &brood__signal_request__descriptor,
     &brood__drain_request__descriptor,
     &brood__confirm_dead_request__descriptor,
-    &brood__manifest_child__descriptor,
+    &brood__name_spec__descriptor,
     &brood__plan_step__descriptor,
     &brood__agent_registration__descriptor,
     &brood__agent_registered__descriptor,

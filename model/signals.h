@@ -1,0 +1,10 @@
+/* signals.h — the names of signals. Pure; any thread. */
+#ifndef BROOD_MODEL_SIGNALS_H
+#define BROOD_MODEL_SIGNALS_H
+
+/* The number of a signal's name ("SIGTERM", "TERM", "15" is refused), or 0. */
+int signal_from_name(const char *name);
+/* "SIGTERM", or "SIGRTMIN+2", or NULL. Static. */
+const char *signal_to_name(int signal);
+
+#endif
