@@ -2,22 +2,18 @@
 #include <glib.h>
 #include <string.h>
 
-static bool is_port(const char *text)
+uint16_t address_read_port(const char *text)
 {
-    size_t size = strlen(text);
-    int port = 0;
-    if (size == 0 || size >= ADDRESS_PORT_SIZE) return false;
-    for (size_t i = 0; i < size; i++) {
-        if (!g_ascii_isdigit(text[i])) return false;
-        port = 10 * port + (text[i] - '0');
-    }
-    return port >= 1 && port <= 65535;
+    guint64 port;
+    bool valid = strlen(text) < ADDRESS_PORT_SIZE &&
+                 g_ascii_string_to_unsigned(text, 10, 1, UINT16_MAX, &port, NULL);
+    return valid ? (uint16_t)port : 0;
 }
 
 bool address_split(const char *address, char host[ADDRESS_HOST_SIZE], char port[ADDRESS_PORT_SIZE])
 {
     const char *colon = strrchr(address, ':');
-    if (colon == NULL || !is_port(colon + 1)) return false;
+    if (colon == NULL || address_read_port(colon + 1) == 0) return false;
     const char *from = address, *to = colon;
     bool bracketed = to - from > 2 && from[0] == '[' && to[-1] == ']';
     if (bracketed) {
@@ -54,18 +50,6 @@ bool address_is_loopback(const char *address)
             is_dotted_quad_of_127(host));
 }
 
-int address_read_port(const char *text)
-{
-    int port = 0;
-    size_t size = strlen(text);
-    if (size == 0 || size > 5) return -1;
-    for (size_t i = 0; i < size; i++) {
-        if (!g_ascii_isdigit(text[i])) return -1;
-        port = 10 * port + (text[i] - '0');
-    }
-    return port;
-}
-
 bool address_is_host(const char *host, size_t size)
 {
     bool bracketed = size > 2 && host[0] == '[' && host[size - 1] == ']';
@@ -86,7 +70,6 @@ bool address_is_wildcard(const char *address)
 bool address_is_reachable(const char *address)
 {
     const char *colon = strrchr(address, ':');
-    int port = colon == NULL ? -1 : address_read_port(colon + 1);
-    return colon != NULL && address_is_host(address, (size_t)(colon - address)) && port >= 1 &&
-           port <= 65535 && !address_is_wildcard(address);
+    return colon != NULL && address_is_host(address, (size_t)(colon - address)) &&
+           address_read_port(colon + 1) != 0 && !address_is_wildcard(address);
 }

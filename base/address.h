@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #define ADDRESS_HOST_SIZE 256
 #define ADDRESS_PORT_SIZE 6
@@ -15,8 +16,8 @@ bool address_split(const char *address, char host[ADDRESS_HOST_SIZE], char port[
 /* Reached from this machine alone: 127.x.x.x, ::1 or "localhost". */
 bool address_is_loopback(const char *address);
 
-/* The number that `text` is; negative: it is none. */
-int address_read_port(const char *text);
+/* The port, 1 to 65535, that `text` spells in decimal; 0 if it is not one. */
+uint16_t address_read_port(const char *text);
 /* The first `size` bytes are a name, a dotted quad, or an IPv6 address in brackets. */
 bool address_is_host(const char *text, size_t size);
 /* Listened on, it means every address; told to others, it means nothing. */

@@ -15,12 +15,10 @@ model_libmodel_a_SOURCES = \
 	model/limits.h \
 	model/manifest.c model/manifest.h \
 	model/message_check.c model/message_check.h \
-	model/name_spec.c \
 	model/nearest.c model/nearest.h \
 	model/signals.c model/signals.h \
 	model/spec.c model/spec.h \
-	model/spec_form.c \
-	model/spec_health.c model/spec_health.h
+	model/spec_form.c
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
 MODEL_LIBS = model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) -lm
 

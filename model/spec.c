@@ -1,15 +1,23 @@
 /* spec.c — is a spec one that brood can run? Every refusal names its field, and says what is
  * allowed. */
 #include "model/spec.h"
+#include "base/address.h"
 #include "model/constraint.h"
 #include "model/json_path.h"
 #include "model/limits.h"
 #include "model/signals.h"
-#include "model/spec_health.h"
 #include <glib.h>
 #include <string.h>
 
-#define TIME_MAX_MS (INT64_C(30) * 24 * 3600 * 1000) /* longer is a slip in the unit */
+/* A longer time is most likely a mistake in the unit. */
+#define DAY_MS (INT64_C(24) * 3600 * 1000)
+#define TIME_MAX_MS (30 * DAY_MS)
+#define PROBE_MAX_MS DAY_MS /* timeouts and intervals of `ready` and `health` */
+
+#define INTERVAL_MIN_MS 100
+#define FAILURES_MAX 1000
+#define HTTP_PATH_SIZE 1024
+#define HOST_SIZE 255
 #define RESTARTS_MAX 10000
 #define GOOD_ENDS_MAX 256
 #define PORT_LABEL_SIZE 32
@@ -110,6 +118,8 @@ static bool check_size(const char *text, size_t max, const char *key, const stru
     return json_path_refuse_key(at, key, fault, "%s has %zu bytes: %zu are allowed", key, size,
                                 max);
 }
+
+/* ------------------------------------------------------------- the process */
 
 static bool check_command(const Brood__ChildSpec *spec, const struct json_path *at,
                           struct fault *fault)
@@ -215,6 +225,8 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
     return check_umask(spec->umask, at, fault);
 }
 
+/* ------------------------------------------ restarts, readiness and health */
+
 static bool check_exit_codes(const Brood__ChildSpec *spec, const struct json_path *at,
                              struct fault *fault)
 {
@@ -272,20 +284,158 @@ static bool check_restart_limit(const Brood__RestartLimit *limit, const struct j
            check_time(limit->within_ms, 1, "within_ms", &at, fault);
 }
 
+static bool has_port(const Brood__ChildSpec *spec, const char *port)
+{
+    for (size_t i = 0; i < spec->n_ports; i++)
+        if (strcmp(spec->ports[i]->key, port) == 0) return true;
+    return false;
+}
+
+static bool check_probe_port(const Brood__ChildSpec *spec, const char *port,
+                             const struct json_path *at, struct fault *fault)
+{
+    if (port == NULL) {
+        return json_path_refuse_key(at, "port", fault,
+                                    "a port is missing: a label of ports, or a number");
+    }
+    if (has_port(spec, port) || address_read_port(port) != 0) return true;
+    return json_path_refuse_key(
+        at, "port", fault, "'%.64s' is neither a label of ports nor a number of 1 to 65535", port);
+}
+
+/* It stands in the first line of a request. */
+static bool check_path(const char *path, const struct json_path *at, struct fault *fault)
+{
+    bool good = path[0] == '/' && strlen(path) <= HTTP_PATH_SIZE;
+    for (const char *letter = path; good && *letter != '\0'; letter++)
+        good = g_ascii_isgraph(*letter);
+    if (good) return true;
+    return json_path_refuse_key(at, "path", fault,
+                                "'%.64s' is not a path: it must begin with '/', have no spaces or "
+                                "control characters, and at most %d bytes",
+                                path, HTTP_PATH_SIZE);
+}
+
+/* So does this. */
+static bool check_host(const char *host, const struct json_path *at, struct fault *fault)
+{
+    bool good = host == NULL || (host[0] != '\0' && strlen(host) <= HOST_SIZE);
+    for (const char *letter = host; good && letter != NULL && *letter != '\0'; letter++)
+        good = g_ascii_isalnum(*letter) || strchr(".-_:[]", *letter) != NULL;
+    if (good) return true;
+    return json_path_refuse_key(at, "host", fault,
+                                "'%.64s' is not a host: a name or an address, and perhaps a port, "
+                                "of at most %d bytes",
+                                host, HOST_SIZE);
+}
+
+/* What another type would look at is a mistake. */
+static bool refuse_useless(bool given, const char *key, const char *types,
+                           const struct json_path *at, struct fault *fault)
+{
+    if (!given) return true;
+    return json_path_refuse_key(at, key, fault, "%s is for the type %s", key, types);
+}
+
+static bool check_probe_command(char *const *command, size_t count, const struct json_path *at,
+                                struct fault *fault)
+{
+    if (count == 0 || command[0][0] == '\0') {
+        return json_path_refuse_key(at, "command", fault,
+                                    "a command is missing: the program and its arguments");
+    }
+    size_t size = 0;
+    for (size_t i = 0; i < count; i++)
+        size += strlen(command[i]) + 1;
+    if (count <= LIMIT_EXEC_STRINGS && size <= LIMIT_EXEC_BYTES) return true;
+    return json_path_refuse_key(at, "command", fault,
+                                "the command has %zu arguments and %zu bytes: %d and %u are "
+                                "allowed",
+                                count, size, LIMIT_EXEC_STRINGS, LIMIT_EXEC_BYTES);
+}
+
+/* What both have, each for its own types. */
+struct probe {
+    bool http, tcp, command;
+    const char *command_type;
+    const char *port, *path, *host;
+    char *const *arguments;
+    size_t count;
+};
+
+static bool check_probe(const Brood__ChildSpec *spec, const struct probe *probe,
+                        const struct json_path *at, struct fault *fault)
+{
+    return (probe->http || probe->tcp
+                ? check_probe_port(spec, probe->port, at, fault)
+                : refuse_useless(probe->port != NULL, "port", "http or tcp", at, fault)) &&
+           (probe->http
+                ? check_path(probe->path, at, fault) && check_host(probe->host, at, fault)
+                : refuse_useless(strcmp(probe->path, "/") != 0, "path", "http", at, fault) &&
+                      refuse_useless(probe->host != NULL, "host", "http", at, fault)) &&
+           (probe->command
+                ? check_probe_command(probe->arguments, probe->count, at, fault)
+                : refuse_useless(probe->count > 0, "command", probe->command_type, at, fault));
+}
+
+static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *parent,
+                        struct fault *fault)
+{
+    const Brood__Ready *ready = spec->ready;
+    struct json_path at = json_path_key(parent, "ready");
+    struct probe probe = {.http = ready->type == BROOD__READY__TYPE__HTTP,
+                          .tcp = ready->type == BROOD__READY__TYPE__TCP,
+                          .command = ready->type == BROOD__READY__TYPE__COMMAND,
+                          .command_type = "command",
+                          .port = ready->port,
+                          .path = ready->path,
+                          .host = ready->host,
+                          .arguments = ready->command,
+                          .count = ready->n_command};
+    return check_range(ready->timeout_ms, 1, PROBE_MAX_MS, "timeout_ms", &at, fault) &&
+           check_range(ready->stable_ms, 0, TIME_MAX_MS, "stable_ms", &at, fault) &&
+           check_probe(spec, &probe, &at, fault);
+}
+
+static bool check_health(const Brood__ChildSpec *spec, const struct json_path *parent,
+                         struct fault *fault)
+{
+    const Brood__Health *health = spec->health;
+    struct json_path at = json_path_key(parent, "health");
+    bool notify = health->type == BROOD__HEALTH__TYPE__NOTIFY;
+    struct probe probe = {.http = health->type == BROOD__HEALTH__TYPE__HTTP,
+                          .tcp = health->type == BROOD__HEALTH__TYPE__TCP,
+                          .command = health->type == BROOD__HEALTH__TYPE__EXEC,
+                          .command_type = "exec",
+                          .port = health->port,
+                          .path = health->path,
+                          .host = health->host,
+                          .arguments = health->command,
+                          .count = health->n_command};
+    return check_probe(spec, &probe, &at, fault) &&
+           check_range(health->interval_ms, INTERVAL_MIN_MS, PROBE_MAX_MS, "interval_ms", &at,
+                       fault) &&
+           check_range(health->timeout_ms, 1, PROBE_MAX_MS, "timeout_ms", &at, fault) &&
+           check_range(health->failures, 1, FAILURES_MAX, "failures", &at, fault) &&
+           check_range(health->start_period_ms, 0, PROBE_MAX_MS, "start_period_ms", &at, fault) &&
+           refuse_useless(notify && health->start_period_ms > 0, "start_period_ms",
+                          "http, tcp or exec", &at, fault);
+}
+
 static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
-    if (!check_exit_codes(spec, at, fault)) return false;
-    if (!check_time(spec->shutdown_ms, -1, "shutdown_ms", at, fault)) return false;
-    if (!check_signals(spec, at, fault)) return false;
-    if (!check_backoff(spec->backoff, at, fault) ||
-        !check_restart_limit(spec->restart_limit, at, fault)) {
-        return false;
-    }
-    if (!spec_health_check(spec, at, fault)) return false;
-    return check_time(spec->retain_ms, 0, "retain_ms", at, fault) &&
+    return check_exit_codes(spec, at, fault) &&
+           check_time(spec->shutdown_ms, -1, "shutdown_ms", at, fault) &&
+           check_signals(spec, at, fault) && check_backoff(spec->backoff, at, fault) &&
+           check_restart_limit(spec->restart_limit, at, fault) &&
+           (spec->ready == NULL || check_ready(spec, at, fault)) &&
+           (spec->health == NULL || check_health(spec, at, fault)) &&
+           check_time(spec->retain_ms, 0, "retain_ms", at, fault) &&
            check_time(spec->handoff_timeout_ms, 0, "handoff_timeout_ms", at, fault);
 }
+
+/* --------------------------------------------- ports, placement and limits */
 
 static bool port_label_is_valid(const char *label)
 {
@@ -472,6 +622,49 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
     return true;
 }
 
+/* ------------------------------------------------------ what a change does */
+
+/* The fields that a process gets at its start and cannot get again. The servers or the agent apply
+ * a change of any other field while the process runs. */
+static const char *const fixed_at_start[] = {"command", "env",    "cwd",       "user",    "umask",
+                                             "ports",   "limits", "partition", "channel", NULL};
+/* The fields that have no effect on how a child runs. */
+static const char *const descriptive[] = {"description", "groups", "meta",
+                                          "retain_ms",   "logs",   NULL};
+
+bool spec_uses_notify(const Brood__ChildSpec *spec)
+{
+    return (spec->ready != NULL && spec->ready->type == BROOD__READY__TYPE__NOTIFY) ||
+           (spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY);
+}
+
+/* What the process was told of its watchdog: WATCHDOG_USEC; 0: there is none. */
+static int64_t watchdog_ms(const Brood__ChildSpec *spec)
+{
+    const Brood__Health *health = spec->health;
+    if (health == NULL || health->type != BROOD__HEALTH__TYPE__NOTIFY) return 0;
+    return health->interval_ms * (int64_t)health->failures;
+}
+
+bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    g_auto(GStrv) changes = spec_changes(a, b);
+    for (char **field = changes; *field != NULL; field++)
+        if (g_strv_contains(fixed_at_start, *field)) return true;
+    /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
+    return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
+}
+
+bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    g_auto(GStrv) changes = spec_changes(a, b);
+    for (char **field = changes; *field != NULL; field++)
+        if (!g_strv_contains(descriptive, *field)) return true;
+    return false;
+}
+
+/* ---------------------------------------- supervisors and registered names */
+
 bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault)
 {
     struct json_path path = json_path_start(at);
@@ -491,4 +684,44 @@ bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct 
                                     "it goes with max_restarts, which is not given");
     }
     return check_range(spec->max_seconds, 1, LIMIT_WINDOW_SECONDS, "max_seconds", &path, fault);
+}
+
+static bool check_address(const char *address, struct fault *fault)
+{
+    if (address == NULL || address[0] == '\0') {
+        return fault_set(fault, FAULT_INVALID, "/address",
+                         "'address' is missing: where is it reached?");
+    }
+    if (strlen(address) > LIMIT_ADDRESS_BYTES) {
+        return fault_set(fault, FAULT_INVALID, "/address", "'address' has at most %d bytes",
+                         LIMIT_ADDRESS_BYTES);
+    }
+    for (const char *at = address; *at != '\0'; at++) {
+        if (g_ascii_iscntrl(*at) || *at == ' ') {
+            return fault_set(fault, FAULT_INVALID, "/address",
+                             "'address' has a blank or a control character");
+        }
+    }
+    return true;
+}
+
+bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault)
+{
+    if (!check_address(spec->address, fault)) return false;
+    if (spec->ttl_ms < LIMIT_NAME_TTL_MIN_MS || spec->ttl_ms > LIMIT_NAME_TTL_MAX_MS) {
+        return fault_set(fault, FAULT_INVALID, "/ttl_ms",
+                         "ttl_ms is %" G_GINT64_FORMAT ", but must be between %d and %d (a day)",
+                         spec->ttl_ms, LIMIT_NAME_TTL_MIN_MS, LIMIT_NAME_TTL_MAX_MS);
+    }
+    for (size_t i = 0; i < spec->n_ports; i++) {
+        if (spec->ports[i]->value != 0) continue;
+        g_autofree char *field = g_strconcat("/ports/", spec->ports[i]->key, NULL);
+        return fault_set(fault, FAULT_INVALID, field,
+                         "a port of what runs already has a number: 0 is none");
+    }
+    /* Ports and meta follow the same rules as a child's. */
+    const Brood__ChildSpec child = {
+        .ports = spec->ports, .n_ports = spec->n_ports, .meta = spec->meta, .n_meta = spec->n_meta};
+    struct json_path at = json_path_start("");
+    return check_ports(&child, &at, fault) && check_meta(&child, &at, fault);
 }

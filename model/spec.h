@@ -39,8 +39,6 @@ bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
 /* Does the child get a NOTIFY_SOCKET: is its readiness or health what it says there? */
 bool spec_uses_notify(const Brood__ChildSpec *spec);
-/* The number that a port of `ready` or `health` is; 0: it is a label. */
-uint32_t spec_port_number(const char *port);
 
 /* The names of the top-level fields in which two canonical specs differ, in the schema's order: a
  * NULL-terminated vector for g_strfreev. */

@@ -123,6 +123,13 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     canonicalise(&spec->base);
 }
 
+void name_spec_canonicalise(Brood__NameSpec *spec)
+{
+    spec->has_ttl_ms = true;
+    json_sort_entries((ProtobufCMessage **)spec->ports, spec->n_ports);
+    json_sort_entries((ProtobufCMessage **)spec->meta, spec->n_meta);
+}
+
 static void *make(const ProtobufCMessageDescriptor *type)
 {
     void *message = g_malloc(type->sizeof_message);
@@ -212,57 +219,6 @@ static bool messages_equal(const ProtobufCMessageDescriptor *type, const Protobu
     for (unsigned i = 0; i < type->n_fields; i++)
         if (!fields_equal(&type->fields[i], a, b)) return false;
     return true;
-}
-
-/* What a process is given at its start and cannot be given again. Whatever else changes is taken
- * over by the servers, or by the agent, while it runs: `ready` judges a start that is under way. */
-static const char *const fixed[] = {"command", "env",    "cwd",       "user",   "umask",
-                                    "ports",   "limits", "partition", "channel"};
-
-static bool is_fixed(const char *name)
-{
-    for (size_t i = 0; i < G_N_ELEMENTS(fixed); i++)
-        if (strcmp(fixed[i], name) == 0) return true;
-    return false;
-}
-
-/* What the process was told of its watchdog: WATCHDOG_USEC; 0: there is none. */
-static int64_t watchdog_ms(const Brood__ChildSpec *spec)
-{
-    const Brood__Health *health = spec->health;
-    if (health == NULL || health->type != BROOD__HEALTH__TYPE__NOTIFY) return 0;
-    return health->interval_ms * (int64_t)health->failures;
-}
-
-bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
-{
-    const ProtobufCMessageDescriptor *type = &brood__child_spec__descriptor;
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &type->fields[i];
-        if (is_fixed(field->name) && !fields_equal(field, &a->base, &b->base)) return true;
-    }
-    /* A notify socket is told of at the start too; one that is no longer needed does no harm. */
-    return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
-}
-
-/* What is only said or kept of a child: however it changes, the child lives as before. */
-static const char *const notes[] = {"description", "groups", "meta", "retain_ms", "logs"};
-
-static bool is_note(const char *name)
-{
-    for (size_t i = 0; i < G_N_ELEMENTS(notes); i++)
-        if (strcmp(notes[i], name) == 0) return true;
-    return false;
-}
-
-bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
-{
-    const ProtobufCMessageDescriptor *type = &brood__child_spec__descriptor;
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &type->fields[i];
-        if (!is_note(field->name) && !fields_equal(field, &a->base, &b->base)) return true;
-    }
-    return false;
 }
 
 char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)

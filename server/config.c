@@ -51,8 +51,7 @@ static bool check_address(const char *flag, const char *address, GError **error)
     }
     if (colon == NULL || !address_is_host(address, (size_t)(colon - address)))
         return refuse_address(error, flag, address, "is not of the form host:port");
-    int port = address_read_port(colon + 1);
-    if (port < 1 || port > 65535)
+    if (address_read_port(colon + 1) == 0)
         return refuse_address(error, flag, address, "has no port between 1 and 65535");
     return true;
 }

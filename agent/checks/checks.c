@@ -6,6 +6,7 @@
 #include "agent/decide/check_policy.h"
 #include "agent/decide/restart_policy.h"
 #include "agent/log.h"
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/deadline.h"
 #include "model/spec.h"
@@ -236,7 +237,7 @@ static uint32_t port_of(const struct supervisor_watched *watched, const char *po
     for (size_t i = 0; port != NULL && i < watched->status->n_ports; i++)
         if (strcmp(watched->status->ports[i]->key, port) == 0)
             return watched->status->ports[i]->value;
-    return port != NULL ? spec_port_number(port) : 0;
+    return port != NULL ? address_read_port(port) : 0;
 }
 
 static void run_command(const struct launch_order *order, const char *failure, void *data)
