@@ -1,5 +1,5 @@
 #include "model/constraint.h"
-#include "model/json_internal.h"
+#include "model/json_path.h"
 #include "model/limits.h"
 #include <glib.h>
 #include <string.h>
@@ -11,9 +11,7 @@ static bool is_blank(char c)
 
 static const char *skip_blanks(const char *text)
 {
-    while (is_blank(*text))
-        text++;
-    return text;
+    return text + strspn(text, " \t");
 }
 
 static bool is_label_character(char c)
@@ -126,11 +124,6 @@ static size_t digits(const char *text)
     return strspn(text, "0123456789");
 }
 
-static int sign(long long value)
-{
-    return (value > 0) - (value < 0);
-}
-
 /* Two runs of digits as whole numbers of any size. */
 static int compare_whole(const char *a, size_t a_size, const char *b, size_t b_size)
 {
@@ -139,7 +132,7 @@ static int compare_whole(const char *a, size_t a_size, const char *b, size_t b_s
     for (; b_size > 1 && *b == '0'; b_size--)
         b++;
     if (a_size != b_size) return a_size < b_size ? -1 : 1;
-    return sign(memcmp(a, b, a_size));
+    return memcmp(a, b, a_size);
 }
 
 /* Two runs of digits as what follows a decimal point: 0.5 is 0.50. */

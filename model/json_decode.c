@@ -1,4 +1,5 @@
 /* json_decode.c — a cJSON tree → a message of the schema. */
+#include "base/message.h"
 #include "model/json_internal.h"
 #include "model/nearest.h"
 #include <glib.h>
@@ -208,8 +209,7 @@ static bool decode_entry(const ProtobufCMessageDescriptor *type, const cJSON *it
                          struct fault *fault)
 {
     const ProtobufCFieldDescriptor *key = &type->fields[0], *value = &type->fields[1];
-    ProtobufCMessage *made = g_malloc(type->sizeof_message);
-    protobuf_c_message_init(type, made);
+    ProtobufCMessage *made = message_new(type);
     *entry = made; /* freed with the message that it belongs to, also when its value is refused */
     JSON_MEMBER(char *, made, key->offset) = g_strdup(item->string);
     return decode_value(value, item, path, (char *)made + value->offset, fault);
@@ -365,10 +365,9 @@ ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, co
         refuse_kind(path, fault, "an object", object);
         return NULL;
     }
-    ProtobufCMessage *message = g_malloc(type->sizeof_message);
-    protobuf_c_message_init(type, message);
+    ProtobufCMessage *message = message_new(type);
     if (!decode_fields(object, path, besides, message, fault)) {
-        protobuf_c_message_free_unpacked(message, NULL);
+        message_free(message);
         return NULL;
     }
     return message;

@@ -1,58 +1,29 @@
 /* json_path.c — JSON Pointers (RFC 6901) for faults. */
 #include "model/json_path.h"
+#include <glib.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
-struct pointer {
-    char *text;
-    size_t used, size;
-};
-
-static void put_char(struct pointer *pointer, char c)
-{
-    if (pointer->used + 1 < pointer->size) pointer->text[pointer->used++] = c;
-}
-
-static void put_text(struct pointer *pointer, const char *text)
-{
-    for (; *text != '\0'; text++)
-        put_char(pointer, *text);
-}
-
-static void put_key(struct pointer *pointer, const char *key)
-{
-    for (; *key != '\0'; key++) {
-        switch (*key) {
-        case '~': put_text(pointer, "~0"); break;
-        case '/': put_text(pointer, "~1"); break;
-        default: put_char(pointer, *key); break;
-        }
-    }
-}
-
-static void put_path(struct pointer *pointer, const struct json_path *path)
+static void put_path(GString *pointer, const struct json_path *path)
 {
     if (path->parent == NULL) {
-        put_text(pointer, path->key != NULL ? path->key : "");
+        g_string_append(pointer, path->key != NULL ? path->key : "");
         return;
     }
     put_path(pointer, path->parent);
-    put_char(pointer, '/');
-    if (path->key != NULL) {
-        put_key(pointer, path->key);
-    } else {
-        char digits[24];
-        snprintf(digits, sizeof digits, "%zu", path->index);
-        put_text(pointer, digits);
-    }
+    g_string_append_c(pointer, '/');
+    if (path->key == NULL) g_string_append_printf(pointer, "%zu", path->index);
+    for (const char *at = path->key; at != NULL && *at != '\0'; at++)
+        if (*at == '~') g_string_append(pointer, "~0");
+        else if (*at == '/') g_string_append(pointer, "~1");
+        else g_string_append_c(pointer, *at);
 }
 
 void json_path_format(const struct json_path *path, char *text, size_t size)
 {
-    struct pointer pointer = {.text = text, .size = size};
-    put_path(&pointer, path);
-    text[pointer.used] = '\0';
+    g_autoptr(GString) pointer = g_string_new(NULL);
+    put_path(pointer, path);
+    g_strlcpy(text, pointer->str, size);
 }
 
 static bool refuse(const struct json_path *path, struct fault *fault, const char *format,

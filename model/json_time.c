@@ -4,9 +4,8 @@
 #include <glib.h>
 
 #define DAY_MS 86400000ull
-#define LAST_MS                                                                                    \
-    253402300799999ull /* 9999-12-31T23:59:59.999Z: what follows has no RFC 3339 form              \
-                        */
+#define LAST_MS 253402300799999ull /* 9999-12-31T23:59:59.999Z, where RFC 3339 ends */
+#define JULIAN_1970 719163         /* 1970-01-01 as GDate counts days */
 
 static void put_digits(char *text, unsigned value, int count)
 {
@@ -16,42 +15,16 @@ static void put_digits(char *text, unsigned value, int count)
     }
 }
 
-/* The civil calendar counts years from March, so that the leap day comes last; 400 years have
- * 146097 days. */
-static void date_of_day(uint64_t days, unsigned *year, unsigned *month, unsigned *day)
-{
-    uint64_t shifted = days + 719468; /* days since 0000-03-01 */
-    unsigned era = (unsigned)(shifted / 146097);
-    unsigned day_of_era = (unsigned)(shifted % 146097);
-    unsigned year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
-    unsigned day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    unsigned march_month = (5 * day_of_year + 2) / 153;
-    *day = day_of_year - (153 * march_month + 2) / 5 + 1;
-    *month = march_month < 10 ? march_month + 3 : march_month - 9;
-    *year = year_of_era + era * 400 + (*month <= 2 ? 1 : 0);
-}
-
-static int64_t day_of_date(unsigned year, unsigned month, unsigned day)
-{
-    unsigned march_year = month <= 2 ? year - 1 : year;
-    unsigned era = march_year / 400;
-    unsigned year_of_era = march_year - era * 400;
-    unsigned day_of_year = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1;
-    unsigned day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    return (int64_t)era * 146097 + (int64_t)day_of_era - 719468;
-}
-
 void json_format_time(uint64_t at_ms, char text[25])
 {
     at_ms = MIN(at_ms, LAST_MS);
-    unsigned year, month, day;
-    date_of_day(at_ms / DAY_MS, &year, &month, &day);
+    GDate date = {0};
+    g_date_set_julian(&date, (guint32)(JULIAN_1970 + at_ms / DAY_MS));
     unsigned ms = (unsigned)(at_ms % DAY_MS);
     memcpy(text, "0000-00-00T00:00:00.000Z", 25);
-    put_digits(text, year, 4);
-    put_digits(text + 5, month, 2);
-    put_digits(text + 8, day, 2);
+    put_digits(text, g_date_get_year(&date), 4);
+    put_digits(text + 5, g_date_get_month(&date), 2);
+    put_digits(text + 8, g_date_get_day(&date), 2);
     put_digits(text + 11, ms / 3600000, 2);
     put_digits(text + 14, ms / 60000 % 60, 2);
     put_digits(text + 17, ms / 1000 % 60, 2);
@@ -95,14 +68,6 @@ static bool take_offset(const char **text, int64_t *offset_minutes)
     return true;
 }
 
-static bool date_exists(unsigned year, unsigned month, unsigned day)
-{
-    static const unsigned char days[12] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    if (month < 1 || month > 12 || day < 1) return false;
-    bool leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    return day <= days[month - 1] || (leap && month == 2 && day == 29);
-}
-
 bool json_parse_time(const char *text, uint64_t *at_ms)
 {
     unsigned year, month, day, hour, minute, second, ms;
@@ -118,9 +83,12 @@ bool json_parse_time(const char *text, uint64_t *at_ms)
         !take_offset(&text, &offset_minutes)) {
         return false;
     }
-    if (year < 1 || !date_exists(year, month, day)) return false;
+    if (!g_date_valid_dmy((GDateDay)day, (GDateMonth)month, (GDateYear)year)) return false;
     if (hour > 23 || minute > 59 || second > 60) return false; /* 60: a leap second */
-    int64_t minutes = day_of_date(year, month, day) * 1440 + hour * 60 + minute - offset_minutes;
+    GDate date = {0};
+    g_date_set_dmy(&date, (GDateDay)day, (GDateMonth)month, (GDateYear)year);
+    int64_t days = (int64_t)g_date_get_julian(&date) - JULIAN_1970;
+    int64_t minutes = days * 1440 + hour * 60 + minute - offset_minutes;
     int64_t total = minutes * 60000 + (int64_t)second * 1000 + ms;
     if (total < 0 || total > (int64_t)LAST_MS) return false;
     *at_ms = (uint64_t)total;

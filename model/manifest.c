@@ -1,4 +1,5 @@
 #include "model/manifest.h"
+#include "base/message.h"
 #include "model/json_internal.h"
 #include "model/limits.h"
 #include "model/nearest.h"
@@ -169,25 +170,14 @@ static bool add_child(struct reading *reading, Brood__ChildSpec *spec, size_t po
     return true;
 }
 
-static Brood__ChildSpec *copy_with_name(const Brood__ChildSpec *spec, const uint8_t *packed,
-                                        size_t size, size_t number)
-{
-    Brood__ChildSpec *copy = brood__child_spec__unpack(NULL, size, packed);
-    g_assert(copy != NULL); /* it has just been packed */
-    g_free(copy->name);
-    copy->name = g_strdup_printf("%s-%zu", spec->name, number);
-    return copy;
-}
-
 /* Makes NAME-0 … from a checked, canonical spec. */
 static bool expand(struct reading *reading, const Brood__ChildSpec *spec, size_t count,
                    size_t position, const struct json_path *path)
 {
-    size_t size = brood__child_spec__get_packed_size(spec);
-    g_autofree uint8_t *packed = g_malloc(size);
-    brood__child_spec__pack(spec, packed);
     for (size_t i = 0; i < count; i++) {
-        Brood__ChildSpec *copy = copy_with_name(spec, packed, size, i);
+        Brood__ChildSpec *copy = message_copy(&spec->base);
+        g_free(copy->name);
+        copy->name = g_strdup_printf("%s-%zu", spec->name, i);
         if (!add_child(reading, copy, position, path)) return false;
         if (!name_is_valid(copy->name)) {
             return json_path_refuse_key(path, "name", reading->fault,
@@ -204,10 +194,9 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     struct fault *fault = reading->fault;
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, position);
-    ProtobufCMessage *decoded =
-        json_decode_besides(&brood__child_spec__descriptor, object, &path, "count", fault);
-    if (decoded == NULL) return false;
-    Brood__ChildSpec *spec = (Brood__ChildSpec *)decoded;
+    message_autofree Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
+        &brood__child_spec__descriptor, object, &path, "count", fault);
+    if (spec == NULL) return false;
     char at[32];
     json_path_format(&path, at, sizeof at);
     bool counted;
@@ -215,14 +204,11 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (!read_count(object, &path, &counted, &count, fault) ||
         !join_supervisor(spec, object, reading->manifest, &path, fault) ||
         !spec_check(spec, at, fault)) {
-        brood__child_spec__free_unpacked(spec, NULL);
         return false;
     }
     spec_canonicalise(spec);
-    if (!counted) return add_child(reading, spec, position, &path);
-    bool expanded = expand(reading, spec, count, position, &path);
-    brood__child_spec__free_unpacked(spec, NULL);
-    return expanded;
+    if (counted) return expand(reading, spec, count, position, &path);
+    return add_child(reading, g_steal_pointer(&spec), position, &path);
 }
 
 static bool read_children(struct reading *reading, const cJSON *object)
@@ -263,10 +249,9 @@ bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, s
 void manifest_clear(struct manifest *manifest)
 {
     for (size_t i = 0; i < manifest->count; i++)
-        brood__child_spec__free_unpacked(manifest->children[i], NULL);
+        message_free(manifest->children[i]);
     g_free(manifest->children);
     g_free(manifest->supervisor);
-    if (manifest->supervisor_spec != NULL)
-        brood__supervisor_spec__free_unpacked(manifest->supervisor_spec, NULL);
+    message_free(manifest->supervisor_spec);
     *manifest = (struct manifest){.supervisor = NULL};
 }

@@ -1,8 +1,8 @@
 #include "model/signals.h"
+#include <glib.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <string.h>
-
-#define ARRAY_LENGTH(array) (sizeof(array) / sizeof((array)[0]))
 
 static const char *const names[] = {
     [SIGHUP] = "SIGHUP",       [SIGINT] = "SIGINT",       [SIGQUIT] = "SIGQUIT",
@@ -28,33 +28,23 @@ static const char *const realtime_names[] = {
     "SIGRTMIN+30", "SIGRTMIN+31",
 };
 
-/* The number after "SIGRTMAX-": one or two digits, no leading zero. -1: it is none. */
-static int small_number(const char *digits)
-{
-    if (digits[0] < '1' || digits[0] > '9') return -1;
-    int number = digits[0] - '0';
-    if (digits[1] == '\0') return number;
-    if (digits[1] < '0' || digits[1] > '9' || digits[2] != '\0') return -1;
-    return number * 10 + (digits[1] - '0');
-}
-
 static int realtime_from_name(const char *name)
 {
-    for (int i = 0; i < (int)ARRAY_LENGTH(realtime_names); i++)
+    for (int i = 0; i < (int)G_N_ELEMENTS(realtime_names); i++)
         if (SIGRTMIN + i <= SIGRTMAX && strcmp(realtime_names[i], name) == 0) return SIGRTMIN + i;
     if (strcmp(name, "SIGRTMAX") == 0) return SIGRTMAX;
-    if (strncmp(name, "SIGRTMAX-", 9) == 0) {
-        int below = small_number(name + 9);
-        if (below > 0 && SIGRTMAX - below >= SIGRTMIN) return SIGRTMAX - below;
-    }
-    return 0;
+    if (!g_str_has_prefix(name, "SIGRTMAX-")) return 0;
+    const char *digits = name + strlen("SIGRTMAX-");
+    gint64 below;
+    bool valid = digits[0] >= '1' &&
+                 g_ascii_string_to_signed(digits, 10, 1, SIGRTMAX - SIGRTMIN, &below, NULL);
+    return valid ? SIGRTMAX - (int)below : 0;
 }
 
 int signal_from_name(const char *name)
 {
     if (name == NULL || strncmp(name, "SIG", 3) != 0) return 0;
-    if (strcmp(name, "SIGTERM") == 0) return SIGTERM; /* nearly always */
-    for (int i = 1; i < (int)ARRAY_LENGTH(names); i++)
+    for (int i = 1; i < (int)G_N_ELEMENTS(names); i++)
         if (names[i] != NULL && strcmp(names[i], name) == 0) return i;
     if (strcmp(name, "SIGPOLL") == 0) return SIGPOLL;
     if (strcmp(name, "SIGIOT") == 0) return SIGIOT;
@@ -63,7 +53,7 @@ int signal_from_name(const char *name)
 
 const char *signal_to_name(int signal)
 {
-    if (signal > 0 && signal < (int)ARRAY_LENGTH(names)) return names[signal];
+    if (signal > 0 && signal < (int)G_N_ELEMENTS(names)) return names[signal];
     if (signal < SIGRTMIN || signal > SIGRTMAX) return NULL;
     return realtime_names[signal - SIGRTMIN];
 }

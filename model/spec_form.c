@@ -1,6 +1,7 @@
 /* spec_form.c — the one form of a spec in which equal specs have equal bytes, its opposite that
  * shows every default, and what differs between two. */
 #include "base/compare.h"
+#include "base/message.h"
 #include "model/json_internal.h"
 #include "model/spec.h"
 #include <glib.h>
@@ -31,7 +32,7 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         ProtobufCMessage **part = (ProtobufCMessage **)member;
         if (*part != NULL && !canonicalise(*part)) {
-            protobuf_c_message_free_unpacked(*part, NULL);
+            message_free(*part);
             *part = NULL;
         }
         return *part != NULL;
@@ -130,20 +131,14 @@ void name_spec_canonicalise(Brood__NameSpec *spec)
     json_sort_entries((ProtobufCMessage **)spec->meta, spec->n_meta);
 }
 
-static void *make(const ProtobufCMessageDescriptor *type)
-{
-    void *message = g_malloc(type->sizeof_message);
-    protobuf_c_message_init(type, message);
-    return message;
-}
-
 void spec_fill_defaults(Brood__ChildSpec *spec)
 {
-    if (spec->backoff == NULL) spec->backoff = make(&brood__backoff__descriptor);
-    if (spec->restart_limit == NULL) spec->restart_limit = make(&brood__restart_limit__descriptor);
-    if (spec->ready == NULL) spec->ready = make(&brood__ready__descriptor);
-    if (spec->placement == NULL) spec->placement = make(&brood__placement__descriptor);
-    if (spec->logs == NULL) spec->logs = make(&brood__log_limits__descriptor);
+    if (spec->backoff == NULL) spec->backoff = message_new(&brood__backoff__descriptor);
+    if (spec->restart_limit == NULL)
+        spec->restart_limit = message_new(&brood__restart_limit__descriptor);
+    if (spec->ready == NULL) spec->ready = message_new(&brood__ready__descriptor);
+    if (spec->placement == NULL) spec->placement = message_new(&brood__placement__descriptor);
+    if (spec->logs == NULL) spec->logs = message_new(&brood__log_limits__descriptor);
     size_t count = spec->n_success_exit_codes;
     if (count > 0 && spec->success_exit_codes[0] == 0) return;
     spec->success_exit_codes = g_renew(int32_t, spec->success_exit_codes, count + 1);
@@ -155,16 +150,11 @@ void spec_fill_defaults(Brood__ChildSpec *spec)
 static bool messages_equal(const ProtobufCMessageDescriptor *type, const ProtobufCMessage *a,
                            const ProtobufCMessage *b);
 
-static bool strings_equal(const char *a, const char *b)
-{
-    return a == b || (a != NULL && b != NULL && strcmp(a, b) == 0);
-}
-
 static bool values_equal(const ProtobufCFieldDescriptor *field, const void *a, const void *b)
 {
     switch (field->type) {
     case PROTOBUF_C_TYPE_STRING:
-        return strings_equal(*(const char *const *)a, *(const char *const *)b);
+        return g_strcmp0(*(const char *const *)a, *(const char *const *)b) == 0;
     case PROTOBUF_C_TYPE_MESSAGE:
         return messages_equal(field->descriptor, *(const ProtobufCMessage *const *)a,
                               *(const ProtobufCMessage *const *)b);
@@ -212,7 +202,7 @@ static bool messages_equal(const ProtobufCMessageDescriptor *type, const Protobu
     if (a == b) return true;
     g_autofree ProtobufCMessage *empty = NULL;
     if (a == NULL || b == NULL) {
-        empty = make(type);
+        empty = message_new(type);
         if (a == NULL) a = empty;
         else b = empty;
     }

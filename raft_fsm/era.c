@@ -1,4 +1,5 @@
 #include "raft_fsm/era.h"
+#include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
@@ -24,10 +25,8 @@ static uint64_t commands_since(uint64_t elapsed_ms)
 Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
                                 const Brood__ServerRecord *server)
 {
-    Brood__Command *command = g_new(Brood__Command, 1);
-    Brood__BeginEra *begin = g_new(Brood__BeginEra, 1);
-    brood__command__init(command);
-    brood__begin_era__init(begin);
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    Brood__BeginEra *begin = message_new(&brood__begin_era__descriptor);
     command->has_at_ms = true;
     command->at_ms = at_ms;
     command->kind_case = BROOD__COMMAND__KIND_BEGIN_ERA;

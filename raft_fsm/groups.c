@@ -1,5 +1,6 @@
 /* groups.c — which children are in which group: an index of the records, kept as they are stored.
  */
+#include "base/compare.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
@@ -8,21 +9,10 @@ struct groups {
     size_t members;
 };
 
-static int compare(const void *a, const void *b, void *data)
-{
-    (void)data;
-    return strcmp(a, b);
-}
-
-static void free_members(void *members)
-{
-    g_tree_unref(members);
-}
-
 struct groups *groups_new(void)
 {
     struct groups *groups = g_new0(struct groups, 1);
-    groups->by_name = g_tree_new_full(compare, NULL, g_free, free_members);
+    groups->by_name = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)g_tree_unref);
     return groups;
 }
 
@@ -37,7 +27,7 @@ static void add(struct groups *groups, const char *group, const struct child_rec
 {
     GTree *members = g_tree_lookup(groups->by_name, group);
     if (members == NULL) {
-        members = g_tree_new_full(compare, NULL, NULL, NULL);
+        members = g_tree_new_full(compare_keys, NULL, NULL, NULL);
         g_tree_insert(groups->by_name, g_strdup(group), members);
     }
     groups->members -= (size_t)g_tree_nnodes(members);

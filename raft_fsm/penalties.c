@@ -1,4 +1,5 @@
 #include "raft_fsm/penalties.h"
+#include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
@@ -174,8 +175,7 @@ Brood__SnapshotPenalty **penalties_to_messages(const struct penalties *penalties
     Brood__SnapshotPenalty **messages = g_new(Brood__SnapshotPenalty *, *count);
     for (guint i = 0; i < penalties->items->len; i++) {
         const struct penalty *penalty = item(penalties, i);
-        messages[i] = g_new(Brood__SnapshotPenalty, 1);
-        brood__snapshot_penalty__init(messages[i]);
+        messages[i] = message_new(&brood__snapshot_penalty__descriptor);
         messages[i]->child = penalty->child;
         messages[i]->has_points = messages[i]->has_at_ms = true;
         messages[i]->points = penalty->points;

@@ -1,5 +1,6 @@
 #include "raft_fsm/records.h"
 #include "base/compare.h"
+#include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"
 #include <string.h>
@@ -471,8 +472,7 @@ void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels
 {
     Brood__StringEntry **copies = count > 0 ? g_new0(Brood__StringEntry *, count) : NULL;
     for (size_t i = 0; i < count; i++) {
-        copies[i] = g_new(Brood__StringEntry, 1);
-        brood__string_entry__init(copies[i]);
+        copies[i] = message_new(&brood__string_entry__descriptor);
         copies[i]->key = g_strdup(labels[i]->key);
         copies[i]->value = g_strdup(labels[i]->value);
     }
@@ -576,7 +576,7 @@ struct name_record *name_ref(const struct name_record *record)
 void name_unref(struct name_record *record)
 {
     if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) return;
-    brood__name_spec__free_unpacked(record->spec, NULL);
+    message_free(record->spec);
     g_free(record->name);
     g_free(record);
 }

@@ -1,4 +1,5 @@
 #include "raft_fsm/snapshot.h"
+#include "base/message.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
@@ -40,11 +41,6 @@ static int compare_proposers(const void *a, const void *b)
     return left->session < right->session ? -1 : left->session > right->session;
 }
 
-static void free_message(void *data)
-{
-    protobuf_c_message_free_unpacked(data, NULL);
-}
-
 static void keep_servers(struct snapshot *snapshot, const struct state *state)
 {
     for (size_t i = 0; i < state_server_count(state); i++)
@@ -55,8 +51,7 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
 {
     for (const GList *at = state->idempotency_order.head; at != NULL; at = at->next) {
         const struct idempotency *record = at->data;
-        Brood__SnapshotIdempotency *copy = g_new(Brood__SnapshotIdempotency, 1);
-        brood__snapshot_idempotency__init(copy);
+        Brood__SnapshotIdempotency *copy = message_new(&brood__snapshot_idempotency__descriptor);
         copy->key = g_strdup(record->key);
         copy->name = g_strdup(record->name);
         copy->has_at_ms = copy->has_digest = copy->has_created = copy->has_revision = true;
@@ -71,9 +66,8 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
 static gboolean keep_stray(gpointer key, gpointer value, gpointer data)
 {
     const struct stray *stray = value;
-    Brood__Stray *copy = g_new(Brood__Stray, 1);
+    Brood__Stray *copy = message_new(&brood__stray__descriptor);
     (void)key;
-    brood__stray__init(copy);
     copy->name = g_strdup(stray->name);
     copy->node = g_strdup(stray->node);
     copy->has_epoch = true;
@@ -159,14 +153,14 @@ static void keep_header(struct snapshot *snapshot, const struct state *state)
 struct snapshot *snapshot_take(const struct state *state)
 {
     struct snapshot *snapshot = g_new0(struct snapshot, 1);
-    snapshot->servers = g_ptr_array_new_with_free_func(free_message);
-    snapshot->strays = g_ptr_array_new_with_free_func(free_message);
+    snapshot->servers = g_ptr_array_new_with_free_func(message_free);
+    snapshot->strays = g_ptr_array_new_with_free_func(message_free);
     snapshot->supervisors = g_ptr_array_new_with_free_func((GDestroyNotify)supervisor_unref);
     snapshot->nodes = g_array_new(FALSE, FALSE, sizeof(struct kept_node));
     snapshot->children = child_index_copy(state->children);
     snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     snapshot->proposers = g_array_new(FALSE, FALSE, sizeof(struct proposer));
-    snapshot->idempotency = g_ptr_array_new_with_free_func(free_message);
+    snapshot->idempotency = g_ptr_array_new_with_free_func(message_free);
     keep_servers(snapshot, state);
     keep_header(snapshot, state);
     keep_idempotency(snapshot, state);

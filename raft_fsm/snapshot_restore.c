@@ -1,3 +1,4 @@
+#include "base/message.h"
 #include "model/arena.h"
 #include "model/json.h"
 #include "raft_fsm/commands/apply.h"
@@ -261,16 +262,11 @@ static const char *restore_idempotency(struct state *state,
     return NULL;
 }
 
-static const char *restore_name(struct state *state, const Brood__SnapshotName *message)
+static const char *restore_name(struct state *state, Brood__SnapshotName *message)
 {
     if (message->name == NULL || message->spec == NULL || message->spec->address == NULL)
         return "a registered name is not whole";
-    size_t size = brood__name_spec__get_packed_size(message->spec);
-    g_autofree uint8_t *packed = g_malloc(size + 1);
-    brood__name_spec__pack(message->spec, packed);
-    Brood__NameSpec *spec = brood__name_spec__unpack(NULL, size, packed);
-    if (spec == NULL) return "a registered name is not whole";
-    struct name_record *record = name_record_new(message->name, spec);
+    struct name_record *record = name_record_new(message->name, g_steal_pointer(&message->spec));
     record->create_index = message->create_index;
     record->modify_index = message->modify_index;
     external_names_put(state->external, record, message->refreshed_index);
@@ -314,7 +310,7 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
         Brood__SnapshotRecord *record =
             brood__snapshot_record__unpack(NULL, length, bytes + at + 4);
         fault = record == NULL ? "a record cannot be read" : restore_record(state, record);
-        brood__snapshot_record__free_unpacked(record, NULL);
+        message_free(record);
         if (fault == NULL) at += 4 + length;
     }
     g_tree_remove_all(state->touched); /* its plans had gone as far as they could */

@@ -1,5 +1,6 @@
 #include "raft_fsm/state.h"
 #include "base/compare.h"
+#include "base/message.h"
 #include "model/constraint.h"
 #include "model/limits.h"
 #include "raft_fsm/state_internal.h"
@@ -31,11 +32,6 @@ static void idempotency_free(struct idempotency *record)
     g_free(record);
 }
 
-static void server_free(void *data)
-{
-    brood__server_record__free_unpacked(data, NULL);
-}
-
 struct state *state_new(void)
 {
     struct state *state = g_new0(struct state, 1);
@@ -48,7 +44,7 @@ struct state *state_new(void)
     state->lease_ms = 10000;
     state->kill_budget_ms = 500;
     state->format = 1;
-    state->servers = g_ptr_array_new_with_free_func(server_free);
+    state->servers = g_ptr_array_new_with_free_func(message_free);
     state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     state->idempotency = g_hash_table_new(g_str_hash, g_str_equal);
     g_queue_init(&state->idempotency_order);

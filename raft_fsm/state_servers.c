@@ -1,4 +1,5 @@
 /* state_servers.c — the servers of the control plane, and the ids of those that were removed. */
+#include "base/message.h"
 #include "raft_fsm/state_internal.h"
 
 size_t state_server_count(const struct state *state)
@@ -21,8 +22,7 @@ static size_t server_place(const struct state *state, uint64_t id)
 
 Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server)
 {
-    Brood__ServerRecord *copy = g_new(Brood__ServerRecord, 1);
-    brood__server_record__init(copy);
+    Brood__ServerRecord *copy = message_new(&brood__server_record__descriptor);
     copy->has_id = true;
     copy->id = server->id;
     copy->raft = g_strdup(server->raft);

@@ -1,4 +1,5 @@
 #include "controlplane/decide/agent_answers.h"
+#include "base/message.h"
 #include "model/spec.h"
 
 char **agent_answers_servers(const struct state *state)
@@ -38,8 +39,7 @@ void agent_assignments_clear(struct agent_assignments *taken)
 
 static Brood__Assignment *assignment_of(const struct child_record *child)
 {
-    Brood__Assignment *assignment = g_new(Brood__Assignment, 1);
-    brood__assignment__init(assignment);
+    Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
     assignment->spec = spec_unpack(child->spec);
     spec_fill_defaults(assignment->spec);
     assignment->has_generation = assignment->has_epoch = true;
@@ -63,8 +63,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     assignment->handoff = child->handoff_index;
     assignment->handoff_within_ms = child->handoff_within_ms;
     if (child->handoff_state != NULL && !child->want_down) {
-        Brood__HandoffState *waiting = assignment->handoff_state = g_new(Brood__HandoffState, 1);
-        brood__handoff_state__init(waiting);
+        Brood__HandoffState *waiting = assignment->handoff_state =
+            message_new(&brood__handoff_state__descriptor);
         waiting->has_index = waiting->has_conflict = true;
         waiting->index = child->handoff_state_index;
         waiting->text = g_strdup(handoff_state_text(child->handoff_state));
@@ -79,8 +79,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
 Brood__Assignments *agent_assignments_answer(const struct agent_assignments *taken)
 {
     guint count = taken->children->len;
-    Brood__Assignments *answer = g_new(Brood__Assignments, 1);
-    brood__assignments__init(answer);
+    Brood__Assignments *answer = message_new(&brood__assignments__descriptor);
     /* Everything up to the revision that was looked at is in it, so one may ask on from there;
      * nothing new leaves the index as it was, which may be ahead of this server. */
     answer->has_index = answer->has_session = true;

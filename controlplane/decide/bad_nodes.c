@@ -1,4 +1,5 @@
 #include "controlplane/decide/bad_nodes.h"
+#include "base/message.h"
 #include <string.h>
 
 struct judgement {
@@ -50,11 +51,9 @@ static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *da
 static void add_command(const struct judgement *judgement, const struct node_record *node,
                         Brood__NodeChange__Kind kind, char *reason)
 {
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
+    Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
-    Brood__NodeChange *change = command->node_change = g_new(Brood__NodeChange, 1);
-    brood__node_change__init(change);
+    Brood__NodeChange *change = command->node_change = message_new(&brood__node_change__descriptor);
     change->name = g_strdup(node->name);
     change->kind = kind;
     change->has_session = true;

@@ -1,4 +1,5 @@
 #include "controlplane/decide/bootstrap.h"
+#include "base/message.h"
 #include "model/json.h"
 #include <glib.h>
 #include <string.h>
@@ -32,7 +33,7 @@ static bool same_members(const Brood__ServerSelf *a, const Brood__ServerSelf *b)
 static void free_members(Brood__ServerSelf *document)
 {
     for (size_t i = 0; i < document->n_members; i++)
-        brood__server__free_unpacked(document->members[i], NULL);
+        message_free(document->members[i]);
     g_free(document->members);
 }
 
@@ -76,8 +77,7 @@ static void take_members(Brood__ServerSelf *self, const GPtrArray *found)
     self->members = g_new0(Brood__Server *, found->len);
     for (guint i = 0; i < found->len; i++) {
         const Brood__ServerSelf *document = g_ptr_array_index(found, i);
-        Brood__Server *member = self->members[i] = g_new(Brood__Server, 1);
-        brood__server__init(member);
+        Brood__Server *member = self->members[i] = message_new(&brood__server__descriptor);
         member->has_id = true;
         member->id = document->id;
         member->raft = g_strdup(document->raft);

@@ -1,4 +1,5 @@
 #include "controlplane/decide/name_leases.h"
+#include "base/message.h"
 #include <string.h>
 
 #define JUMP_MS 1000      /* a gap between two looks that means that the loop stood */
@@ -85,8 +86,7 @@ static bool take_note(const struct name_record *record, uint64_t refreshed_index
 
 static void add_item(Brood__ExpireNames *expire, const struct lease *lease)
 {
-    Brood__ExpireNames__Item *item = g_new(Brood__ExpireNames__Item, 1);
-    brood__expire_names__item__init(item);
+    Brood__ExpireNames__Item *item = message_new(&brood__expire_names__item__descriptor);
     item->name = g_strdup(lease->name);
     item->refreshed_index = lease->refreshed_index;
     expire->items = g_renew(Brood__ExpireNames__Item *, expire->items, expire->n_items + 1);
@@ -95,11 +95,9 @@ static void add_item(Brood__ExpireNames *expire, const struct lease *lease)
 
 static Brood__Command *command_new(void)
 {
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
+    Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_EXPIRE_NAMES;
-    command->expire_names = g_new(Brood__ExpireNames, 1);
-    brood__expire_names__init(command->expire_names);
+    command->expire_names = message_new(&brood__expire_names__descriptor);
     return command;
 }
 

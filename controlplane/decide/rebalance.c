@@ -1,5 +1,6 @@
 /* rebalance.c — the leader's part in a rebalance: when the next child is moved. */
 #include "controlplane/decide/rebalance.h"
+#include "base/message.h"
 #include "model/limits.h"
 #include <string.h>
 
@@ -21,11 +22,6 @@ struct rebalance {
     GHashTable *tried; /* names: each is moved once at most, whatever comes of it */
 };
 
-static void move_free(void *data)
-{
-    brood__move__free_unpacked(data, NULL);
-}
-
 static void moving_free(void *data)
 {
     struct moving *moving = data;
@@ -46,7 +42,7 @@ struct rebalance *rebalance_new(void)
 
 static void begin_anew(struct rebalance *rebalance, uint64_t asked_index)
 {
-    g_queue_clear_full(&rebalance->plan, move_free);
+    g_queue_clear_full(&rebalance->plan, message_free);
     g_clear_pointer(&rebalance->after, g_free);
     rebalance->asked_index = asked_index;
     rebalance->any = false;
@@ -103,8 +99,7 @@ static bool is_busy(const struct rebalance *rebalance, const char *from)
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)
 {
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
+    Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = kind;
     return command;
 }
@@ -114,14 +109,13 @@ static void begin(struct rebalance *rebalance, const struct child_record *child,
                   const Brood__Move *move, uint64_t now_ms, GPtrArray *commands)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_CHILD_REQUEST);
-    Brood__ChildRequest *request = command->child_request = g_new(Brood__ChildRequest, 1);
+    Brood__ChildRequest *request = command->child_request =
+        message_new(&brood__child_request__descriptor);
     struct moving *moving = g_new(struct moving, 1);
-    brood__child_request__init(request);
     request->name = g_strdup(move->name);
     request->kind = BROOD__CHILD_REQUEST__KIND__MOVE;
     request->node = g_strdup(move->to);
-    request->condition = g_new(Brood__Condition, 1);
-    brood__condition__init(request->condition);
+    request->condition = message_new(&brood__condition__descriptor);
     request->condition->has_modify_index = true;
     request->condition->modify_index = child->modify_index;
     g_ptr_array_add(commands, command);
@@ -143,7 +137,7 @@ static void begin_what_may(struct rebalance *rebalance, const struct state *stat
         const struct child_record *child = state_child(state, move->name);
         if (child != NULL && rebalance_may_move(child) && strcmp(child->node, move->from) == 0)
             begin(rebalance, child, move, now_ms, commands);
-        move_free(move);
+        message_free(move);
         g_queue_delete_link(&rebalance->plan, at);
     }
 }
@@ -170,8 +164,7 @@ static bool plan_anew(struct rebalance *rebalance, const struct state *state)
 static void add_done(const struct rebalance *rebalance, GPtrArray *commands)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_REBALANCE);
-    command->rebalance = g_new(Brood__Rebalance, 1);
-    brood__rebalance__init(command->rebalance);
+    command->rebalance = message_new(&brood__rebalance__descriptor);
     command->rebalance->has_done = command->rebalance->has_asked_index = true;
     command->rebalance->done = true;
     command->rebalance->asked_index = rebalance->asked_index;

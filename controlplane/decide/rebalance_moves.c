@@ -1,4 +1,5 @@
 /* rebalance_moves.c — which children to move so that the nodes are even. */
+#include "base/message.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/scheduler.h"
 #include "model/arena.h"
@@ -26,11 +27,6 @@ struct plan {
     GHashTable *but; /* names that are left alone; NULL: none */
     size_t limit, looks;
 };
-
-static void move_free(void *data)
-{
-    brood__move__free_unpacked(data, NULL);
-}
 
 static void place_free(void *data)
 {
@@ -187,8 +183,7 @@ static struct place *find_target(const struct plan *plan, const struct look *loo
 static void add_move(struct plan *plan, const struct child_record *child, struct place *from,
                      struct place *to)
 {
-    Brood__Move *move = g_new(Brood__Move, 1);
-    brood__move__init(move);
+    Brood__Move *move = message_new(&brood__move__descriptor);
     move->name = g_strdup(child->name);
     move->from = g_strdup(from->node->name);
     move->to = g_strdup(to->node->name);
@@ -302,7 +297,7 @@ struct rebalance_moves *rebalance_moves_new(const struct state *state, const cha
 {
     struct plan plan = {.state = state, .but = but, .limit = MIN(limit, LIMIT_REBALANCE_MOVES)};
     plan.result = g_new0(struct rebalance_moves, 1);
-    plan.result->moves = g_ptr_array_new_with_free_func(move_free);
+    plan.result->moves = g_ptr_array_new_with_free_func(message_free);
     plan.places = g_ptr_array_new_with_free_func(place_free);
     plan.by_name = g_hash_table_new(g_str_hash, g_str_equal);
     plan.moved = g_hash_table_new(g_str_hash, g_str_equal);

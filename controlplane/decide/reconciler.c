@@ -1,5 +1,6 @@
 #include "controlplane/decide/reconciler.h"
 #include "base/compare.h"
+#include "base/message.h"
 #include "controlplane/decide/brake.h"
 #include "controlplane/decide/scheduler.h"
 #include "model/limits.h"
@@ -45,11 +46,6 @@ static void due_free(void *data)
     g_free(due);
 }
 
-static void item_free(void *item)
-{
-    protobuf_c_message_free_unpacked(item, NULL);
-}
-
 struct reconciler *reconciler_new(void)
 {
     struct reconciler *reconciler = g_new0(struct reconciler, 1);
@@ -57,7 +53,7 @@ struct reconciler *reconciler_new(void)
     reconciler->due = g_tree_new_full(compare_due, NULL, due_free, NULL);
     reconciler->due_of = g_hash_table_new(g_str_hash, g_str_equal);
     reconciler->unplaced = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    reconciler->reasons = g_ptr_array_new_with_free_func(item_free);
+    reconciler->reasons = g_ptr_array_new_with_free_func(message_free);
     reconciler->lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_queue_init(&reconciler->list);
     return reconciler;
@@ -232,8 +228,7 @@ static void decide_placement(struct round *round, const struct child_record *chi
         if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
             return;
     }
-    Brood__Assign__Item *item = g_new(Brood__Assign__Item, 1);
-    brood__assign__item__init(item);
+    Brood__Assign__Item *item = message_new(&brood__assign__item__descriptor);
     item->name = g_strdup(child->name);
     item->generation = child->generation;
     item->decided_at = child->modify_index;
@@ -253,8 +248,7 @@ static void decide_forget(struct round *round, const struct child_record *child,
         set_due(round->reconciler, child->name, at_ms);
         return;
     }
-    Brood__Forget__Item *item = g_new(Brood__Forget__Item, 1);
-    brood__forget__item__init(item);
+    Brood__Forget__Item *item = message_new(&brood__forget__item__descriptor);
     item->name = g_strdup(child->name);
     item->modify_index = child->modify_index;
     g_ptr_array_add(round->forget, item);
@@ -272,8 +266,7 @@ static void decide(struct round *round, const char *name)
 
 static Brood__Command *command_new(void)
 {
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
+    Brood__Command *command = message_new(&brood__command__descriptor);
     return command;
 }
 
@@ -288,8 +281,7 @@ static void add_assign(GPtrArray *items, GPtrArray *commands)
 {
     Brood__Command *command = command_new();
     command->kind_case = BROOD__COMMAND__KIND_ASSIGN;
-    command->assign = g_new(Brood__Assign, 1);
-    brood__assign__init(command->assign);
+    command->assign = message_new(&brood__assign__descriptor);
     command->assign->items = take_items(items, &command->assign->n_items);
     g_ptr_array_add(commands, command);
 }
@@ -301,8 +293,7 @@ static void add_commands(struct round *round, GPtrArray *commands)
     if (round->forget->len > 0) {
         Brood__Command *command = command_new();
         command->kind_case = BROOD__COMMAND__KIND_FORGET;
-        command->forget = g_new(Brood__Forget, 1);
-        brood__forget__init(command->forget);
+        command->forget = message_new(&brood__forget__descriptor);
         command->forget->items = take_items(round->forget, &command->forget->n_items);
         g_ptr_array_add(commands, command);
     } else {
@@ -314,7 +305,7 @@ void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands)
 {
     if (reconciler->reasons->len == 0) return;
     add_assign(reconciler->reasons, commands);
-    reconciler->reasons = g_ptr_array_new_with_free_func(item_free);
+    reconciler->reasons = g_ptr_array_new_with_free_func(message_free);
 }
 
 static void list_what_is_due(struct reconciler *reconciler, uint64_t at_ms)
@@ -417,8 +408,7 @@ static void watch_lease(const char *name, uint64_t session, enum lease_state lea
     }
     Brood__Command *command = command_new();
     command->kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
-    command->node_change = g_new(Brood__NodeChange, 1);
-    brood__node_change__init(command->node_change);
+    command->node_change = message_new(&brood__node_change__descriptor);
     command->node_change->name = g_strdup(name);
     command->node_change->kind = kind;
     command->node_change->has_session = true;

@@ -1,4 +1,6 @@
 #include "controlplane/decide/scheduler.h"
+#include "base/hash.h"
+#include "base/message.h"
 #include "model/arena.h"
 #include "model/constraint.h"
 #include "model/limits.h"
@@ -122,11 +124,7 @@ static void explain(const struct scheduler *scheduler, char *reason, size_t size
  * its first ones. */
 static uint64_t hash_pair(const char *name, const char *node)
 {
-    uint64_t hash = 14695981039346656037u;
-    for (const char *at = name; *at != '\0'; at++)
-        hash = (hash ^ (uint8_t)*at) * 1099511628211u;
-    for (const char *at = node; *at != '\0'; at++)
-        hash = (hash ^ (uint8_t)*at) * 1099511628211u;
+    uint64_t hash = hash_string(hash_string(HASH_INIT, name), node);
     hash = (hash ^ (hash >> 30)) * 0xbf58476d1ce4e5b9u;
     hash = (hash ^ (hash >> 27)) * 0x94d049bb133111ebu;
     return hash ^ (hash >> 31);
@@ -265,11 +263,11 @@ static char *refusal_text(const struct candidate *candidate)
 
 Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child)
 {
-    Brood__ChildSpec *spec = child->spec->constrained ? spec_unpack(child->spec) : NULL;
+    message_autofree Brood__ChildSpec *spec =
+        child->spec->constrained ? spec_unpack(child->spec) : NULL;
     const struct candidate *best = find_best(scheduler, child, spec);
-    Brood__Placing *placing = g_new(Brood__Placing, 1);
+    Brood__Placing *placing = message_new(&brood__placing__descriptor);
     char reason[256];
-    brood__placing__init(placing);
     placing->name = g_strdup(child->name);
     placing->node = g_strdup(child->node);
     if (best == NULL) {
@@ -280,8 +278,7 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
     placing->nodes = g_new0(Brood__NodeFit *, placing->n_nodes + 1);
     for (guint i = 0; i < scheduler->candidates->len; i++) {
         const struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
-        Brood__NodeFit *fit = placing->nodes[i] = g_new(Brood__NodeFit, 1);
-        brood__node_fit__init(fit);
+        Brood__NodeFit *fit = placing->nodes[i] = message_new(&brood__node_fit__descriptor);
         fit->node = g_strdup(at->node->name);
         fit->has_fits = fit->has_children = fit->has_preferred = fit->has_chosen = true;
         fit->fits = at->refusal == NULL;
@@ -292,6 +289,5 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
         fit->has_penalty = true;
         fit->penalty = at->penalty;
     }
-    if (spec != NULL) brood__child_spec__free_unpacked(spec, NULL);
     return placing;
 }

@@ -1,4 +1,6 @@
 #include "raft_fsm/commands/apply.h"
+#include "base/hash.h"
+#include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"
 #include "model/message_check.h"
@@ -74,13 +76,9 @@ static uint64_t command_digest(const Brood__Command *command)
 {
     Brood__Command bare = *command;
     bare.has_at_ms = bare.has_taken_revision = false;
-    size_t size = brood__command__get_packed_size(&bare);
-    g_autofree uint8_t *packed = g_malloc(MAX(size, 1));
-    uint64_t digest = 14695981039346656037u;
-    brood__command__pack(&bare, packed);
-    for (size_t i = 0; i < size; i++)
-        digest = (digest ^ packed[i]) * 1099511628211u;
-    return digest;
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&bare.base, &size);
+    return hash_bytes(HASH_INIT, packed, size);
 }
 
 /* A server that was halted, or a wire that was cut, may bring a request long after its client has
@@ -247,23 +245,14 @@ bool check_condition(const Brood__Condition *condition, uint64_t modify_index, s
     return true;
 }
 
-static void free_plan_step(void *data)
-{
-    brood__plan_step__free_unpacked(data, NULL);
-}
-
 void apply_result_clear(struct apply_result *result)
 {
     child_unref(result->child);
     node_unref(result->node);
     supervisor_unref(result->supervisor);
     name_unref(result->name);
-    if (result->registered != NULL)
-        brood__agent_registered__free_unpacked(result->registered, NULL);
-    if (result->plan != NULL) {
-        g_ptr_array_set_free_func(result->plan, free_plan_step);
-        g_ptr_array_unref(result->plan);
-    }
+    message_free(result->registered);
+    if (result->plan != NULL) g_ptr_array_unref(result->plan);
     if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
     memset(result, 0, sizeof *result);
 }
@@ -274,16 +263,15 @@ void apply_result_clear(struct apply_result *result)
 
 static void put_number(uint8_t *at, uint64_t value)
 {
-    for (int i = 0; i < 8; i++)
-        at[i] = (uint8_t)(value >> (8 * i));
+    value = GUINT64_TO_LE(value);
+    memcpy(at, &value, sizeof value);
 }
 
 static uint64_t get_number(const uint8_t *at)
 {
-    uint64_t value = 0;
-    for (int i = 0; i < 8; i++)
-        value |= (uint64_t)at[i] << (8 * i);
-    return value;
+    uint64_t value;
+    memcpy(&value, at, sizeof value);
+    return GUINT64_FROM_LE(value);
 }
 
 static size_t padded(size_t size)

@@ -1,3 +1,4 @@
+#include "base/message.h"
 #include "model/arena.h"
 #include "model/json.h"
 #include "model/limits.h"
@@ -145,7 +146,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     bool moves_in = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
     if (moves_in && !check_room(state, command->spec->supervisor, result)) return false;
     result->created = old == NULL;
-    result->plan = g_ptr_array_new();
+    result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
     return true;
 }
@@ -209,10 +210,9 @@ static void child_update(struct state *state, const struct child_record *old,
                          const Brood__PlanStep *step)
 {
     struct child_record *next = child_copy(old);
-    Brood__ChildSpec *before = spec_unpack(old->spec);
+    message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
     bool restarts = spec_needs_restart(before, message);
     bool lives_otherwise = spec_changes_life(before, message);
-    brood__child_spec__free_unpacked(before, NULL);
     spec_unref(next->spec);
     next->spec = spec;
     next->generation += 1;
@@ -298,7 +298,7 @@ static bool check_move(const struct state *state, const struct child_record *chi
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is temporary, and such a child is not moved", child->name);
     }
-    Brood__ChildSpec *spec = spec_unpack(child->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     g_autoptr(GHashTable) apart = state_apart_nodes(state, child->name, spec);
     if (to != NULL) {
         possible = check_move_to(state, child, spec, apart, to, fault);
@@ -310,7 +310,6 @@ static bool check_move(const struct state *state, const struct child_record *chi
                                  child->node, child->name);
         }
     }
-    brood__child_spec__free_unpacked(spec, NULL);
     return possible;
 }
 

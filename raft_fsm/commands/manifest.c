@@ -1,3 +1,4 @@
+#include "base/message.h"
 #include "model/limits.h"
 #include "model/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
@@ -259,7 +260,7 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
                          state->specs_index, command->if_index);
     }
     if (!check_its_supervisor(state, command, result)) return false;
-    result->plan = g_ptr_array_new();
+    result->plan = g_ptr_array_new_with_free_func(message_free);
     g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
     if (!check_children(state, command, result, joining) || !check_count(state, result))

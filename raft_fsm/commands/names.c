@@ -1,5 +1,6 @@
 /* names.c — names for things that brood does not run: registered, refreshed, given up,
  * expired. */
+#include "base/message.h"
 #include "model/limits.h"
 #include "model/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
@@ -8,26 +9,6 @@
 static uint64_t modify_index(const struct name_record *record)
 {
     return record != NULL ? record->modify_index : 0;
-}
-
-static bool is_same(const Brood__NameSpec *a, const Brood__NameSpec *b)
-{
-    size_t size = brood__name_spec__get_packed_size(a);
-    if (size != brood__name_spec__get_packed_size(b)) return false;
-    g_autofree uint8_t *left = g_malloc(size + 1), *right = g_malloc(size + 1);
-    brood__name_spec__pack(a, left);
-    brood__name_spec__pack(b, right);
-    return memcmp(left, right, size) == 0;
-}
-
-static Brood__NameSpec *spec_copy(const Brood__NameSpec *spec)
-{
-    size_t size = brood__name_spec__get_packed_size(spec);
-    g_autofree uint8_t *packed = g_malloc(size + 1);
-    brood__name_spec__pack(spec, packed);
-    Brood__NameSpec *copy = brood__name_spec__unpack(NULL, size, packed);
-    g_assert(copy != NULL); /* it was packed here */
-    return copy;
 }
 
 bool check_name_free(const struct state *state, const char *name, const char *field,
@@ -61,7 +42,7 @@ bool check_put_name(const struct state *state, const Brood__PutName *command,
                          "%d names are registered, and no more are allowed", LIMIT_NAMES);
     }
     result->created = old == NULL;
-    result->changed = old == NULL || !is_same(old->spec, command->spec);
+    result->changed = old == NULL || !message_equal(&old->spec->base, &command->spec->base);
     return true;
 }
 
@@ -77,7 +58,7 @@ void apply_put_name(struct state *state, const Brood__PutName *command, struct a
         external_names_refresh(state->external, command->name, state->revision);
         return;
     }
-    struct name_record *next = name_record_new(command->name, spec_copy(command->spec));
+    struct name_record *next = name_record_new(command->name, message_copy(&command->spec->base));
     next->create_index = result->name != NULL ? result->name->create_index : state->revision;
     next->modify_index = state->revision;
     name_unref(result->name);

@@ -1,3 +1,4 @@
+#include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
@@ -119,8 +120,7 @@ static Brood__AgentRegistered *registration_answer(const struct state *state,
                                                    const Brood__RegisterNode *command)
 {
     const Brood__AgentRegistration *registration = command->registration;
-    Brood__AgentRegistered *answer = g_new(Brood__AgentRegistered, 1);
-    brood__agent_registered__init(answer);
+    Brood__AgentRegistered *answer = message_new(&brood__agent_registered__descriptor);
     answer->has_session = answer->has_index = answer->has_lease_ms = answer->has_kill_budget_ms =
         true;
     answer->session = answer->index = state->revision;
@@ -130,8 +130,7 @@ static Brood__AgentRegistered *registration_answer(const struct state *state,
     answer->kill = g_new0(Brood__LiveChild *, registration->n_children + 1);
     answer->conflict = g_new0(Brood__LiveChild *, registration->n_children + 1);
     for (size_t i = 0; i < registration->n_children; i++) {
-        Brood__LiveChild *live = g_new(Brood__LiveChild, 1);
-        brood__live_child__init(live);
+        Brood__LiveChild *live = message_new(&brood__live_child__descriptor);
         live->name = g_strdup(registration->children[i]->name);
         live->has_epoch = true;
         live->epoch = registration->children[i]->epoch;

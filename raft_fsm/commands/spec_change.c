@@ -1,5 +1,6 @@
 /* spec_change.c — what specs that are put do to their children. A plan shows it, and the command
  * does what its plan says: nobody else decides it. */
+#include "base/message.h"
 #include "model/limits.h"
 #include "model/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
@@ -153,8 +154,7 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
 
 Brood__PlanStep *plan_step_new(const char *name, const char *action)
 {
-    Brood__PlanStep *step = g_new(Brood__PlanStep, 1);
-    brood__plan_step__init(step);
+    Brood__PlanStep *step = message_new(&brood__plan_step__descriptor);
     step->name = g_strdup(name);
     step->action = g_strdup(action);
     step->has_restarts = step->has_moves = true;
@@ -170,7 +170,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         step->generation = 1;
         return step;
     }
-    Brood__ChildSpec *before = spec_unpack(old->spec);
+    message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
     char **changes = spec_changes(before, put->spec);
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
     step->n_changes = g_strv_length(changes);
@@ -182,7 +182,6 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
         if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);
     }
-    brood__child_spec__free_unpacked(before, NULL);
     return step;
 }
 

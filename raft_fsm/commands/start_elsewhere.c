@@ -1,4 +1,5 @@
 /* start_elsewhere.c — a child that a node could not start at all is tried on a few others. */
+#include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
@@ -41,10 +42,9 @@ bool child_tries_elsewhere(const struct state *state, struct child_record *next)
         return false;
     add_tried(next, next->previous_node);
     if (g_strv_length(next->tried_nodes) >= LIMIT_TRIED_NODES) return false;
-    Brood__ChildSpec *spec = spec_unpack(next->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
     struct search search = {.child = next, .spec = spec};
     state_each_node(state, NULL, visit_node, &search);
-    brood__child_spec__free_unpacked(spec, NULL);
     return search.found;
 }
 
