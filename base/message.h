@@ -16,6 +16,12 @@ uint8_t *message_pack(const ProtobufCMessage *message, size_t *size);
 /* Two of one type have the same bytes: a default that is set differs from one that is left out. */
 bool message_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 
+/* Sets each field of `to` that `from`, a message of another type, has with the same name and type.
+ * The copy is shallow: `to` must not be freed, nor outlive `from`. */
+void message_borrow_fields(ProtobufCMessage *to, const ProtobufCMessage *from);
+/* Bytes of one value of the field in its message, or in its array. */
+size_t message_value_size(const ProtobufCFieldDescriptor *field);
+
 /* Sets an optional number, bool or enum together with its has_ flag. */
 #define MESSAGE_SET(message, field, value)                                                         \
     ((message)->has_##field = true, (message)->field = (value))

@@ -19,30 +19,6 @@ const char *json_kind(const cJSON *item)
     }
 }
 
-size_t json_value_size(const ProtobufCFieldDescriptor *field)
-{
-    switch (field->type) {
-    case PROTOBUF_C_TYPE_INT32:
-    case PROTOBUF_C_TYPE_SINT32:
-    case PROTOBUF_C_TYPE_SFIXED32:
-    case PROTOBUF_C_TYPE_UINT32:
-    case PROTOBUF_C_TYPE_FIXED32:
-    case PROTOBUF_C_TYPE_ENUM:
-    case PROTOBUF_C_TYPE_FLOAT: return 4;
-    case PROTOBUF_C_TYPE_INT64:
-    case PROTOBUF_C_TYPE_SINT64:
-    case PROTOBUF_C_TYPE_SFIXED64:
-    case PROTOBUF_C_TYPE_UINT64:
-    case PROTOBUF_C_TYPE_FIXED64:
-    case PROTOBUF_C_TYPE_DOUBLE: return 8;
-    case PROTOBUF_C_TYPE_BOOL: return sizeof(protobuf_c_boolean);
-    case PROTOBUF_C_TYPE_BYTES: return sizeof(ProtobufCBinaryData);
-    case PROTOBUF_C_TYPE_STRING:
-    case PROTOBUF_C_TYPE_MESSAGE: return sizeof(void *);
-    }
-    g_assert_not_reached();
-}
-
 static int compare_entries(gconstpointer a, gconstpointer b, gpointer unused)
 {
     (void)unused;
@@ -265,7 +241,7 @@ static bool decode_repeated(const ProtobufCFieldDescriptor *field, const cJSON *
     if (!cJSON_IsArray(array)) return refuse_kind(path, fault, "an array", array);
     size_t capacity = (size_t)cJSON_GetArraySize(array);
     if (capacity == 0) return true;
-    size_t value_size = json_value_size(field);
+    size_t value_size = message_value_size(field);
     char *values = g_malloc0_n(capacity, value_size);
     size_t *count = &JSON_MEMBER(size_t, message, field->quantifier_offset);
     JSON_MEMBER(char *, message, field->offset) = values;

@@ -1,4 +1,5 @@
 /* json_encode.c — a message of the schema → JSON text, in one pass and without a tree. */
+#include "base/message.h"
 #include "model/json_internal.h"
 #include <glib.h>
 #include <math.h>
@@ -224,7 +225,7 @@ static void put_repeated(struct text *text, const ProtobufCFieldDescriptor *fiel
         put_map(text, (ProtobufCMessage *const *)(const void *)values, count);
         return;
     }
-    size_t value_size = json_value_size(field);
+    size_t value_size = message_value_size(field);
     text_put_char(text, '[');
     for (size_t i = 0; i < count; i++) {
         if (i > 0) text_put_char(text, ',');

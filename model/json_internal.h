@@ -47,9 +47,6 @@ static inline const char *json_entry_key(const ProtobufCMessage *entry)
     return JSON_CONST_MEMBER(char *, entry, entry->descriptor->fields[0].offset);
 }
 
-/* Bytes of one value of the field in its message, or in its array. */
-size_t json_value_size(const ProtobufCFieldDescriptor *field);
-
 /* Sorts entries by key. Entries with the same key keep their order. */
 void json_sort_entries(ProtobufCMessage **entries, size_t count);
 

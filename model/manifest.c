@@ -15,19 +15,26 @@ struct reading {
     struct fault *fault;
 };
 
-static const char *const keys[] = {"supervisor",   "strategy",    "max_children",
-                                   "max_restarts", "max_seconds", "on_limit",
-                                   "prune",        "adopt",       "children"};
+static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children", NULL};
+
+/* A manifest also takes every field of its supervisor's spec, except the name. */
+static bool is_setting(const char *key)
+{
+    return strcmp(key, "name") != 0 && protobuf_c_message_descriptor_get_field_by_name(
+                                           &brood__supervisor_spec__descriptor, key) != NULL;
+}
 
 static bool refuse_unknown(const char *key, const struct json_path *path, struct fault *fault)
 {
+    const ProtobufCMessageDescriptor *type = &brood__supervisor_spec__descriptor;
     struct nearest nearest = {.word = key};
-    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++)
-        nearest_consider(&nearest, keys[i]);
-    if (nearest.known == NULL) {
+    for (unsigned i = 0; i < type->n_fields; i++)
+        if (is_setting(type->fields[i].name)) nearest_consider(&nearest, type->fields[i].name);
+    for (size_t i = 0; own_keys[i] != NULL; i++)
+        nearest_consider(&nearest, own_keys[i]);
+    if (nearest.known == NULL)
         return json_path_refuse_key(path, key, fault, "there is no field '%.64s' in a manifest",
                                     key);
-    }
     return json_path_refuse_key(path, key, fault,
                                 "there is no field '%.64s' in a manifest; did you mean '%s'?", key,
                                 nearest.known);
@@ -43,23 +50,15 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
 {
     if (!cJSON_IsObject(object))
         return json_path_refuse(path, fault, "a manifest is an object, not %s", json_kind(object));
-    for (const cJSON *item = object->child; item != NULL; item = item->next) {
-        bool known = false;
-        for (size_t i = 0; i < G_N_ELEMENTS(keys) && !known; i++)
-            known = strcmp(item->string, keys[i]) == 0;
-        if (!known) return refuse_unknown(item->string, path, fault);
-    }
+    for (const cJSON *item = object->child; item != NULL; item = item->next)
+        if (!g_strv_contains(own_keys, item->string) && !is_setting(item->string))
+            return refuse_unknown(item->string, path, fault);
     return true;
 }
 
-/* The fields of a supervisor have the same names in a manifest as in its own spec, apart from its
- * name. */
 static bool read_supervisor(const cJSON *object, struct manifest *manifest, struct fault *fault)
 {
     const cJSON *name = member(object, "supervisor");
-    const cJSON *settings[] = {member(object, "strategy"), member(object, "max_children"),
-                               member(object, "max_restarts"), member(object, "max_seconds"),
-                               member(object, "on_limit")};
     if (name != NULL) {
         if (!cJSON_IsString(name)) {
             return fault_set(fault, FAULT_INVALID, "/supervisor",
@@ -69,15 +68,12 @@ static bool read_supervisor(const cJSON *object, struct manifest *manifest, stru
         manifest->supervisor = g_strdup(name->valuestring);
     }
     cJSON *spec = cJSON_CreateObject();
-    bool any = false;
-    for (size_t i = 0; i < G_N_ELEMENTS(settings); i++) {
-        if (settings[i] != NULL) {
-            any = true;
-            cJSON_AddItemReferenceToObject(spec, settings[i]->string, (cJSON *)settings[i]);
-        }
-    }
-    ProtobufCMessage *decoded = NULL;
-    if (any) decoded = json_decode(&brood__supervisor_spec__descriptor, spec, "", fault);
+    for (cJSON *item = object->child; item != NULL; item = item->next)
+        if (is_setting(item->string) && !cJSON_IsNull(item))
+            cJSON_AddItemReferenceToObject(spec, item->string, item);
+    bool any = spec->child != NULL;
+    ProtobufCMessage *decoded =
+        any ? json_decode(&brood__supervisor_spec__descriptor, spec, "", fault) : NULL;
     cJSON_Delete(spec);
     if (!any) return true;
     if (decoded == NULL) return false;

@@ -1,5 +1,6 @@
 /* message_check.c — walks a message by its descriptors. */
 #include "model/message_check.h"
+#include "base/message.h"
 #include "model/json_internal.h"
 
 static bool check_message(const ProtobufCMessage *message, const struct json_path *path,
@@ -29,7 +30,7 @@ static bool check_field(const ProtobufCFieldDescriptor *field, const ProtobufCMe
     const char *member = (const char *)message + field->offset;
     if (field->label != PROTOBUF_C_LABEL_REPEATED) return check_value(field, member, path, fault);
     size_t count = JSON_CONST_MEMBER(size_t, message, field->quantifier_offset);
-    size_t size = json_value_size(field);
+    size_t size = message_value_size(field);
     const char *values = *(const char *const *)member;
     for (size_t i = 0; i < count; i++) {
         struct json_path step = json_path_index(path, i);

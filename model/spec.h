@@ -46,6 +46,9 @@ char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
 bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);
 
+/* A copy in canonical form, in which equal specs have equal bytes. For message_free. */
+Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec);
+
 /* A name for something that brood does not run: an address, ports that are not 0, meta as a
  * child's, ttl_ms within its bounds. */
 bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault);

@@ -7,6 +7,8 @@
 #include <glib.h>
 #include <stdlib.h>
 
+#define MAX_SECONDS_DEFAULT 5 /* as in OTP */
+
 static bool canonicalise(ProtobufCMessage *message);
 
 /* Brings one field into its canonical form; false when it is unset after that. */
@@ -39,7 +41,7 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     }
     protobuf_c_boolean *has = &JSON_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
     if (*has && field->default_value != NULL &&
-        memcmp(member, field->default_value, json_value_size(field)) == 0) {
+        memcmp(member, field->default_value, message_value_size(field)) == 0) {
         *has = 0;
     }
     return *has;
@@ -124,6 +126,18 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     canonicalise(&spec->base);
 }
 
+Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec)
+{
+    Brood__SupervisorSpec known = *spec;
+    known.base.n_unknown_fields = 0;
+    if (!spec->has_max_seconds) known.max_seconds = MAX_SECONDS_DEFAULT;
+    known.has_max_seconds = spec->has_max_restarts;
+    Brood__SupervisorSpec *copy = message_copy(&known.base);
+    canonicalise(&copy->base);
+    copy->has_strategy = copy->has_on_limit = true; /* snapshots of format 1 spell these out */
+    return copy;
+}
+
 void name_spec_canonicalise(Brood__NameSpec *spec)
 {
     spec->has_ttl_ms = true;
@@ -162,7 +176,7 @@ static bool values_equal(const ProtobufCFieldDescriptor *field, const void *a, c
         const ProtobufCBinaryData *x = a, *y = b;
         return x->len == y->len && (x->len == 0 || memcmp(x->data, y->data, x->len) == 0);
     }
-    default: return memcmp(a, b, json_value_size(field)) == 0;
+    default: return memcmp(a, b, message_value_size(field)) == 0;
     }
 }
 
@@ -171,7 +185,7 @@ static bool repeated_equal(const ProtobufCFieldDescriptor *field, const Protobuf
 {
     size_t count = JSON_CONST_MEMBER(size_t, a, field->quantifier_offset);
     if (count != JSON_CONST_MEMBER(size_t, b, field->quantifier_offset)) return false;
-    size_t size = json_value_size(field);
+    size_t size = message_value_size(field);
     const char *x = JSON_CONST_MEMBER(char *, a, field->offset);
     const char *y = JSON_CONST_MEMBER(char *, b, field->offset);
     for (size_t i = 0; i < count; i++)

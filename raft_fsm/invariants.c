@@ -34,8 +34,7 @@ static bool check_child(const struct child_record *child, void *data)
         check->fault = "a child belongs to a supervisor that is not there";
     } else if (g_tree_lookup(supervisor->children, child->name) != slot) {
         check->fault = "a supervisor's children are not the state's";
-    } else if (child->ordered !=
-               (supervisor->record->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE)) {
+    } else if (child->ordered != supervisor_is_ordered(supervisor->record)) {
         check->fault = "a child does not know its supervisor's strategy";
     } else if (child->turn != TURN_NONE && supervisor->record->step == PLAN_NONE) {
         check->fault = "a child has a turn in no plan";

@@ -3,6 +3,7 @@
 #include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"
+#include "model/spec.h"
 #include <string.h>
 
 void string_set(char **string, const char *value)
@@ -21,7 +22,9 @@ void strings_set(char ***strings, char *const *values, size_t count)
     *strings = copies;
 }
 
-void *record_copy_part(const void *record, size_t first, size_t end, size_t size)
+/* Copies the bytes from `first` up to `end` into a zeroed record of `size` bytes. That leaves out
+ * the reference count and the caches, which other threads may be changing. */
+static void *record_copy_part(const void *record, size_t first, size_t end, size_t size)
 {
     char *copy = g_malloc0(size);
     memcpy(copy + first, (const char *)record + first, end - first);
@@ -398,11 +401,12 @@ const char *child_fault(const struct child_record *child)
 
 /* ------------------------------------------------------------ supervisors */
 
-struct supervisor_record *supervisor_record_new(const char *name)
+struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec)
 {
     struct supervisor_record *supervisor = g_new0(struct supervisor_record, 1);
     g_atomic_ref_count_init(&supervisor->references);
-    supervisor->name = g_strdup(name);
+    supervisor->name = g_strdup(spec->name);
+    supervisor->spec = supervisor_canonical_copy(spec);
     supervisor->reason = g_strdup("");
     supervisor->plan_reason = g_strdup("");
     return supervisor;
@@ -415,10 +419,16 @@ struct supervisor_record *supervisor_copy(const struct supervisor_record *superv
                          sizeof *supervisor);
     g_atomic_ref_count_init(&copy->references);
     copy->name = g_strdup(supervisor->name);
+    copy->spec = message_copy(&supervisor->spec->base);
     copy->reason = g_strdup(supervisor->reason);
     copy->plan_reason = g_strdup(supervisor->plan_reason);
     copy->window = restart_window_ref(supervisor->window);
     return copy;
+}
+
+bool supervisor_is_ordered(const struct supervisor_record *supervisor)
+{
+    return supervisor->spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
 }
 
 struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor)
@@ -432,6 +442,7 @@ void supervisor_unref(struct supervisor_record *supervisor)
 {
     if (supervisor == NULL || !g_atomic_int_dec_and_test(&supervisor->references)) return;
     g_free(supervisor->name);
+    message_free(supervisor->spec);
     g_free(supervisor->reason);
     g_free(supervisor->plan_reason);
     restart_window_unref(supervisor->window);
@@ -447,20 +458,8 @@ struct node_record *node_new(const char *name)
     node->name = g_strdup(name);
     node->reason = g_strdup("");
     node->eligible = true;
-    node->weight = 1;
+    node->registration = message_new(&brood__agent_registration__descriptor);
     return node;
-}
-
-static void node_clear_labels(struct node_record *node)
-{
-    for (size_t i = 0; i < node->label_count; i++) {
-        g_free(node->labels[i]->key);
-        g_free(node->labels[i]->value);
-        g_free(node->labels[i]);
-    }
-    g_free(node->labels);
-    node->labels = NULL;
-    node->label_count = 0;
 }
 
 static int compare_labels(const void *a, const void *b)
@@ -470,16 +469,18 @@ static int compare_labels(const void *a, const void *b)
 
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count)
 {
-    Brood__StringEntry **copies = count > 0 ? g_new0(Brood__StringEntry *, count) : NULL;
+    Brood__AgentRegistration *own = node->registration;
+    g_assert(count == 0 || labels != own->labels);
+    for (size_t i = 0; i < own->n_labels; i++)
+        message_free(own->labels[i]);
+    own->labels = g_renew(Brood__StringEntry *, own->labels, count);
+    own->n_labels = count;
     for (size_t i = 0; i < count; i++) {
-        copies[i] = message_new(&brood__string_entry__descriptor);
-        copies[i]->key = g_strdup(labels[i]->key);
-        copies[i]->value = g_strdup(labels[i]->value);
+        own->labels[i] = message_new(&brood__string_entry__descriptor);
+        own->labels[i]->key = g_strdup(labels[i]->key);
+        own->labels[i]->value = g_strdup(labels[i]->value);
     }
-    if (count > 1) qsort(copies, count, sizeof *copies, compare_labels);
-    node_clear_labels(node);
-    node->labels = copies;
-    node->label_count = count;
+    if (count > 1) qsort(own->labels, count, sizeof *own->labels, compare_labels);
 }
 
 /* An agent repeats its labels whenever it registers: what somebody has set since is newer. */
@@ -500,33 +501,25 @@ struct node_record *node_copy(const struct node_record *node)
         record_copy_part(node, offsetof(struct node_record, name), sizeof *node, sizeof *node);
     g_atomic_ref_count_init(&copy->references);
     copy->name = g_strdup(node->name);
-    copy->id = g_strdup(node->id);
-    copy->address = g_strdup(node->address);
-    copy->http = g_strdup(node->http);
-    copy->boot_id = g_strdup(node->boot_id);
-    copy->machine = g_strdup(node->machine);
-    copy->instance = g_strdup(node->instance);
-    copy->version = g_strdup(node->version);
+    copy->registration = message_copy(&node->registration->base);
     copy->reason = g_strdup(node->reason);
     copy->aside_reason = g_strdup(node->aside_reason);
     copy->agent_labels = g_strdup(node->agent_labels);
-    copy->labels = NULL;
-    copy->label_count = 0;
-    node_set_labels(copy, node->labels, node->label_count);
     return copy;
 }
 
 void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration)
 {
-    string_set(&node->id, registration->id);
-    string_set(&node->boot_id, registration->boot_id);
-    string_set(&node->machine, registration->machine);
-    string_set(&node->instance, registration->instance);
-    string_set(&node->address, registration->address);
-    string_set(&node->http, registration->http);
-    string_set(&node->version, registration->version);
-    node->containment = registration->containment;
-    node->weight = CLAMP(registration->weight, 1, LIMIT_NODE_WEIGHT);
+    message_autofree Brood__AgentRegistration *old = node->registration;
+    Brood__AgentRegistration kept = *registration;
+    kept.n_children = kept.n_former = kept.base.n_unknown_fields = 0;
+    kept.past = NULL;
+    kept.has_uptime_ms = false;
+    kept.has_containment = kept.has_weight = true;
+    kept.weight = CLAMP(kept.weight, 1, LIMIT_NODE_WEIGHT);
+    kept.labels = old->labels;
+    kept.n_labels = old->n_labels;
+    node->registration = message_copy(&kept.base);
     take_agent_labels(node, registration->labels, registration->n_labels);
 }
 
@@ -540,15 +533,8 @@ struct node_record *node_ref(const struct node_record *node)
 void node_unref(struct node_record *node)
 {
     if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) return;
-    node_clear_labels(node);
     g_free(node->name);
-    g_free(node->id);
-    g_free(node->address);
-    g_free(node->http);
-    g_free(node->boot_id);
-    g_free(node->machine);
-    g_free(node->instance);
-    g_free(node->version);
+    message_free(node->registration);
     g_free(node->aside_reason);
     g_free(node->agent_labels);
     g_free(node->reason);

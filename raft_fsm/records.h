@@ -36,8 +36,10 @@ struct node_record *node_copy(const struct node_record *node);
 void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration);
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
 
-struct supervisor_record *supervisor_record_new(const char *name);
+struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec);
 struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor);
+/* Whether it restarts siblings together: one_for_all or rest_for_one. */
+bool supervisor_is_ordered(const struct supervisor_record *supervisor);
 
 /* Takes the message over. */
 struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
@@ -56,9 +58,5 @@ struct restart_window *restart_window_new(const uint64_t *at_ms, size_t count);
 void string_set(char **string, const char *value);
 /* Copies `values`; no values make it NULL. */
 void strings_set(char ***strings, char *const *values, size_t count);
-/* A record's bytes from `first` up to `end`, in a new record of `size` bytes that has zeros
- * elsewhere. Its count of references, and the caches behind it, are left out: other threads may be
- * changing them. */
-void *record_copy_part(const void *record, size_t first, size_t end, size_t size);
 
 #endif

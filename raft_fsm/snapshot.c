@@ -11,7 +11,7 @@ struct kept_name {
 struct kept_node {
     struct node_record *record;
     uint64_t wanted_index, report_sequence;
-    struct penalties *penalties;
+    GPtrArray *penalties;
 };
 
 struct snapshot {
@@ -171,7 +171,9 @@ struct snapshot *snapshot_take(const struct state *state)
         struct kept_node kept = {.record = node_ref(slot->record),
                                  .wanted_index = slot->wanted_index,
                                  .report_sequence = slot->report_sequence,
-                                 .penalties = penalties_copy(slot->penalties)};
+                                 .penalties = g_ptr_array_new_with_free_func(message_free)};
+        for (guint i = 0; i < slot->penalties->len; i++)
+            penalties_append(kept.penalties, slot->penalties->pdata[i]);
         g_array_append_val(snapshot->nodes, kept);
     }
     for (uint64_t i = events_first_position(state->events); i < events_end_position(state->events);
@@ -188,7 +190,7 @@ void snapshot_free(struct snapshot *snapshot)
     if (snapshot == NULL) return;
     for (guint i = 0; i < snapshot->nodes->len; i++) {
         node_unref(g_array_index(snapshot->nodes, struct kept_node, i).record);
-        penalties_free(g_array_index(snapshot->nodes, struct kept_node, i).penalties);
+        g_ptr_array_unref(g_array_index(snapshot->nodes, struct kept_node, i).penalties);
     }
     g_array_unref(snapshot->nodes);
     g_array_unref(snapshot->proposers);
@@ -220,17 +222,6 @@ static void append_supervisor(GByteArray *bytes, const struct supervisor_record 
 {
     Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotSupervisor message = BROOD__SNAPSHOT_SUPERVISOR__INIT;
-    Brood__SupervisorSpec spec = BROOD__SUPERVISOR_SPEC__INIT;
-    spec.name = record->name;
-    spec.has_strategy = true;
-    spec.strategy = record->strategy;
-    spec.has_max_children = record->has_max_children;
-    spec.max_children = record->max_children;
-    spec.has_max_restarts = spec.has_max_seconds = record->has_max_restarts;
-    spec.max_restarts = record->max_restarts;
-    spec.max_seconds = record->max_seconds;
-    spec.has_on_limit = true;
-    spec.on_limit = record->on_limit;
     message.n_restarts_ms = record->window != NULL ? record->window->count : 0;
     message.restarts_ms = record->window != NULL ? record->window->at_ms : NULL;
     message.reason = record->reason;
@@ -240,7 +231,7 @@ static void append_supervisor(GByteArray *bytes, const struct supervisor_record 
     message.has_plan_begun_ms = message.has_plan_not_before_ms = message.has_plan_starting;
     message.plan_begun_ms = record->plan_begun_ms;
     message.plan_not_before_ms = record->plan_not_before_ms;
-    message.spec = &spec;
+    message.spec = record->spec;
     message.has_create_index = message.has_modify_index = message.has_removing = true;
     message.create_index = record->create_index;
     message.modify_index = record->modify_index;
@@ -257,22 +248,8 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     const struct node_record *node = kept->record;
     Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotNode message = BROOD__SNAPSHOT_NODE__INIT;
-    Brood__AgentRegistration registration = BROOD__AGENT_REGISTRATION__INIT;
-    registration.id = node->id;
-    registration.boot_id = node->boot_id;
-    registration.machine = node->machine;
-    registration.instance = node->instance;
-    registration.address = node->address;
-    registration.http = node->http;
-    registration.version = node->version;
-    registration.has_containment = true;
-    registration.containment = node->containment;
-    registration.labels = node->labels;
-    registration.has_weight = true;
-    registration.weight = node->weight;
-    registration.n_labels = node->label_count;
     message.name = node->name;
-    message.registration = &registration;
+    message.registration = node->registration;
     message.has_state = message.has_eligible = message.has_draining = message.has_session = true;
     message.state = node->state;
     message.reason = node->reason;
@@ -287,11 +264,11 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     message.report_sequence = kept->report_sequence;
     message.aside_reason = node->aside_reason;
     message.agent_labels = node->agent_labels;
-    message.penalties = penalties_to_messages(kept->penalties, &message.n_penalties);
+    message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
+    message.n_penalties = kept->penalties->len;
     whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_NODE;
     whole.node = &message;
     snapshot_append(bytes, &whole);
-    penalties_free_messages(message.penalties, message.n_penalties);
 }
 
 /* `status` and what it points at live as long as the caller's frame. */

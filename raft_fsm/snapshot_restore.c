@@ -57,14 +57,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
 static const char *restore_supervisor(struct state *state, const Brood__SnapshotSupervisor *message)
 {
     if (message->spec->name == NULL) return "a supervisor has no name";
-    struct supervisor_record *record = supervisor_record_new(message->spec->name);
-    record->strategy = message->spec->strategy;
-    record->has_max_children = message->spec->has_max_children;
-    record->max_children = message->spec->max_children;
-    record->has_max_restarts = message->spec->has_max_restarts;
-    record->max_restarts = message->spec->max_restarts;
-    record->max_seconds = message->spec->max_seconds;
-    record->on_limit = message->spec->on_limit;
+    struct supervisor_record *record = supervisor_record_new(message->spec);
     record->by_manifest = message->by_manifest;
     record->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
     string_set(&record->reason, message->reason != NULL ? message->reason : "");
@@ -97,9 +90,12 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     state_load_node(state, node, message->wanted_index);
     struct node_slot *slot = state_node_slot(state, message->name);
     slot->report_sequence = message->report_sequence;
-    return penalties_from_messages(slot->penalties, message->penalties, message->n_penalties)
-               ? NULL
-               : "what failed on a node has no name";
+    g_ptr_array_set_size(slot->penalties, 0);
+    for (size_t i = 0; i < message->n_penalties; i++) {
+        if (message->penalties[i]->child == NULL) return "what failed on a node has no name";
+        penalties_append(slot->penalties, message->penalties[i]);
+    }
+    return NULL;
 }
 
 static void restore_supervision(struct child_record *child,

@@ -11,7 +11,7 @@ static void node_slot_free(void *data)
 {
     struct node_slot *slot = data;
     g_tree_unref(slot->assigned);
-    penalties_free(slot->penalties);
+    g_ptr_array_unref(slot->penalties);
     node_unref(slot->record);
     g_free(slot);
 }
@@ -54,9 +54,10 @@ struct state *state_new(void)
     state->external = external_names_new();
     state->era.number = 1;
     state->strays = strays_new();
-    struct supervisor_record *always = supervisor_record_new("default");
-    always->create_index = always->modify_index =
-        1; /* so that conditions see it: 0 means "there is none" */
+    Brood__SupervisorSpec spec = BROOD__SUPERVISOR_SPEC__INIT;
+    spec.name = (char *)"default";
+    struct supervisor_record *always = supervisor_record_new(&spec);
+    always->create_index = always->modify_index = 1; /* to a condition, 0 means absent */
     state_load_supervisor(state, always);
     return state;
 }
@@ -272,7 +273,7 @@ const char *node_unmet_constraint(const struct node_record *node, const Brood__C
     struct constraint parsed;
     for (size_t i = 0; spec->placement != NULL && i < spec->placement->n_require; i++) {
         if (!constraint_parse(spec->placement->require[i], &parsed) ||
-            !constraint_holds(&parsed, node->labels, node->label_count)) {
+            !constraint_holds(&parsed, node->registration->labels, node->registration->n_labels)) {
             return spec->placement->require[i];
         }
     }

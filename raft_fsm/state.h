@@ -166,13 +166,12 @@ GPtrArray *child_groups(const struct child_record *child);
 
 struct node_record {
     gatomicrefcount references;
-    char *name, *id, *address, *http, *boot_id, *version;
-    char *machine, *instance; /* NULL: it did not say */
-    Brood__Containment containment;
-    size_t label_count;
-    Brood__StringEntry **labels; /* sorted by key */
-    char *agent_labels;          /* as its agent said them last; others stay until it says others */
-    uint32_t weight;             /* 1 … LIMIT_NODE_WEIGHT */
+    char *name;
+    /* The agent's last registration, without what was true only at that moment (children, former,
+     * past, uptime). `weight` is 1 … LIMIT_NODE_WEIGHT; `labels` are those in force, sorted by key.
+     */
+    Brood__AgentRegistration *registration;
+    char *agent_labels; /* as the agent last sent them, to notice when they change */
     Brood__NodeState state;
     char *reason;
     bool eligible; /* may be given children */
@@ -196,12 +195,7 @@ enum plan_step {
 struct supervisor_record {
     gatomicrefcount references;
     char *name;
-    Brood__SupervisorSpec__Strategy strategy;
-    bool has_max_children;
-    uint32_t max_children;
-    bool has_max_restarts;
-    uint32_t max_restarts, max_seconds;
-    Brood__SupervisorSpec__OnLimit on_limit;
+    Brood__SupervisorSpec *spec; /* canonical */
     bool by_manifest; /* its settings are: a manifest that leaves them out takes them back */
     bool removing;
     uint64_t create_index, modify_index;

@@ -24,7 +24,7 @@ struct node_slot {
     GTree *assigned;
     uint64_t wanted_index;
     uint64_t report_sequence; /* of the newest report in the node's session */
-    struct penalties *penalties;
+    GPtrArray *penalties;
 };
 
 struct supervisor_slot {

@@ -1,5 +1,6 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
 #include "base/compare.h"
+#include "base/message.h"
 #include "raft_fsm/state_internal.h"
 
 #include <string.h>
@@ -246,7 +247,7 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
     if (slot == NULL) {
         slot = g_new0(struct node_slot, 1);
         slot->assigned = g_tree_new_full(compare_wanted, NULL, NULL, NULL);
-        slot->penalties = penalties_new();
+        slot->penalties = g_ptr_array_new_with_free_func(message_free);
         slot->record = node;
         g_tree_insert(state->nodes, node->name, slot);
     } else {
@@ -268,10 +269,10 @@ static int event_node_state(const struct node_record *node)
                : (int)node->state;
 }
 
-static bool has_labels_of(const struct node_record *a, const struct node_record *b)
+static bool same_labels(const Brood__AgentRegistration *a, const Brood__AgentRegistration *b)
 {
-    if (a->label_count != b->label_count) return false;
-    for (size_t i = 0; i < a->label_count; i++) {
+    if (a->n_labels != b->n_labels) return false;
+    for (size_t i = 0; i < a->n_labels; i++) {
         if (strcmp(a->labels[i]->key, b->labels[i]->key) != 0 ||
             strcmp(a->labels[i]->value, b->labels[i]->value) != 0) {
             return false;
@@ -283,7 +284,8 @@ static bool has_labels_of(const struct node_record *a, const struct node_record 
 void state_store_node(struct state *state, struct node_record *next, const char *type)
 {
     const struct node_record *old = state_node(state, next->name);
-    if (old != NULL && !has_labels_of(old, next)) place_touch(state, next->name, PLACE_TERMS);
+    if (old != NULL && !same_labels(old->registration, next->registration))
+        place_touch(state, next->name, PLACE_TERMS);
     next->modify_index = state->revision;
     if (type != NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),

@@ -135,8 +135,8 @@ static bool is_open(const struct plan *plan, const struct look *look, const stru
 /* children ÷ weight of `a` against those of `b`, with so many more on each: < 0, 0, > 0. */
 static int compare_load(const struct place *a, size_t more_a, const struct place *b, size_t more_b)
 {
-    uint64_t left = (uint64_t)(a->children + more_a) * b->node->weight;
-    uint64_t right = (uint64_t)(b->children + more_b) * a->node->weight;
+    uint64_t left = (uint64_t)(a->children + more_a) * b->node->registration->weight;
+    uint64_t right = (uint64_t)(b->children + more_b) * a->node->registration->weight;
     return left < right ? -1 : left > right;
 }
 

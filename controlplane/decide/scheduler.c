@@ -63,7 +63,8 @@ unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildS
     if (spec == NULL || spec->placement == NULL) return 0;
     for (size_t i = 0; i < spec->placement->n_prefer; i++) {
         if (constraint_parse(spec->placement->prefer[i], &constraint) &&
-            constraint_holds(&constraint, node->labels, node->label_count)) {
+            constraint_holds(&constraint, node->registration->labels,
+                             node->registration->n_labels)) {
             count++;
         }
     }
@@ -137,7 +138,7 @@ static uint64_t hash_pair(const char *name, const char *node)
 double scheduler_ring_score(const char *name, const struct node_record *node)
 {
     double uniform = ((double)(hash_pair(name, node->name) >> 11) + 0.5) / 9007199254740992.0;
-    return -(double)node->weight / log(uniform);
+    return -(double)node->registration->weight / log(uniform);
 }
 
 /* -1: `a` scores better, 1: `b`, 0: neither. */
@@ -145,8 +146,8 @@ static int compare_scores(const struct candidate *a, const struct candidate *b,
                           const struct child_record *child, Brood__Placement__Strategy strategy)
 {
     /* children ÷ weight, without a division. */
-    uint64_t left = (uint64_t)a->children * b->node->weight;
-    uint64_t right = (uint64_t)b->children * a->node->weight;
+    uint64_t left = (uint64_t)a->children * b->node->registration->weight;
+    uint64_t right = (uint64_t)b->children * a->node->registration->weight;
     if (strategy == BROOD__PLACEMENT__STRATEGY__RING) {
         double a_score = scheduler_ring_score(child->name, a->node),
                b_score = scheduler_ring_score(child->name, b->node);

@@ -167,7 +167,7 @@ static void answer_without_output(struct request *request, struct log_stream *lo
 
 static bool has_agent(const struct node_record *node)
 {
-    return node != NULL && node->http != NULL && *node->http != '\0';
+    return node != NULL && node->registration->http != NULL && *node->registration->http != '\0';
 }
 
 static void log_done(const struct client_answer *answer, void *data)
@@ -200,8 +200,9 @@ static bool ask_agent(struct request *request, const struct log_stream *log)
     static const char *const headers[] = {"Accept: text/plain", NULL};
     const struct node_record *node =
         state_node(shared_state_read(request->thread->plane->state), log->node);
-    g_autofree char *url =
-        has_agent(node) ? g_strdup_printf("http://%s%s", node->http, log->path) : NULL;
+    g_autofree char *url = has_agent(node)
+                               ? g_strdup_printf("http://%s%s", node->registration->http, log->path)
+                               : NULL;
 
     shared_state_done(request->thread->plane->state);
     if (url == NULL) return false;

@@ -158,11 +158,11 @@ static void delivery_add(struct delivery *delivery, const struct state *state,
     } else if (child->state != BROOD__CHILD_STATE__RUNNING || node == NULL) {
         fail(delivery, &recipient, "not_running", FAULT_UNAVAILABLE, "it is not running but %s%s%s",
              render_child_state(child->state), child->reason[0] == '\0' ? "" : ": ", child->reason);
-    } else if (node->http == NULL || node->http[0] == '\0') {
+    } else if (node->registration->http == NULL || node->registration->http[0] == '\0') {
         fail(delivery, &recipient, "error", FAULT_UNAVAILABLE,
              "the agent of node '%s' has no HTTP address", node->name);
     } else {
-        recipient.agent = g_strdup(node->http);
+        recipient.agent = g_strdup(node->registration->http);
     }
     g_array_append_val(delivery->recipients, recipient);
 }

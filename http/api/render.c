@@ -38,7 +38,9 @@ struct kept {
 static uint64_t place_of(const struct node_record *node)
 {
     if (node == NULL) return 0;
-    return ((uint64_t)g_str_hash(node->address) << 2 | (uint64_t)node->containment << 1) | 1;
+    return ((uint64_t)g_str_hash(node->registration->address) << 2 |
+            (uint64_t)node->registration->containment << 1) |
+           1;
 }
 
 typedef char *(*renderer)(const struct child_record *child, const struct node_record *node,
@@ -116,9 +118,9 @@ static void fill_place(const struct child_record *child, const struct node_recor
     message->has_restart_at = child->restart_at_ms != 0;
     message->restart_at = child->restart_at_ms;
     if (child->node != NULL && node != NULL) {
-        message->address = node->address;
+        message->address = node->registration->address;
         message->has_containment = true;
-        message->containment = node->containment;
+        message->containment = node->registration->containment;
     }
 }
 
@@ -187,7 +189,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     fill_ports(child, ports, pointers);
     message.name = child->name;
     message.node = child->node;
-    message.address = child->node != NULL && node != NULL ? node->address : NULL;
+    message.address = child->node != NULL && node != NULL ? node->registration->address : NULL;
     message.n_ports = child->port_count;
     message.ports = pointers;
     message.has_epoch = child->epoch != 0;
@@ -248,11 +250,7 @@ char *render_node(const struct node_record *node, const char *state_name, const 
     Brood__Node message = BROOD__NODE__INIT;
 
     message.name = node->name;
-    message.id = node->id;
-    message.address = node->address;
-    message.http = node->http;
-    message.n_labels = node->label_count;
-    message.labels = node->labels;
+    message_borrow_fields(&message.base, &node->registration->base);
     message.state = (char *)state_name;
     bool aside = node->aside_reason != NULL;
     message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
@@ -265,12 +263,6 @@ char *render_node(const struct node_record *node, const char *state_name, const 
     message.lease_remaining_ms = lease_remaining_ms;
     message.has_children = true;
     message.children = (uint32_t)child_count;
-    message.version = node->version;
-    message.has_containment = true;
-    message.containment = node->containment;
-    message.boot_id = node->boot_id;
-    message.has_weight = true;
-    message.weight = node->weight;
     message.has_session = true;
     message.session = node->session;
     message.has_create_index = message.has_modify_index = true;
@@ -332,12 +324,7 @@ char *render_supervisor(const struct supervisor_record *supervisor,
     struct count_entries by_state = count_entries_new(CHILD_STATES);
     struct count_entries by_node = count_entries_new(nodes);
 
-    message.name = supervisor->name;
-    message.has_max_restarts = message.has_max_seconds = supervisor->has_max_restarts;
-    message.max_restarts = supervisor->max_restarts;
-    message.max_seconds = supervisor->max_seconds;
-    message.has_on_limit = true;
-    message.on_limit = supervisor->on_limit;
+    message_borrow_fields(&message.base, &supervisor->spec->base);
     message.reason = supervisor->reason;
     if (supervisor->step != PLAN_NONE) {
         show_plan(supervisor, counts, &plan);
@@ -351,10 +338,6 @@ char *render_supervisor(const struct supervisor_record *supervisor,
     shown.n_by_state = by_state.count;
     shown.by_node = by_node.pointers;
     shown.n_by_node = by_node.count;
-    message.has_strategy = true;
-    message.strategy = supervisor->strategy;
-    message.has_max_children = supervisor->has_max_children;
-    message.max_children = supervisor->max_children;
     shown.has_specs = shown.has_active = shown.has_stopped = shown.has_failed = true;
     shown.specs = counts->specs;
     shown.active = counts->active;

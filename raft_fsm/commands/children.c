@@ -106,11 +106,11 @@ static bool check_room(const struct state *state, const char *supervisor,
         result->fault.retryable = true;
         return false;
     }
-    if (slot->record->has_max_children &&
-        (uint32_t)g_tree_nnodes(slot->children) >= slot->record->max_children) {
+    if (slot->record->spec->has_max_children &&
+        (uint32_t)g_tree_nnodes(slot->children) >= slot->record->spec->max_children) {
         return fault_set(&result->fault, FAULT_LIMIT, "/supervisor",
                          "the supervisor '%s' has its max_children of %u already", supervisor,
-                         slot->record->max_children);
+                         slot->record->spec->max_children);
     }
     if (state_child_count(state) >= LIMIT_CHILDREN) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
@@ -151,11 +151,6 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     return true;
 }
 
-static bool supervisor_is_ordered(const struct state *state, const char *name)
-{
-    return state_supervisor(state, name)->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
-}
-
 static void child_create(struct state *state, const Brood__ChildSpec *message, struct spec *spec)
 {
     struct child_record *next = child_record_new(message->name, spec);
@@ -163,7 +158,7 @@ static void child_create(struct state *state, const Brood__ChildSpec *message, s
     next->create_index = state->revision;
     next->state = BROOD__CHILD_STATE__PENDING;
     next->place = state->made++;
-    next->ordered = supervisor_is_ordered(state, spec->supervisor);
+    next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
     state_store_child(state, next, "created");
     if (next->ordered) sibling_restart_admit(state, next);
 }
@@ -218,7 +213,7 @@ static void child_update(struct state *state, const struct child_record *old,
     next->generation += 1;
     if (strcmp(old->spec->supervisor, spec->supervisor) != 0) {
         next->turn = TURN_NONE; /* it has no part in what its former siblings do */
-        next->ordered = supervisor_is_ordered(state, spec->supervisor);
+        next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
     }
     if (old->node != NULL && old->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {

@@ -24,7 +24,8 @@ static void await_node(struct state *state, const struct node_record *node)
                      node->state == BROOD__NODE_STATE__NODE_SILENT;
     struct node_record *next = node_copy(node);
     next->session = state->revision;
-    string_set(&next->instance, NULL); /* since then it may have been started any number of times */
+    string_set(&next->registration->instance,
+               NULL); /* since then it may have been started any number of times */
     if (was_alive) {
         next->state = BROOD__NODE_STATE__NODE_SILENT;
         string_set(&next->reason, "its agent has not registered since the cluster was recovered");

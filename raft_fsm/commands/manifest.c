@@ -28,9 +28,11 @@ static bool check_room(const struct state *state, const Brood__ApplyManifest *co
         return false;
     }
     size_t now = slot != NULL ? (size_t)g_tree_nnodes(slot->children) : 0;
-    bool limited =
-        spec != NULL ? spec->has_max_children : slot != NULL && slot->record->has_max_children;
-    size_t limit = spec != NULL ? spec->max_children : limited ? slot->record->max_children : 0;
+    bool limited = spec != NULL ? spec->has_max_children
+                                : slot != NULL && slot->record->spec->has_max_children;
+    size_t limit = spec != NULL ? spec->max_children
+                   : limited    ? slot->record->spec->max_children
+                                : 0;
     if (limited && joining > 0 && now + joining - leaving > limit) {
         return fault_set(&result->fault, FAULT_LIMIT, "/children",
                          "the supervisor '%s' would have %zu children, and its max_children is %zu",
@@ -205,7 +207,7 @@ static bool is_out_of_order(const struct state *state, const struct rank *had,
 {
     const struct supervisor_record *supervisor = state_supervisor(state, had->supervisor);
     return had->position != given->position && supervisor != NULL &&
-           supervisor->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+           supervisor_is_ordered(supervisor);
 }
 
 static bool changes_order(const struct state *state, const Brood__ApplyManifest *command)

@@ -44,10 +44,11 @@ enum kinship {
 static bool comes_after(const struct node_record *node,
                         const Brood__AgentRegistration *registration)
 {
-    if (node->instance == NULL || g_strcmp0(node->instance, registration->instance) == 0)
+    if (node->registration->instance == NULL ||
+        g_strcmp0(node->registration->instance, registration->instance) == 0)
         return true;
     for (size_t i = 0; i < registration->n_former; i++)
-        if (strcmp(node->instance, registration->former[i]) == 0) return true;
+        if (strcmp(node->registration->instance, registration->former[i]) == 0) return true;
     return false; /* also a message that was sent before that one was started */
 }
 
@@ -57,11 +58,11 @@ static enum kinship kinship_of(const struct state *state, const struct node_reco
                                const Brood__RegisterNode *command)
 {
     const Brood__AgentRegistration *registration = command->registration;
-    if (g_strcmp0(node->id, registration->id) != 0) return KIN_NONE;
+    if (g_strcmp0(node->registration->id, registration->id) != 0) return KIN_NONE;
     if (!comes_after(node, registration)) return KIN_COPY;
-    if (g_strcmp0(node->boot_id, registration->boot_id) == 0) return KIN_HEIR;
-    bool same_machine =
-        node->machine == NULL || g_strcmp0(node->machine, registration->machine) == 0;
+    if (g_strcmp0(node->registration->boot_id, registration->boot_id) == 0) return KIN_HEIR;
+    bool same_machine = node->registration->machine == NULL ||
+                        g_strcmp0(node->registration->machine, registration->machine) == 0;
     /* Nobody is heard in a session that an era has begun with. */
     bool heard = command->heard_since_boot && !state_node_is_awaited(state, node);
     return same_machine && !heard ? KIN_HEIR : KIN_CLONE;
@@ -98,13 +99,15 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
     if (node->state != BROOD__NODE_STATE__NODE_LOST) {
         return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), and its lease may still run",
-                         kinship_sentence(kinship), node->name, node->id, node->address);
+                         kinship_sentence(kinship), node->name, node->registration->id,
+                         node->registration->address);
     }
     if (state_node_child_count(state, node->name) > 0) {
         return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), which may still run children: confirm that "
                          "it is dead, or choose another name",
-                         kinship_sentence(kinship), node->name, node->id, node->address);
+                         kinship_sentence(kinship), node->name, node->registration->id,
+                         node->registration->address);
     }
     return true;
 }
@@ -173,7 +176,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     bool awaited = old != NULL && state_node_is_awaited(state, old);
     era_rise_above(state, command->registration);
     result->revision = state->revision;
-    bool rebooted = old != NULL && g_strcmp0(old->boot_id, command->registration->boot_id) != 0;
+    bool rebooted =
+        old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
     struct node_record *next = old != NULL ? node_copy(old) : node_new(command->name);
     if (old == NULL) next->create_index = state->revision;
     bool joins = old == NULL || rebooted || old->state == BROOD__NODE_STATE__NODE_LOST ||
@@ -189,7 +193,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     state_store_node(state, next, old == NULL ? "created" : "registered");
     state_node_slot(state, command->name)->report_sequence = 0;
     if (joins) {
-        penalties_clear(state_node_slot(state, command->name)->penalties);
+        g_ptr_array_set_size(state_node_slot(state, command->name)->penalties, 0);
         rebalance_on_join(state);
     }
     if (rebooted) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
@@ -291,7 +295,7 @@ static void node_patch(struct state *state, const Brood__NodePatch *patch, struc
     if (patch != NULL && patch->has_eligible) {
         next->eligible = patch->eligible;
         string_set(&next->aside_reason, NULL); /* somebody has looked at it */
-        penalties_clear(state_node_slot(state, next->name)->penalties);
+        g_ptr_array_set_size(state_node_slot(state, next->name)->penalties, 0);
     }
     state_store_node(state, next, "updated");
 }

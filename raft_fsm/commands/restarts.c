@@ -122,8 +122,8 @@ static size_t count_in(struct restart_window **window, const struct supervisor_r
                        uint32_t added, uint64_t now_ms)
 {
     struct restart_window *next =
-        restart_window_add(*window, added, now_ms, (uint64_t)supervisor->max_seconds * 1000,
-                           (size_t)supervisor->max_restarts + 1);
+        restart_window_add(*window, added, now_ms, (uint64_t)supervisor->spec->max_seconds * 1000,
+                           (size_t)supervisor->spec->max_restarts + 1);
     restart_window_unref(*window);
     *window = next;
     return next != NULL ? next->count : 0;
@@ -139,21 +139,23 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
                                         uint32_t added)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
-    if (!supervisor->has_max_restarts || added == 0) return RESTARTS_KEPT;
-    bool all = supervisor->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
+    if (!supervisor->spec->has_max_restarts || added == 0) return RESTARTS_KEPT;
+    bool all = supervisor->spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
     struct supervisor_record *counting = all ? supervisor_copy(supervisor) : NULL;
     struct restart_window **window = all ? &counting->window : &next->window;
-    bool too_many = count_in(window, supervisor, added, state->stamp_ms) > supervisor->max_restarts;
+    bool too_many =
+        count_in(window, supervisor, added, state->stamp_ms) > supervisor->spec->max_restarts;
     if (too_many) {
         g_autofree char *last = last_end(next);
         g_autofree char *reason =
             all ? g_strdup_printf("children of '%s' ended more often than its max_restarts allow "
                                   "(%u within %u s); last '%s': %s",
-                                  supervisor->name, supervisor->max_restarts,
-                                  supervisor->max_seconds, next->name, last)
+                                  supervisor->name, supervisor->spec->max_restarts,
+                                  supervisor->spec->max_seconds, next->name, last)
                 : g_strdup_printf("it ended more often than its supervisor's max_restarts allow "
                                   "(%u within %u s); last: %s",
-                                  supervisor->max_restarts, supervisor->max_seconds, last);
+                                  supervisor->spec->max_restarts, supervisor->spec->max_seconds,
+                                  last);
         string_set(&next->given_up, reason);
         clear_window(window);
     }
@@ -190,7 +192,7 @@ static void stop_one(struct state *state, const struct child_record *child, cons
 void supervisor_stop_all(struct state *state, const char *name, const char *reason)
 {
     struct supervisor_record *next = supervisor_copy(state_supervisor(state, name));
-    bool ordered = next->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+    bool ordered = supervisor_is_ordered(next);
     string_set(&next->reason, reason);
     if (ordered) {
         if (next->step == PLAN_NONE) next->plan_begun_ms = state->stamp_ms;

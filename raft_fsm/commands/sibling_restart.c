@@ -72,7 +72,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
 {
     const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->supervisor);
     if (supervisor->removing) return;
-    bool rest = supervisor->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
+    bool rest = supervisor->spec->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
     g_autofree char *name = g_strdup(supervisor->name);
     g_autofree char *reason = g_strdup_printf("'%s' has ended: %s", cause->name, cause->reason);
     g_autoptr(GPtrArray) children = children_of(state, name);

@@ -1,4 +1,6 @@
+#include "base/message.h"
 #include "model/limits.h"
+#include "model/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
@@ -12,23 +14,10 @@ static bool is_removing(const struct supervisor_slot *slot, struct fault *fault)
     return true;
 }
 
-/* OTP's, where nothing is said. */
-#define MAX_SECONDS_USUAL 5
-
-static uint32_t seconds_of(const Brood__SupervisorSpec *spec)
+static bool has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
 {
-    if (!spec->has_max_restarts) return 0;
-    return spec->has_max_seconds ? spec->max_seconds : MAX_SECONDS_USUAL;
-}
-
-static bool is_as_told(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
-{
-    return record->strategy == spec->strategy &&
-           record->has_max_children == spec->has_max_children &&
-           record->max_children == spec->max_children &&
-           record->has_max_restarts == spec->has_max_restarts &&
-           record->max_restarts == spec->max_restarts && record->max_seconds == seconds_of(spec) &&
-           record->on_limit == spec->on_limit;
+    message_autofree Brood__SupervisorSpec *canonical = supervisor_canonical_copy(spec);
+    return message_equal(&record->spec->base, &canonical->base);
 }
 
 bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor *command,
@@ -46,7 +35,7 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
                          "there are %d supervisors, and no more are allowed", LIMIT_SUPERVISORS);
     }
     result->created = slot == NULL;
-    result->changed = slot == NULL || !is_as_told(slot->record, command->spec) ||
+    result->changed = slot == NULL || !has_spec(slot->record, command->spec) ||
                       (slot->record->by_manifest && !command->by_manifest);
     return true;
 }
@@ -55,11 +44,6 @@ static bool collect(const struct child_record *child, void *data)
 {
     g_ptr_array_add(data, child_ref(child));
     return true;
-}
-
-static bool is_ordered(Brood__SupervisorSpec__Strategy strategy)
-{
-    return strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
 }
 
 /* Agents are told who answers the end of a child from now on. */
@@ -84,16 +68,11 @@ static void take_spec(struct supervisor_record *record, const Brood__PutSupervis
 {
     const Brood__SupervisorSpec *spec = command->spec;
     record->by_manifest = command->by_manifest;
-    if (is_as_told(record, spec)) {
+    if (has_spec(record, spec)) {
         return;
     } /* what counts against the limit stays */
-    record->strategy = spec->strategy;
-    record->has_max_children = spec->has_max_children;
-    record->max_children = spec->max_children;
-    record->has_max_restarts = spec->has_max_restarts;
-    record->max_restarts = spec->max_restarts;
-    record->max_seconds = seconds_of(spec);
-    record->on_limit = spec->on_limit;
+    message_free(record->spec);
+    record->spec = supervisor_canonical_copy(spec);
     restart_window_unref(record->window); /* another limit counts anew */
     record->window = NULL;
     string_set(&record->reason, "");
@@ -106,10 +85,11 @@ void apply_put_supervisor(struct state *state, const Brood__PutSupervisor *comma
     const Brood__SupervisorSpec *spec = command->spec;
     const struct supervisor_slot *slot = state_supervisor_slot(state, spec->name);
     struct supervisor_record *next =
-        slot != NULL ? supervisor_copy(slot->record) : supervisor_record_new(spec->name);
+        slot != NULL ? supervisor_copy(slot->record) : supervisor_record_new(spec);
     if (slot == NULL) next->create_index = state->revision;
-    bool was_ordered = is_ordered(next->strategy), now_ordered = is_ordered(spec->strategy);
+    bool was_ordered = supervisor_is_ordered(next);
     take_spec(next, command);
+    bool now_ordered = supervisor_is_ordered(next);
     state_store_supervisor(state, next, slot == NULL ? "created" : "updated");
     if (was_ordered != now_ordered) set_order(state, spec->name, now_ordered);
     supervisor_unref(result->supervisor);

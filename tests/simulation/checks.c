@@ -294,7 +294,7 @@ static bool look_before(const struct child_record *other, void *data)
 static bool starts_before_the_rest(const struct state *state, const struct child_record *child)
 {
     struct place_in_order place = {child, child->turn == TURN_STARTS};
-    if (state_supervisor(state, child->spec->supervisor)->strategy !=
+    if (state_supervisor(state, child->spec->supervisor)->spec->strategy !=
         BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE)
         return false;
     state_each_supervised(state, child->spec->supervisor, look_before, &place);

@@ -1,4 +1,5 @@
 /* random_message.c — messages with random fields, by descriptor. */
+#include "base/message.h"
 #include "model/json_internal.h"
 #include "tests/unit/model/model_test.h"
 
@@ -93,7 +94,7 @@ static void random_repeated(GRand *random, const ProtobufCFieldDescriptor *field
 {
     size_t count = (size_t)g_rand_int_range(random, 0, 4);
     if (count == 0) return;
-    size_t size = json_value_size(field);
+    size_t size = message_value_size(field);
     char *values = g_malloc0(count * size);
     for (size_t i = 0; i < count; i++)
         random_value(random, field, values + i * size);

@@ -458,16 +458,16 @@ static Brood__Command *manifest_with_limit(const char *supervisor, uint32_t max_
 START_TEST(a_setting_that_a_manifest_leaves_out_is_taken_back_where_a_manifest_has_made_it)
 {
     ck_assert_int_eq(apply_code(state, manifest_with_limit("shop", 3)), FAULT_NONE);
-    ck_assert_uint_eq(state_supervisor(state, "shop")->max_restarts, 3);
+    ck_assert_uint_eq(state_supervisor(state, "shop")->spec->max_restarts, 3);
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
     ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
-    ck_assert(!state_supervisor(state, "shop")->has_max_restarts);
+    ck_assert(!state_supervisor(state, "shop")->spec->has_max_restarts);
     Brood__Command *put = put_supervisor("shop", 7);
     ck_assert_int_eq(apply_code(state, put), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
-    ck_assert_uint_eq(state_supervisor(state, "shop")->max_children, 7);
+    ck_assert_uint_eq(state_supervisor(state, "shop")->spec->max_children, 7);
 }
 END_TEST
 
@@ -479,7 +479,7 @@ START_TEST(a_setting_stays_that_is_put_as_a_manifest_has_made_it)
     put->put_supervisor->spec->max_restarts = 3;
     ck_assert_int_eq(apply_code(state, put), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
-    ck_assert(state_supervisor(state, "shop")->has_max_restarts);
+    ck_assert(state_supervisor(state, "shop")->spec->has_max_restarts);
 }
 END_TEST
 

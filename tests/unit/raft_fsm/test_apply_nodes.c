@@ -58,7 +58,7 @@ static const char *zone_after(const char *said_by_agent)
     command->register_node->registration->n_labels = 1;
     command->register_node->registration->labels = one_label(said_by_agent);
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    return state_node(state, "n1")->labels[0]->value;
+    return state_node(state, "n1")->registration->labels[0]->value;
 }
 
 START_TEST(labels_that_were_set_stay_until_the_agent_says_others)
@@ -177,10 +177,10 @@ START_TEST(a_second_agent_of_one_name_is_refused_while_the_first_may_live)
     run_child(state, "web", "n1");
     Brood__Command *command = register_node("n1", "other", "boot");
     ck_assert_int_eq(apply_code(state, command), FAULT_EXISTS);
-    ck_assert_str_eq(state_node(state, "n1")->id, "n1");
+    ck_assert_str_eq(state_node(state, "n1")->registration->id, "n1");
     ck_assert_int_eq(apply_code(state, node_change("n1", KIND(LOST))), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, register_node("n1", "other", "boot")), FAULT_NONE);
-    ck_assert_str_eq(state_node(state, "n1")->id, "other");
+    ck_assert_str_eq(state_node(state, "n1")->registration->id, "other");
 }
 END_TEST
 
