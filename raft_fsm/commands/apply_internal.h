@@ -7,6 +7,15 @@
 #include "raft_fsm/state_internal.h"
 
 /* ---- commands/supervisors.c */
+struct room_request {
+    const char *supervisor;
+    const Brood__SupervisorSpec *spec; /* set by the same command; NULL: the stored one counts */
+    size_t joining, leaving;           /* children */
+    const char *field;                 /* to blame for too many children */
+};
+/* The supervisor exists, is not being removed, and stays within its max_children. */
+bool check_supervisor_room(const struct state *state, const struct room_request *request,
+                           struct fault *fault);
 bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor *command,
                           struct apply_result *result);
 bool check_delete_supervisor(const struct state *state, const Brood__DeleteSupervisor *command,

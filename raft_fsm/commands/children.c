@@ -94,24 +94,8 @@ void child_remove(struct state *state, const struct child_record *child)
 static bool check_room(const struct state *state, const char *supervisor,
                        struct apply_result *result)
 {
-    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
-    if (slot == NULL) {
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "/supervisor",
-                         "there is no supervisor '%s'", supervisor);
-    }
-    if (slot->record->removing) {
-        fault_set(&result->fault, FAULT_CONFLICT, "/supervisor",
-                  "the supervisor '%s' is being removed, and waits for its children to stop",
-                  supervisor);
-        result->fault.retryable = true;
-        return false;
-    }
-    if (slot->record->spec->has_max_children &&
-        (uint32_t)g_tree_nnodes(slot->children) >= slot->record->spec->max_children) {
-        return fault_set(&result->fault, FAULT_LIMIT, "/supervisor",
-                         "the supervisor '%s' has its max_children of %u already", supervisor,
-                         slot->record->spec->max_children);
-    }
+    struct room_request room = {.supervisor = supervisor, .joining = 1, .field = "/supervisor"};
+    if (!check_supervisor_room(state, &room, &result->fault)) return false;
     if (state_child_count(state) >= LIMIT_CHILDREN) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "the cluster has %d children, and no more are allowed", LIMIT_CHILDREN);

@@ -5,40 +5,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The children of the manifest's supervisor, as it would be, must fit its max_children. */
 static bool check_room(const struct state *state, const Brood__ApplyManifest *command,
-                       const char *supervisor, size_t joining, size_t leaving,
-                       struct apply_result *result)
+                       const char *supervisor, size_t joining, size_t pruned, struct fault *fault)
 {
-    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
-    const Brood__SupervisorSpec *spec =
-        command->supervisor_spec != NULL && strcmp(command->supervisor_spec->name, supervisor) == 0
-            ? command->supervisor_spec
-            : NULL;
-    bool named = command->supervisor != NULL && strcmp(command->supervisor, supervisor) == 0;
-    if (slot == NULL && spec == NULL && !named) {
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "/supervisor",
-                         "there is no supervisor '%s'", supervisor);
-    }
-    if (slot != NULL && slot->record->removing) {
-        fault_set(&result->fault, FAULT_CONFLICT, "/supervisor",
-                  "the supervisor '%s' is being removed, and waits for its children to stop",
-                  supervisor);
-        result->fault.retryable = true;
-        return false;
-    }
-    size_t now = slot != NULL ? (size_t)g_tree_nnodes(slot->children) : 0;
-    bool limited = spec != NULL ? spec->has_max_children
-                                : slot != NULL && slot->record->spec->has_max_children;
-    size_t limit = spec != NULL ? spec->max_children
-                   : limited    ? slot->record->spec->max_children
-                                : 0;
-    if (limited && joining > 0 && now + joining - leaving > limit) {
-        return fault_set(&result->fault, FAULT_LIMIT, "/children",
-                         "the supervisor '%s' would have %zu children, and its max_children is %zu",
-                         supervisor, now + joining - leaving, limit);
-    }
-    return true;
+    bool named = g_strcmp0(command->supervisor, supervisor) == 0;
+    struct room_request room = {.supervisor = supervisor,
+                                .joining = joining,
+                                .leaving = named ? pruned : 0,
+                                .field = "/children"};
+    if (command->supervisor_spec != NULL && strcmp(command->supervisor_spec->name, supervisor) == 0)
+        room.spec = command->supervisor_spec;
+    else if (named && state_supervisor(state, supervisor) == NULL)
+        return true; /* the manifest creates it, without a limit */
+    return check_supervisor_room(state, &room, fault);
 }
 
 /* What the manifest leaves out of its supervisor: it goes with `prune`, and otherwise it is said.
@@ -116,8 +95,6 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
         if (old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0) {
             size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, spec->supervisor));
             g_hash_table_insert(joining, spec->supervisor, GSIZE_TO_POINTER(count + 1));
-        } else if (!g_hash_table_contains(joining, spec->supervisor)) {
-            g_hash_table_insert(joining, spec->supervisor, GSIZE_TO_POINTER(0));
         }
     }
     plan_puts(state, command->children, command->n_children, result->plan);
@@ -278,12 +255,9 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
      * first. */
     for (size_t i = 0; i < command->n_children; i++) {
         const char *supervisor = command->children[i]->supervisor;
-        bool pruned = command->supervisor != NULL && strcmp(command->supervisor, supervisor) == 0;
-        if (!check_room(state, command, supervisor,
-                        GPOINTER_TO_SIZE(g_hash_table_lookup(joining, supervisor)),
-                        pruned ? prune.count : 0, result)) {
+        size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, supervisor));
+        if (!check_room(state, command, supervisor, count, prune.count, &result->fault))
             return false;
-        }
     }
     if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
         result->supervisor_action = "update";

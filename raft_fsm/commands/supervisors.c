@@ -4,14 +4,32 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-static bool is_removing(const struct supervisor_slot *slot, struct fault *fault)
+static bool is_removing(const struct supervisor_slot *slot, const char *field, struct fault *fault)
 {
     if (slot == NULL || !slot->record->removing) return false;
-    fault_set(fault, FAULT_CONFLICT, "",
+    fault_set(fault, FAULT_CONFLICT, field,
               "the supervisor '%s' is being removed, and waits for its children to stop",
               slot->record->name);
     fault->retryable = true;
     return true;
+}
+
+bool check_supervisor_room(const struct state *state, const struct room_request *request,
+                           struct fault *fault)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, request->supervisor);
+    if (slot == NULL && request->spec == NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, "/supervisor", "there is no supervisor '%s'",
+                         request->supervisor);
+    if (is_removing(slot, "/supervisor", fault)) return false;
+    const Brood__SupervisorSpec *spec = request->spec != NULL ? request->spec : slot->record->spec;
+    size_t count = (slot != NULL ? (size_t)g_tree_nnodes(slot->children) : 0) + request->joining -
+                   request->leaving;
+    if (!spec->has_max_children || request->joining == 0 || count <= spec->max_children)
+        return true;
+    return fault_set(fault, FAULT_LIMIT, request->field,
+                     "the supervisor '%s' would have %zu children, and its max_children is %u",
+                     request->supervisor, count, spec->max_children);
 }
 
 static bool has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
@@ -29,7 +47,7 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
                          &result->fault)) {
         return false;
     }
-    if (is_removing(slot, &result->fault)) return false;
+    if (is_removing(slot, "", &result->fault)) return false;
     if (slot == NULL && g_tree_nnodes(state->supervisors) >= LIMIT_SUPERVISORS) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "there are %d supervisors, and no more are allowed", LIMIT_SUPERVISORS);
