@@ -29,6 +29,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/bad_nodes.c controlplane/decide/bad_nodes.h \
 	controlplane/decide/bootstrap.c controlplane/decide/bootstrap.h \
 	controlplane/decide/brake.c controlplane/decide/brake.h \
+	controlplane/decide/commands.c controlplane/decide/commands.h \
 	controlplane/decide/disk_reserve.c controlplane/decide/disk_reserve.h \
 	controlplane/decide/era_watch.c controlplane/decide/era_watch.h \
 	controlplane/decide/leases.c controlplane/decide/leases.h \

@@ -523,6 +523,12 @@ void node_take_registration(struct node_record *node, const Brood__AgentRegistra
     take_agent_labels(node, registration->labels, registration->n_labels);
 }
 
+bool node_is_gone(const struct node_record *node)
+{
+    return node->state == BROOD__NODE_STATE__NODE_LOST ||
+           node->state == BROOD__NODE_STATE__NODE_LEFT;
+}
+
 struct node_record *node_ref(const struct node_record *node)
 {
     struct node_record *mutable = (struct node_record *)node;

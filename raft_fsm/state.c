@@ -166,6 +166,35 @@ void state_each_assigned(const struct state *state, const char *node, uint64_t a
     each_child(slot->assigned, after == 0 ? NULL : &bound, visit, data);
 }
 
+static bool collect(const struct child_record *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t after)
+{
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_assigned(state, node, after, collect, children);
+    return children;
+}
+
+GPtrArray *state_supervised(const struct state *state, const char *supervisor)
+{
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_supervised(state, supervisor, collect, children);
+    return children;
+}
+
+bool state_next_node(const struct state *state, struct node_cursor *cursor)
+{
+    cursor->position =
+        cursor->node == NULL ? g_tree_node_first(state->nodes) : g_tree_node_next(cursor->position);
+    if (cursor->position == NULL) return false;
+    cursor->node = ((const struct node_slot *)g_tree_node_value(cursor->position))->record;
+    return true;
+}
+
 void state_each_node(const struct state *state, const char *after, node_visitor visit, void *data)
 {
     for (GTreeNode *at = first_after(state->nodes, after); at != NULL; at = g_tree_node_next(at))

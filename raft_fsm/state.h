@@ -182,6 +182,8 @@ struct node_record {
 };
 struct node_record *node_ref(const struct node_record *node);
 void node_unref(struct node_record *node);
+/* Whether it is lost or has left, and so holds no lease. */
+bool node_is_gone(const struct node_record *node);
 
 /* A restart of several children, which apply takes one step further whenever one of them changes:
  * they stop in the reverse order of their creation, and once all have stopped they start in order.
@@ -258,6 +260,14 @@ void state_each_child(const struct state *state, const char *after, child_visito
 void state_each_node(const struct state *state, const char *after, node_visitor visit, void *data);
 void state_each_supervisor(const struct state *state, const char *after, supervisor_visitor visit,
                            void *data);
+/* The nodes in a plain loop; none may be stored or removed meanwhile:
+ *     for (struct node_cursor at = {0}; state_next_node(state, &at);) … */
+struct node_cursor {
+    const struct node_record *node;
+    GTreeNode *position;
+};
+bool state_next_node(const struct state *state, struct node_cursor *cursor);
+
 /* What failed on a node lately (penalties.h), in points at `at_ms`: of one child, or of all (child
  * NULL). */
 uint32_t state_node_penalty(const struct state *state, const char *node, const char *child,
@@ -274,6 +284,11 @@ void state_each_assigned(const struct state *state, const char *node, uint64_t a
 /* The children of a supervisor, by name. */
 void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,
                            void *data);
+
+/* The same two as arrays of references, which stay valid while the state changes. The caller unrefs
+ * the array. */
+GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t after);
+GPtrArray *state_supervised(const struct state *state, const char *supervisor);
 
 /* The members of a group, by name, from the first after `after` (NULL: from the beginning). */
 void state_each_member(const struct state *state, const char *group, const char *after,
@@ -337,6 +352,8 @@ size_t state_server_count(const struct state *state);
 const Brood__ServerRecord *state_server(const struct state *state, size_t i); /* sorted by id */
 const Brood__ServerRecord *state_find_server(const struct state *state,
                                              uint64_t id); /* NULL: there is none */
+/* The HTTP addresses of the servers that have joined and are not leaving. For g_strfreev. */
+char **state_server_addresses(const struct state *state);
 /* The newest format that all servers understand, as far as they have said. */
 uint32_t state_known_format(const struct state *state);
 /* Above every id that a server has or ever had. */

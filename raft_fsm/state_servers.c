@@ -52,6 +52,18 @@ bool state_server_was_removed(const struct state *state, uint64_t id)
     return false;
 }
 
+char **state_server_addresses(const struct state *state)
+{
+    size_t count = state_server_count(state);
+    char **addresses = g_new0(char *, count + 1);
+    size_t taken = 0;
+    for (size_t i = 0; i < count; i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (!server->awaited && !server->leaving) addresses[taken++] = g_strdup(server->http);
+    }
+    return addresses;
+}
+
 uint32_t state_known_format(const struct state *state)
 {
     uint32_t known = state_server_count(state) == 0 ? 0 : UINT32_MAX;

@@ -2,24 +2,6 @@
 #include "base/message.h"
 #include "model/spec.h"
 
-char **agent_answers_servers(const struct state *state)
-{
-    size_t count = state_server_count(state);
-    char **addresses = g_new0(char *, count + 1);
-    size_t taken = 0;
-    for (size_t i = 0; i < count; i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
-        if (!server->awaited && !server->leaving) addresses[taken++] = g_strdup(server->http);
-    }
-    return addresses;
-}
-
-static bool take_child(const struct child_record *child, void *data)
-{
-    g_ptr_array_add(data, child_ref(child));
-    return true;
-}
-
 void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
                             const char *name, uint64_t index)
 {
@@ -28,8 +10,7 @@ void agent_assignments_take(struct agent_assignments *taken, const struct state 
     taken->session = node != NULL ? node->session : 0;
     taken->revision = state_revision(state);
     taken->after = index;
-    taken->children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    if (node != NULL) state_each_assigned(state, name, index, take_child, taken->children);
+    taken->children = state_assigned(state, name, index);
 }
 
 void agent_assignments_clear(struct agent_assignments *taken)

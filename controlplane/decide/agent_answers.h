@@ -4,9 +4,6 @@
 
 #include "raft_fsm/state.h"
 
-/* The HTTP addresses of the servers that are there to stay; for g_strfreev. */
-char **agent_answers_servers(const struct state *state);
-
 /* What a node is to run, of what changed after `index` (0: all of it), taken from the state while
  * it stands still. `children` are references, to be made an answer of later. */
 struct agent_assignments {

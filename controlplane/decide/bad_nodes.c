@@ -1,5 +1,6 @@
 #include "controlplane/decide/bad_nodes.h"
 #include "base/message.h"
+#include "controlplane/decide/commands.h"
 #include <string.h>
 
 struct judgement {
@@ -48,43 +49,12 @@ static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *da
     evidence->children += 1;
 }
 
-static void add_command(const struct judgement *judgement, const struct node_record *node,
-                        Brood__NodeChange__Kind kind, char *reason)
-{
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
-    Brood__NodeChange *change = command->node_change = message_new(&brood__node_change__descriptor);
-    change->name = g_strdup(node->name);
-    change->kind = kind;
-    change->has_session = true;
-    change->session = node->session;
-    change->reason = reason;
-    g_ptr_array_add(judgement->commands, command);
-}
-
 static unsigned count_evidence(const struct judgement *judgement, const struct node_record *node,
                                GString *names)
 {
     struct evidence evidence = {.judgement = judgement, .node = node->name, .names = names};
     state_each_penalty(judgement->state, node->name, judgement->at_ms, weigh, &evidence);
     return evidence.children;
-}
-
-static bool count_failures(const struct node_record *node, void *data)
-{
-    const struct judgement *judgement = data;
-    state_each_penalty(judgement->state, node->name, judgement->at_ms, count_failure, data);
-    return true;
-}
-
-static bool count_node(const struct node_record *node, void *data)
-{
-    struct judgement *judgement = data;
-    if (node->state != BROOD__NODE_STATE__NODE_READY) return true;
-    judgement->ready += 1;
-    if (node->aside_reason != NULL) judgement->aside += 1;
-    else judgement->bad += count_evidence(judgement, node, NULL) >= BAD_NODE_CHILDREN;
-    return true;
 }
 
 /* It carries out nothing new until it comes round again. */
@@ -104,34 +74,34 @@ static bool may_hang(const struct judgement *judgement, const struct node_record
            !leases_has_heard(judgement->leases, node->name, node->session);
 }
 
-static bool judge(const struct node_record *node, void *data)
+static void judge(struct judgement *judgement, const struct node_record *node)
 {
-    struct judgement *judgement = data;
-    if (node->state != BROOD__NODE_STATE__NODE_READY) return true;
+    if (node->state != BROOD__NODE_STATE__NODE_READY) return;
     const struct agent_trouble *hanging = find_hanging(judgement, node);
     if (hanging != NULL) {
         if (node->aside_reason == NULL) {
             judgement->aside += 1;
-            add_command(judgement, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-                        agent_trouble_describe(hanging));
+            commands_add_node_change(judgement->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
+                                     agent_trouble_describe(hanging));
         }
-        return true;
+        return;
     }
     if (node->aside_reason != NULL) {
         uint32_t points = state_node_penalty(judgement->state, node->name, NULL, judgement->at_ms);
         if (points < GOOD_NODE_POINTS && !may_hang(judgement, node))
-            add_command(judgement, node, BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
-        return true;
+            commands_add_node_change(judgement->commands, node, BROOD__NODE_CHANGE__KIND__TAKE_BACK,
+                                     NULL);
+        return;
     }
-    if (2 * (judgement->aside + judgement->bad) > judgement->ready) return true;
+    if (2 * (judgement->aside + judgement->bad) > judgement->ready) return;
     g_autoptr(GString) names = g_string_new(NULL);
     unsigned children = count_evidence(judgement, node, names);
-    if (children < BAD_NODE_CHILDREN) return true;
-    add_command(judgement, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-                g_strdup_printf("%u children failed here lately and run elsewhere (%s%s): "
-                                "nothing new is placed here for a while",
-                                children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
-    return true;
+    if (children < BAD_NODE_CHILDREN) return;
+    commands_add_node_change(
+        judgement->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
+        g_strdup_printf("%u children failed here lately and run elsewhere (%s%s): "
+                        "nothing new is placed here for a while",
+                        children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
 }
 
 void bad_nodes_judge(const struct state *state, const struct leases *leases, uint64_t at_ms,
@@ -140,8 +110,15 @@ void bad_nodes_judge(const struct state *state, const struct leases *leases, uin
     struct judgement judgement = {
         .state = state, .leases = leases, .at_ms = at_ms, .commands = commands};
     judgement.failed = g_hash_table_new(g_str_hash, g_str_equal);
-    state_each_node(state, NULL, count_failures, &judgement);
-    state_each_node(state, NULL, count_node, &judgement);
-    state_each_node(state, NULL, judge, &judgement);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        state_each_penalty(state, at.node->name, at_ms, count_failure, &judgement);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (at.node->state != BROOD__NODE_STATE__NODE_READY) continue;
+        judgement.ready += 1;
+        if (at.node->aside_reason != NULL) judgement.aside += 1;
+        else judgement.bad += count_evidence(&judgement, at.node, NULL) >= BAD_NODE_CHILDREN;
+    }
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        judge(&judgement, at.node);
     g_hash_table_unref(judgement.failed);
 }

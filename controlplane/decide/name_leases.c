@@ -1,5 +1,6 @@
 #include "controlplane/decide/name_leases.h"
 #include "base/message.h"
+#include "controlplane/decide/commands.h"
 #include <string.h>
 
 #define JUMP_MS 1000      /* a gap between two looks that means that the loop stood */
@@ -93,14 +94,6 @@ static void add_item(Brood__ExpireNames *expire, const struct lease *lease)
     expire->items[expire->n_items++] = item;
 }
 
-static Brood__Command *command_new(void)
-{
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_EXPIRE_NAMES;
-    command->expire_names = message_new(&brood__expire_names__descriptor);
-    return command;
-}
-
 void name_leases_look(struct name_leases *leases, const struct state *state, uint64_t now_ms,
                       GPtrArray *commands)
 {
@@ -119,9 +112,8 @@ void name_leases_look(struct name_leases *leases, const struct state *state, uin
             g_hash_table_remove(leases->by_name, lease->name);
             continue;
         }
-        if (command == NULL) command = command_new();
+        if (command == NULL) command = commands_add(commands, BROOD__COMMAND__KIND_EXPIRE_NAMES);
         add_item(command->expire_names, lease);
         set_due(leases, lease, look.now_ms + TRY_AGAIN_MS);
     }
-    if (command != NULL) g_ptr_array_add(commands, command);
 }

@@ -1,6 +1,7 @@
 /* rebalance.c — the leader's part in a rebalance: when the next child is moved. */
 #include "controlplane/decide/rebalance.h"
 #include "base/message.h"
+#include "controlplane/decide/commands.h"
 #include "model/limits.h"
 #include <string.h>
 
@@ -9,7 +10,7 @@
 #define PLAN_MAX 100      /* moves planned at once: later ones are better planned later */
 
 struct moving {
-    char *name, *from, *to;
+    char *name, *from;
     uint64_t since_ms;
 };
 
@@ -27,7 +28,6 @@ static void moving_free(void *data)
     struct moving *moving = data;
     g_free(moving->name);
     g_free(moving->from);
-    g_free(moving->to);
     g_free(moving);
 }
 
@@ -97,32 +97,21 @@ static bool is_busy(const struct rebalance *rebalance, const char *from)
     return false;
 }
 
-static Brood__Command *command_new(Brood__Command__KindCase kind)
-{
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = kind;
-    return command;
-}
-
 /* The request carries what it was decided on: it is refused when the child has changed since. */
 static void begin(struct rebalance *rebalance, const struct child_record *child,
                   const Brood__Move *move, uint64_t now_ms, GPtrArray *commands)
 {
-    Brood__Command *command = command_new(BROOD__COMMAND__KIND_CHILD_REQUEST);
-    Brood__ChildRequest *request = command->child_request =
-        message_new(&brood__child_request__descriptor);
-    struct moving *moving = g_new(struct moving, 1);
+    Brood__ChildRequest *request =
+        commands_add(commands, BROOD__COMMAND__KIND_CHILD_REQUEST)->child_request;
     request->name = g_strdup(move->name);
     request->kind = BROOD__CHILD_REQUEST__KIND__MOVE;
     request->node = g_strdup(move->to);
     request->condition = message_new(&brood__condition__descriptor);
     request->condition->has_modify_index = true;
     request->condition->modify_index = child->modify_index;
-    g_ptr_array_add(commands, command);
-    *moving = (struct moving){.name = g_strdup(move->name),
-                              .from = g_strdup(move->from),
-                              .to = g_strdup(move->to),
-                              .since_ms = now_ms};
+    struct moving *moving = g_new(struct moving, 1);
+    *moving = (struct moving){
+        .name = g_strdup(move->name), .from = g_strdup(move->from), .since_ms = now_ms};
     g_ptr_array_add(rebalance->moving, moving);
 }
 
@@ -161,16 +150,6 @@ static bool plan_anew(struct rebalance *rebalance, const struct state *state)
     return any || !pass_over;
 }
 
-static void add_done(const struct rebalance *rebalance, GPtrArray *commands)
-{
-    Brood__Command *command = command_new(BROOD__COMMAND__KIND_REBALANCE);
-    command->rebalance = message_new(&brood__rebalance__descriptor);
-    command->rebalance->has_done = command->rebalance->has_asked_index = true;
-    command->rebalance->done = true;
-    command->rebalance->asked_index = rebalance->asked_index;
-    g_ptr_array_add(commands, command);
-}
-
 void rebalance_look(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
                     GPtrArray *commands)
 {
@@ -181,7 +160,10 @@ void rebalance_look(struct rebalance *rebalance, const struct state *state, uint
     if (g_queue_is_empty(&rebalance->plan)) {
         if (rebalance->moving->len > 0) return;
         if (!plan_anew(rebalance, state)) {
-            add_done(rebalance, commands);
+            Brood__Rebalance *end =
+                commands_add(commands, BROOD__COMMAND__KIND_REBALANCE)->rebalance;
+            end->has_done = end->done = end->has_asked_index = true;
+            end->asked_index = asked_index;
             return;
         }
     }

@@ -2,6 +2,7 @@
 #include "base/compare.h"
 #include "base/message.h"
 #include "controlplane/decide/brake.h"
+#include "controlplane/decide/commands.h"
 #include "controlplane/decide/scheduler.h"
 #include "model/limits.h"
 #include "raft_fsm/era.h"
@@ -264,48 +265,27 @@ static void decide(struct round *round, const char *name)
     else if (forget_at_ms(child) != 0) decide_forget(round, child, forget_at_ms(child));
 }
 
-static Brood__Command *command_new(void)
-{
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    return command;
-}
-
-/* Hands the pointers of `items` over to a message; NULL where there are none. */
-static void *take_items(GPtrArray *items, size_t *count)
-{
-    *count = items->len;
-    return g_ptr_array_free(items, FALSE);
-}
-
+/* Moves the items, if there are any, into a command. */
 static void add_assign(GPtrArray *items, GPtrArray *commands)
 {
-    Brood__Command *command = command_new();
-    command->kind_case = BROOD__COMMAND__KIND_ASSIGN;
-    command->assign = message_new(&brood__assign__descriptor);
-    command->assign->items = take_items(items, &command->assign->n_items);
-    g_ptr_array_add(commands, command);
+    if (items->len == 0) return;
+    Brood__Assign *assign = commands_add(commands, BROOD__COMMAND__KIND_ASSIGN)->assign;
+    assign->n_items = items->len;
+    assign->items = (Brood__Assign__Item **)g_ptr_array_steal(items, NULL);
 }
 
-static void add_commands(struct round *round, GPtrArray *commands)
+/* Moves the items, if there are any, into a command. */
+static void add_forget(GPtrArray *items, GPtrArray *commands)
 {
-    if (round->assign->len > 0) add_assign(round->assign, commands);
-    else g_ptr_array_unref(round->assign);
-    if (round->forget->len > 0) {
-        Brood__Command *command = command_new();
-        command->kind_case = BROOD__COMMAND__KIND_FORGET;
-        command->forget = message_new(&brood__forget__descriptor);
-        command->forget->items = take_items(round->forget, &command->forget->n_items);
-        g_ptr_array_add(commands, command);
-    } else {
-        g_ptr_array_unref(round->forget);
-    }
+    if (items->len == 0) return;
+    Brood__Forget *forget = commands_add(commands, BROOD__COMMAND__KIND_FORGET)->forget;
+    forget->n_items = items->len;
+    forget->items = (Brood__Forget__Item **)g_ptr_array_steal(items, NULL);
 }
 
 void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands)
 {
-    if (reconciler->reasons->len == 0) return;
     add_assign(reconciler->reasons, commands);
-    reconciler->reasons = g_ptr_array_new_with_free_func(message_free);
 }
 
 static void list_what_is_due(struct reconciler *reconciler, uint64_t at_ms)
@@ -324,18 +304,20 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
 {
     list_what_is_due(reconciler, at_ms);
     if (g_queue_is_empty(&reconciler->list)) return;
+    g_autoptr(GPtrArray) assign = g_ptr_array_new(), forget = g_ptr_array_new();
     struct round round = {.reconciler = reconciler,
                           .state = state,
                           .at_ms = at_ms,
-                          .assign = g_ptr_array_new(),
-                          .forget = g_ptr_array_new()};
+                          .assign = assign,
+                          .forget = forget};
     do {
         const char *name = g_queue_pop_head(&reconciler->list);
         decide(&round, name);
         g_hash_table_remove(reconciler->listed, name); /* frees the name */
     } while (!g_queue_is_empty(&reconciler->list) && (is_time_up == NULL || !is_time_up(data)));
     scheduler_free(round.scheduler);
-    add_commands(&round, commands);
+    add_assign(assign, commands);
+    add_forget(forget, commands);
 }
 
 /* ------------------------------------------------------------------- nodes */
@@ -354,9 +336,7 @@ static const struct node_record *find_alive(const struct watch *watch, const cha
                                             uint64_t session)
 {
     const struct node_record *node = state_node(watch->state, name);
-    bool alive = node != NULL && node->session == session &&
-                 node->state != BROOD__NODE_STATE__NODE_LOST &&
-                 node->state != BROOD__NODE_STATE__NODE_LEFT;
+    bool alive = node != NULL && node->session == session && !node_is_gone(node);
     return alive ? node : NULL;
 }
 
@@ -406,14 +386,7 @@ static void watch_lease(const char *name, uint64_t session, enum lease_state lea
     } else {
         return;
     }
-    Brood__Command *command = command_new();
-    command->kind_case = BROOD__COMMAND__KIND_NODE_CHANGE;
-    command->node_change = message_new(&brood__node_change__descriptor);
-    command->node_change->name = g_strdup(name);
-    command->node_change->kind = kind;
-    command->node_change->has_session = true;
-    command->node_change->session = session;
-    g_ptr_array_add(watch->commands, command);
+    commands_add_node_change(watch->commands, node, kind, NULL);
 }
 
 void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *state,

@@ -29,22 +29,17 @@ struct scheduler {
     GArray *chosen;     /* struct chosen */
 };
 
-static bool add_candidate(const struct node_record *node, void *data)
-{
-    struct scheduler *scheduler = data;
-    struct candidate candidate = {.node = node,
-                                  .children = state_node_child_count(scheduler->state, node->name)};
-    g_array_append_val(scheduler->candidates, candidate);
-    return true;
-}
-
 struct scheduler *scheduler_new(const struct state *state)
 {
     struct scheduler *scheduler = g_new0(struct scheduler, 1);
     scheduler->state = state;
     scheduler->candidates = g_array_new(FALSE, FALSE, sizeof(struct candidate));
     scheduler->chosen = g_array_new(FALSE, FALSE, sizeof(struct chosen));
-    state_each_node(state, NULL, add_candidate, scheduler);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        struct candidate candidate = {.node = at.node,
+                                      .children = state_node_child_count(state, at.node->name)};
+        g_array_append_val(scheduler->candidates, candidate);
+    }
     return scheduler;
 }
 

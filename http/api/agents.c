@@ -30,7 +30,7 @@ static void register_done(struct request *request, struct apply_result *result)
     if (result->registered != NULL) answer = *result->registered;
     const struct state *state = shared_state_read(request->thread->plane->state);
     struct cluster_settings settings = state_settings(state);
-    g_auto(GStrv) servers = agent_answers_servers(state);
+    g_auto(GStrv) servers = state_server_addresses(state);
     shared_state_done(request->thread->plane->state);
     answer.has_index = true;
     answer.index = result->revision;
@@ -102,7 +102,8 @@ static void lease_done(struct request *request, struct operation *operation)
         response_fault(request, &operation->result.fault);
         return;
     }
-    g_auto(GStrv) servers = agent_answers_servers(shared_state_read(request->thread->plane->state));
+    g_auto(GStrv) servers =
+        state_server_addresses(shared_state_read(request->thread->plane->state));
     shared_state_done(request->thread->plane->state);
     answer.has_lease_ms = answer.has_kill_budget_ms = answer.has_assignments_index = true;
     answer.lease_ms = operation->lease_ms;

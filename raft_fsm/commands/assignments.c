@@ -328,8 +328,7 @@ bool check_report(const struct state *state, const Brood__Report *command,
         return fault_set(&result->fault, FAULT_CONFLICT, "/session",
                          "this session of node '%s' is over: register again", command->node);
     }
-    if (node->state == BROOD__NODE_STATE__NODE_LOST ||
-        node->state == BROOD__NODE_STATE__NODE_LEFT) {
+    if (node_is_gone(node)) {
         return fault_set(&result->fault, FAULT_CONFLICT, "",
                          "node '%s' was given up: register again", command->node);
     }

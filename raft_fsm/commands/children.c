@@ -1,5 +1,4 @@
 #include "base/message.h"
-#include "model/arena.h"
 #include "model/json.h"
 #include "model/limits.h"
 #include "model/spec.h"
@@ -233,23 +232,6 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
 
 /* ---------------------------------------------------------------- requests */
 
-struct fits {
-    const Brood__ChildSpec *spec;
-    const char *but;
-    GHashTable *apart;
-    bool any;
-};
-
-static bool visit_fits(const struct node_record *node, void *data)
-{
-    struct fits *fits = data;
-    if (strcmp(node->name, fits->but) != 0 && !g_hash_table_contains(fits->apart, node->name) &&
-        state_node_refuses(node, fits->spec, NULL) == NULL) {
-        fits->any = true;
-    }
-    return !fits->any;
-}
-
 static bool check_move_to(const struct state *state, const struct child_record *child,
                           const Brood__ChildSpec *spec, GHashTable *apart, const char *to,
                           struct fault *fault)
@@ -272,24 +254,21 @@ static bool check_move_to(const struct state *state, const struct child_record *
 static bool check_move(const struct state *state, const struct child_record *child, const char *to,
                        struct fault *fault)
 {
-    bool possible = true;
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is temporary, and such a child is not moved", child->name);
     }
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     g_autoptr(GHashTable) apart = state_apart_nodes(state, child->name, spec);
-    if (to != NULL) {
-        possible = check_move_to(state, child, spec, apart, to, fault);
-    } else if (child->node != NULL) {
-        struct fits fits = {.spec = spec, .but = child->node, .apart = apart};
-        state_each_node(state, NULL, visit_fits, &fits);
-        if (!fits.any) {
-            possible = fault_set(fault, FAULT_CONFLICT, "", "no other node than '%s' fits '%s'",
-                                 child->node, child->name);
-        }
-    }
-    return possible;
+    if (to != NULL) return check_move_to(state, child, spec, apart, to, fault);
+    if (child->node == NULL) return true;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (strcmp(at.node->name, child->node) != 0 &&
+            !g_hash_table_contains(apart, at.node->name) &&
+            state_node_refuses(at.node, spec, NULL) == NULL)
+            return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "no other node than '%s' fits '%s'", child->node,
+                     child->name);
 }
 
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
@@ -390,7 +369,6 @@ static const char *apply_move(struct state *state, const struct child_record *ol
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
-    const char *event = NULL;
     if (!check_child_request(state, command, result)) return;
     const struct child_record *old = result->child;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) {
@@ -402,6 +380,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         return;
     }
     struct child_record *next = child_copy(old);
+    const char *event = NULL;
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__START: event = apply_start(state, old, next); break;
     case BROOD__CHILD_REQUEST__KIND__STOP: event = apply_stop(state, old, next); break;

@@ -94,12 +94,6 @@ static bool has(GHashTable *table, const char *name, uint64_t epoch)
     return found != NULL && found->epoch == epoch;
 }
 
-static bool collect_child(const struct child_record *child, void *data)
-{
-    g_ptr_array_add(data, child_ref(child));
-    return true;
-}
-
 /* The agent may know the assignment as it was changed after the copy: told with a new index, it
  * takes what the state says. */
 static void say_again(struct state *state, const struct child_record *child)
@@ -128,8 +122,7 @@ void era_take_children(struct state *state, const char *node,
     g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
     g_autoptr(GHashTable) idle =
         by_name(past != NULL ? past->idle : NULL, past != NULL ? past->n_idle : 0);
-    g_autoptr(GPtrArray) assigned = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_assigned(state, node, 0, collect_child, assigned);
+    g_autoptr(GPtrArray) assigned = state_assigned(state, node, 0);
     for (guint i = 0; i < assigned->len; i++) {
         const struct child_record *child = g_ptr_array_index(assigned, i);
         /* Either it lives, or its end is still to be told: one that waits to be started again may

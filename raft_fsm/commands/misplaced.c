@@ -104,16 +104,13 @@ static void review_node(struct state *state, const char *node, enum place_change
     }
 }
 
-static gboolean visit_touched(gpointer node, gpointer change, gpointer state)
-{
-    review_node(state, node, (enum place_change)GPOINTER_TO_INT(change));
-    return FALSE;
-}
-
 /* What a review stores moves nobody, and so touches no place. */
 void places_review(struct state *state)
 {
     if (g_tree_nnodes(state->touched_places) == 0) return;
-    g_tree_foreach(state->touched_places, visit_touched, state);
+    for (GTreeNode *at = g_tree_node_first(state->touched_places); at != NULL;
+         at = g_tree_node_next(at))
+        review_node(state, g_tree_node_key(at),
+                    (enum place_change)GPOINTER_TO_INT(g_tree_node_value(at)));
     g_tree_remove_all(state->touched_places);
 }

@@ -3,23 +3,10 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-static bool collect(const struct child_record *child, void *data)
-{
-    g_ptr_array_add(data, child_ref(child));
-    return true;
-}
-
-static GPtrArray *assigned_children(const struct state *state, const char *node)
-{
-    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_assigned(state, node, 0, collect, children);
-    return children;
-}
-
 /* The node's children show what its new state means for them. */
 void node_settle_children(struct state *state, const char *node)
 {
-    g_autoptr(GPtrArray) children = assigned_children(state, node);
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         struct child_record *next = child_copy(child);
@@ -142,12 +129,8 @@ static Brood__AgentRegistered *registration_answer(const struct state *state,
             answer->conflict[answer->n_conflict++] = live;
         else answer->kill[answer->n_kill++] = live;
     }
-    answer->servers = g_new0(char *, state_server_count(state) + 1);
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
-        if (!server->awaited && !server->leaving)
-            answer->servers[answer->n_servers++] = g_strdup(server->http);
-    }
+    answer->servers = state_server_addresses(state);
+    answer->n_servers = g_strv_length(answer->servers);
     return answer;
 }
 
@@ -180,8 +163,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
     struct node_record *next = old != NULL ? node_copy(old) : node_new(command->name);
     if (old == NULL) next->create_index = state->revision;
-    bool joins = old == NULL || rebooted || old->state == BROOD__NODE_STATE__NODE_LOST ||
-                 old->state == BROOD__NODE_STATE__NODE_LEFT;
+    bool joins = old == NULL || rebooted || node_is_gone(old);
     if (joins) string_set(&next->aside_reason, NULL);
     node_take_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
@@ -222,8 +204,7 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
                          node->name);
     }
     if (!check_condition(command->condition, node->modify_index, &result->fault)) return false;
-    bool gone =
-        node->state == BROOD__NODE_STATE__NODE_LOST || node->state == BROOD__NODE_STATE__NODE_LEFT;
+    bool gone = node_is_gone(node);
     switch (command->kind) {
     case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
         if (!gone && node->state != BROOD__NODE_STATE__NODE_SILENT) {
@@ -248,7 +229,7 @@ static void node_drain(struct state *state, const Brood__NodeChange *command,
 {
     next->draining = true;
     state_store_node(state, next, "state");
-    g_autoptr(GPtrArray) children = assigned_children(state, command->name);
+    g_autoptr(GPtrArray) children = state_assigned(state, command->name, 0);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         if (child->want_down && !command->has_deadline_ms) continue;
@@ -314,9 +295,7 @@ static bool is_node_so(const struct node_record *node, Brood__NodeChange__Kind k
     switch (kind) {
     case BROOD__NODE_CHANGE__KIND__SILENT: return node->state != BROOD__NODE_STATE__NODE_READY;
     case BROOD__NODE_CHANGE__KIND__HEARD: return node->state != BROOD__NODE_STATE__NODE_SILENT;
-    case BROOD__NODE_CHANGE__KIND__LOST:
-        return node->state == BROOD__NODE_STATE__NODE_LOST ||
-               node->state == BROOD__NODE_STATE__NODE_LEFT;
+    case BROOD__NODE_CHANGE__KIND__LOST: return node_is_gone(node);
     case BROOD__NODE_CHANGE__KIND__UNDRAIN: return !node->draining;
     case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
         return node->aside_reason != NULL || node->state != BROOD__NODE_STATE__NODE_READY;

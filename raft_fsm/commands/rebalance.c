@@ -12,19 +12,11 @@ static void start(struct state *state, const char *why)
                     why);
 }
 
-static bool visit_taking(const struct node_record *node, void *data)
-{
-    bool *any = data;
-    *any = node->state == BROOD__NODE_STATE__NODE_READY ||
-           node->state == BROOD__NODE_STATE__NODE_SILENT;
-    return !*any;
-}
-
 void rebalance_on_leave(struct state *state)
 {
-    bool any = false;
-    state_each_node(state, NULL, visit_taking, &any);
-    if (!any) state->outage_ms = state->at_ms;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (!node_is_gone(at.node)) return;
+    state->outage_ms = state->at_ms;
 }
 
 /* The first node that comes back is given everything; the others get their share when they come. */

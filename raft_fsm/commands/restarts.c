@@ -10,15 +10,13 @@
 void child_forgive(struct state *state, struct child_record *next)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
-    restart_window_unref(next->window);
-    next->window = NULL;
+    g_clear_pointer(&next->window, restart_window_unref);
     next->streak = 0;
     next->exhausted = 0;
     string_set(&next->given_up, NULL);
     if (supervisor->window == NULL && supervisor->reason[0] == '\0') return;
     struct supervisor_record *forgiving = supervisor_copy(supervisor);
-    restart_window_unref(forgiving->window);
-    forgiving->window = NULL;
+    g_clear_pointer(&forgiving->window, restart_window_unref);
     string_set(&forgiving->reason, "");
     state_store_supervision(state, forgiving, NULL, NULL);
 }
@@ -129,12 +127,6 @@ static size_t count_in(struct restart_window **window, const struct supervisor_r
     return next != NULL ? next->count : 0;
 }
 
-static void clear_window(struct restart_window **window)
-{
-    restart_window_unref(*window);
-    *window = NULL;
-}
-
 enum restart_limit child_count_restarts(struct state *state, struct child_record *next,
                                         uint32_t added)
 {
@@ -157,17 +149,11 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
                                   supervisor->spec->max_restarts, supervisor->spec->max_seconds,
                                   last);
         string_set(&next->given_up, reason);
-        clear_window(window);
+        g_clear_pointer(window, restart_window_unref);
     }
     if (counting != NULL) state_store_supervision(state, counting, NULL, NULL);
     if (!too_many) return RESTARTS_KEPT;
     return all ? RESTARTS_STOP_ALL : RESTARTS_STOP_CHILD;
-}
-
-static bool collect(const struct child_record *child, void *data)
-{
-    g_ptr_array_add(data, child_ref(child));
-    return true;
 }
 
 static void stop_one(struct state *state, const struct child_record *child, const char *reason)
@@ -201,8 +187,7 @@ void supervisor_stop_all(struct state *state, const char *name, const char *reas
         string_set(&next->plan_reason, reason);
     }
     state_store_supervision(state, next, "limit", reason);
-    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_supervised(state, name, collect, children);
+    g_autoptr(GPtrArray) children = state_supervised(state, name);
     for (guint i = 0; i < children->len; i++)
         stop_one(state, g_ptr_array_index(children, i), reason);
 }

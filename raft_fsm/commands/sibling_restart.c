@@ -10,19 +10,6 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-static bool collect(const struct child_record *child, void *data)
-{
-    g_ptr_array_add(data, child_ref(child));
-    return true;
-}
-
-static GPtrArray *children_of(const struct state *state, const char *supervisor)
-{
-    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_supervised(state, supervisor, collect, children);
-    return children;
-}
-
 uint64_t child_order_index(const struct child_record *child)
 {
     return child->order_index != 0 ? child->order_index : child->create_index;
@@ -75,7 +62,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     bool rest = supervisor->spec->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
     g_autofree char *name = g_strdup(supervisor->name);
     g_autofree char *reason = g_strdup_printf("'%s' has ended: %s", cause->name, cause->reason);
-    g_autoptr(GPtrArray) children = children_of(state, name);
+    g_autoptr(GPtrArray) children = state_supervised(state, name);
     struct child_record *first = child_ref(cause);
     begin(state, name, PLAN_STOPPING, reason, not_before_ms, "restarting");
     for (guint i = 0; i < children->len; i++) {
@@ -121,7 +108,7 @@ struct scan {
 /* Takes those out that have nothing to wait for, and in those that are to be placed meanwhile. */
 static void gather(struct state *state, const struct supervisor_record *supervisor)
 {
-    g_autoptr(GPtrArray) children = children_of(state, supervisor->name);
+    g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
     g_autofree char *reason = g_strdup(supervisor->plan_reason);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
@@ -218,18 +205,12 @@ static bool step_plan(struct state *state, const char *name)
     return true;
 }
 
-static gboolean take_name(gpointer key, gpointer value, gpointer data)
-{
-    (void)value;
-    g_ptr_array_add(data, g_strdup(key));
-    return FALSE;
-}
-
 void sibling_restarts_go_on(struct state *state)
 {
     if (g_tree_nnodes(state->touched) == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    g_tree_foreach(state->touched, take_name, names);
+    for (GTreeNode *at = g_tree_node_first(state->touched); at != NULL; at = g_tree_node_next(at))
+        g_ptr_array_add(names, g_strdup(g_tree_node_key(at)));
     for (guint i = 0; i < names->len; i++) {
         while (step_plan(state, g_ptr_array_index(names, i))) {}
     }

@@ -102,24 +102,19 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
     return apart.nodes;
 }
 
-struct search {
-    struct puts *puts;
-    const struct put *put;
-    GHashTable *apart;
-    const struct node_record *found;
-};
-
-static bool visit_node(const struct node_record *node, void *data)
+/* The name of another node that fits; NULL if none does, or LOOKS_MAX is reached first. */
+static const char *find_other_node(struct puts *puts, const struct put *put, GHashTable *apart)
 {
-    struct search *search = data;
-    search->puts->looks += 1;
-    if (strcmp(node->name, search->put->node) != 0 &&
-        !g_hash_table_contains(search->apart, node->name) &&
-        state_node_child_count(search->puts->state, node->name) < LIMIT_NODE_CHILDREN &&
-        state_node_refuses(node, search->put->spec, NULL) == NULL) {
-        search->found = node;
+    for (struct node_cursor at = {0}; state_next_node(puts->state, &at);) {
+        const char *name = at.node->name;
+        puts->looks += 1;
+        if (strcmp(name, put->node) != 0 && !g_hash_table_contains(apart, name) &&
+            state_node_child_count(puts->state, name) < LIMIT_NODE_CHILDREN &&
+            state_node_refuses(at.node, put->spec, NULL) == NULL)
+            return name;
+        if (puts->looks >= LOOKS_MAX) break;
     }
-    return search->found == NULL && search->puts->looks < LOOKS_MAX;
+    return NULL;
 }
 
 /* Says in the step what a child on a node has to do with a placement that forbids it. */
@@ -134,20 +129,19 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
     const char *entry = unmet == NULL ? g_hash_table_lookup(apart, old->node) : NULL;
     if (unmet == NULL && entry == NULL) return;
     g_autofree char *why = place_refusal_text(old->node, unmet, entry);
-    struct search search = {.puts = puts, .put = put, .apart = apart};
     if (put->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !step->restarts) {
         step->reason = g_strdup_printf("%s; it is temporary, and stays", why);
         return;
     }
-    state_each_node(puts->state, NULL, visit_node, &search);
-    if (search.found == NULL) {
+    const char *other = find_other_node(puts, put, apart);
+    if (other == NULL) {
         step->reason = g_strdup_printf("%s; no other node fits%s", why,
                                        step->restarts ? "" : ", and it stays");
         return;
     }
     step->reason = g_steal_pointer(&why);
     step->moves = step->restarts = true;
-    put->node = search.found->name; /* or another that fits */
+    put->node = other; /* or another that fits */
 }
 
 /* ------------------------------------------------------------------ plans */

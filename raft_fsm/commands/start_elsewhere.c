@@ -22,20 +22,6 @@ static void add_tried(struct child_record *next, const char *node)
     next->tried_nodes[count + 1] = NULL;
 }
 
-struct search {
-    const struct child_record *child;
-    const Brood__ChildSpec *spec;
-    bool found;
-};
-
-static bool visit_node(const struct node_record *node, void *data)
-{
-    struct search *search = data;
-    search->found = !child_has_tried(search->child, node->name) &&
-                    state_node_refuses(node, search->spec, NULL) == NULL;
-    return !search->found;
-}
-
 bool child_tries_elsewhere(const struct state *state, struct child_record *next)
 {
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY || !is_of_its_node(next->failure))
@@ -43,9 +29,11 @@ bool child_tries_elsewhere(const struct state *state, struct child_record *next)
     add_tried(next, next->previous_node);
     if (g_strv_length(next->tried_nodes) >= LIMIT_TRIED_NODES) return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    struct search search = {.child = next, .spec = spec};
-    state_each_node(state, NULL, visit_node, &search);
-    return search.found;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (!child_has_tried(next, at.node->name) &&
+            state_node_refuses(at.node, spec, NULL) == NULL)
+            return true;
+    return false;
 }
 
 bool child_may_start_later(const struct child_record *next)

@@ -58,17 +58,10 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
     return true;
 }
 
-static bool collect(const struct child_record *child, void *data)
-{
-    g_ptr_array_add(data, child_ref(child));
-    return true;
-}
-
 /* Agents are told who answers the end of a child from now on. */
 static void set_order(struct state *state, const char *supervisor, bool ordered)
 {
-    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_supervised(state, supervisor, collect, children);
+    g_autoptr(GPtrArray) children = state_supervised(state, supervisor);
     if (!ordered && state_supervisor(state, supervisor)->step != PLAN_NONE)
         plan_drop(state, supervisor);
     for (guint i = 0; i < children->len; i++) {
@@ -91,8 +84,7 @@ static void take_spec(struct supervisor_record *record, const Brood__PutSupervis
     } /* what counts against the limit stays */
     message_free(record->spec);
     record->spec = supervisor_canonical_copy(spec);
-    restart_window_unref(record->window); /* another limit counts anew */
-    record->window = NULL;
+    g_clear_pointer(&record->window, restart_window_unref); /* another limit counts anew */
     string_set(&record->reason, "");
 }
 
@@ -145,8 +137,7 @@ void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor 
     struct supervisor_record *next = supervisor_copy(slot->record);
     next->removing = true;
     state_store_supervisor(state, next, "removing");
-    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_supervised(state, command->name, collect, children);
+    g_autoptr(GPtrArray) children = state_supervised(state, command->name);
     for (guint i = 0; i < children->len; i++)
         child_remove(state, g_ptr_array_index(children, i));
 }

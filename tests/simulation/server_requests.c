@@ -56,7 +56,7 @@ static char *registered_text(const struct server *server, const struct apply_res
     Brood__AgentRegistered answer_message = BROOD__AGENT_REGISTERED__INIT;
     const struct state *state = shared_state_peek(server->plane->state);
     struct cluster_settings settings = state_settings(state);
-    g_auto(GStrv) addresses = agent_answers_servers(state);
+    g_auto(GStrv) addresses = state_server_addresses(state);
     size_t size;
     if (result->registered != NULL) answer_message = *result->registered;
     answer_message.has_index = answer_message.has_lease_ms = true;
@@ -72,7 +72,7 @@ static char *registered_text(const struct server *server, const struct apply_res
 static char *granted_text(const struct server *server, const struct operation *operation)
 {
     Brood__LeaseGrant grant = BROOD__LEASE_GRANT__INIT;
-    g_auto(GStrv) addresses = agent_answers_servers(shared_state_peek(server->plane->state));
+    g_auto(GStrv) addresses = state_server_addresses(shared_state_peek(server->plane->state));
     size_t size;
     grant.has_lease_ms = grant.has_kill_budget_ms = grant.has_assignments_index = true;
     grant.lease_ms = operation->lease_ms;
