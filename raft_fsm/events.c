@@ -8,6 +8,18 @@ struct events {
     struct event *ring[]; /* position modulo size_max */
 };
 
+static const char *const node_states[] = {"ready", "silent", "lost", "draining", "drained", "left"};
+
+struct event *event_new(uint64_t index, uint64_t at_ms, Brood__Event__Topic topic, const char *type,
+                        const char *name)
+{
+    struct event *event = g_new(struct event, 1);
+    *event = (struct event){
+        .index = index, .at_ms = at_ms, .topic = topic, .type = type, .name = g_strdup(name)};
+    g_atomic_ref_count_init(&event->references);
+    return event;
+}
+
 struct event *event_ref(const struct event *event)
 {
     struct event *mutable = (struct event *)event;
@@ -29,8 +41,6 @@ void event_unref(struct event *event)
 
 static const char *state_name(const struct event *event, int state)
 {
-    static const char *const node_states[] = {"ready",    "silent",  "lost",
-                                              "draining", "drained", "left"};
     if (state < 0) return NULL;
     if (event->topic == BROOD__EVENT__TOPIC__NODE)
         return (size_t)state < G_N_ELEMENTS(node_states) ? node_states[state] : NULL;
@@ -61,6 +71,33 @@ void event_to_message(const struct event *event, Brood__Event *message)
     message->incarnation = event->incarnation;
     message->has_pid = event->pid != 0;
     message->pid = event->pid;
+}
+
+static int state_number(const struct event *event, const char *name)
+{
+    for (int state = 0; name != NULL; state++) {
+        const char *known = state_name(event, state);
+        if (known == NULL) break;
+        if (strcmp(known, name) == 0) return state;
+    }
+    return -1;
+}
+
+struct event *event_from_message(const Brood__Event *message)
+{
+    struct event *event = event_new(message->index, message->at, message->topic,
+                                    g_intern_string(message->type), message->name);
+    event->supervisor = g_strdup(message->supervisor);
+    event->previous_supervisor = g_strdup(message->previous_supervisor);
+    event->node = g_strdup(message->node);
+    event->previous_node = g_strdup(message->previous_node);
+    event->reason = g_strdup(message->reason);
+    event->state = state_number(event, message->state);
+    event->previous_state = state_number(event, message->previous_state);
+    event->epoch = message->epoch;
+    event->incarnation = message->incarnation;
+    event->pid = message->pid;
+    return event;
 }
 
 struct events *events_new(size_t size_max)

@@ -29,6 +29,10 @@ struct event {
     int32_t pid;
     bool assignment; /* the node's assignments have changed: agents that wait for them are woken */
 };
+/* Both return one reference. `type` must be a static string; `name` is copied. */
+struct event *event_new(uint64_t index, uint64_t at_ms, Brood__Event__Topic topic, const char *type,
+                        const char *name);
+struct event *event_from_message(const Brood__Event *message);
 struct event *event_ref(const struct event *event);
 void event_unref(struct event *event);
 /* Fills a message whose strings belong to `event`. */

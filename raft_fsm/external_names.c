@@ -104,32 +104,3 @@ void state_each_refreshed(const struct state *state, uint64_t after, name_visito
         if (!visit(slot->record, slot->refreshed_index, data)) return;
     }
 }
-
-struct check {
-    const struct state *state;
-    const char *fault;
-    size_t count;
-};
-
-static bool check_name(const struct name_record *record, uint64_t refreshed_index, void *data)
-{
-    struct check *check = data;
-    const uint64_t revision = state_revision(check->state);
-    check->count += 1;
-    if (state_child(check->state, record->name) != NULL) {
-        check->fault = "a name is a child's and registered besides";
-    } else if (record->create_index > record->modify_index ||
-               record->modify_index > refreshed_index || refreshed_index > revision) {
-        check->fault = "a name is newer than its last refresh, or than the state";
-    }
-    return check->fault == NULL;
-}
-
-const char *external_names_check(const struct state *state)
-{
-    struct check check = {.state = state};
-    state_each_refreshed(state, 0, check_name, &check);
-    if (check.fault == NULL && check.count != state_name_count(state))
-        check.fault = "the order of refreshes holds more or fewer names than the state";
-    return check.fault;
-}

@@ -1,81 +1,119 @@
 /* invariants.c — the invariants of the state as a whole. */
 #include "model/limits.h"
-#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
-struct check {
+const char *child_fault(const struct child_record *child)
+{
+    if (child->generation == 0) return "a child without a generation";
+    if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
+        return "a child that is being removed is wanted to run";
+    if (child->given_up != NULL && child->node == NULL)
+        return "a child that was given up has no node, and has not failed";
+    if (child->turn > TURN_STARTS || (child->turn != TURN_NONE && !child->ordered))
+        return "a child has a turn, though its supervisor knows no order";
+    if (child->tried_nodes != NULL && g_strv_length(child->tried_nodes) > LIMIT_TRIED_NODES)
+        return "a child was tried on too many nodes";
+    if ((child->handoff_state != NULL) != (child->handoff_state_index != 0))
+        return "a handed-over state has no index";
+    if (child->handoff_index != 0 &&
+        (child->node == NULL || child->want_down || child->handoff_index > child->wanted_index)) {
+        return "a child is asked for its state that is not there, or is stopping";
+    }
+    if (child->node == NULL) {
+        if (child->want_down) return "a child is stopping nowhere";
+        if (child->pid != 0) return "a child has a pid but no node";
+        if (child->state == BROOD__CHILD_STATE__RUNNING ||
+            child->state == BROOD__CHILD_STATE__STARTING ||
+            child->state == BROOD__CHILD_STATE__STOPPING ||
+            child->state == BROOD__CHILD_STATE__UNKNOWN) {
+            return "a child is alive but has no node";
+        }
+        return NULL;
+    }
+    if (child->epoch == 0 || child->wanted_index < child->epoch)
+        return "an assignment is older than its epoch";
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED && !child->want_down)
+        return "a child that should be stopped is wanted on its node";
+    if (child->state == BROOD__CHILD_STATE__PENDING ||
+        child->state == BROOD__CHILD_STATE__STOPPED || child->state == BROOD__CHILD_STATE__LOST) {
+        return "a child has a node, and a state that says otherwise";
+    }
+    return NULL;
+}
+
+struct audit {
     const struct state *state;
-    const char *fault;
-    size_t assigned, supervised, members, overlapping, apart;
+    const char *broken;
+    size_t assigned, supervised, members, overlapping, apart, names;
 };
 
-static void check_groups(struct check *check, const struct child_record *child)
+static void audit_groups(struct audit *audit, const struct child_record *child)
 {
     g_autoptr(GPtrArray) groups = child_groups(child);
     for (guint i = 0; i < groups->len; i++)
-        if (!groups_has(check->state->groups, groups->pdata[i], child))
-            check->fault = "a group's members are not the state's";
-    check->members += groups->len;
+        if (!groups_has(audit->state->groups, groups->pdata[i], child))
+            audit->broken = "a group's members are not the state's";
+    audit->members += groups->len;
 }
 
-static bool check_child(const struct child_record *child, void *data)
+static bool audit_child(const struct child_record *child, void *data)
 {
-    struct check *check = data;
-    const struct state *state = check->state;
+    struct audit *audit = data;
+    const struct state *state = audit->state;
     const struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
     const struct supervisor_slot *supervisor =
         state_supervisor_slot(state, child->spec->supervisor);
-    check->fault = child_fault(child);
-    if (check->fault != NULL) return false;
+    audit->broken = child_fault(child);
+    if (audit->broken != NULL) return false;
     if (slot == NULL || slot->record != child) {
-        check->fault = "a child's name does not lead to it";
+        audit->broken = "a child's name does not lead to it";
     } else if (supervisor == NULL) {
-        check->fault = "a child belongs to a supervisor that is not there";
+        audit->broken = "a child belongs to a supervisor that is not there";
     } else if (g_tree_lookup(supervisor->children, child->name) != slot) {
-        check->fault = "a supervisor's children are not the state's";
+        audit->broken = "a supervisor's children are not the state's";
     } else if (child->ordered != supervisor_is_ordered(supervisor->record)) {
-        check->fault = "a child does not know its supervisor's strategy";
+        audit->broken = "a child does not know its supervisor's strategy";
     } else if (child->turn != TURN_NONE && supervisor->record->step == PLAN_NONE) {
-        check->fault = "a child has a turn in no plan";
+        audit->broken = "a child has a turn in no plan";
     } else if (child->turn == TURN_WAITS && child->node != NULL &&
                supervisor->record->step == PLAN_STARTING) {
-        check->fault = "a child runs that its siblings think has stopped";
+        audit->broken = "a child runs that its siblings think has stopped";
     } else if (child->turn != TURN_NONE && child->node == NULL &&
                (child->ended_at_ms != 0 || child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
-        check->fault = "a child that is not to run has a turn";
+        audit->broken = "a child that is not to run has a turn";
     } else if (child->window != NULL && child->window->count > LIMIT_WINDOW_RESTARTS) {
-        check->fault = "too many restarts of a child are remembered";
+        audit->broken = "too many restarts of a child are remembered";
     } else if (child->modify_index > state->revision || child->epoch > state->revision ||
                child->wanted_index > state->revision || child->create_index > child->modify_index) {
-        check->fault = "a child is newer than the state";
+        audit->broken = "a child is newer than the state";
     } else if (child->node != NULL) {
         const struct node_slot *node = state_node_slot(state, child->node);
-        if (node == NULL) check->fault = "a child runs on a node that is not there";
+        if (node == NULL) audit->broken = "a child runs on a node that is not there";
         else if (g_tree_lookup(node->assigned, slot) != slot)
-            check->fault = "a node's assignments are not the state's";
+            audit->broken = "a node's assignments are not the state's";
         else if (child->wanted_index > node->wanted_index)
-            check->fault = "a node's newest assignment is not its newest";
-        check->assigned += 1;
+            audit->broken = "a node's newest assignment is not its newest";
+        audit->assigned += 1;
     }
-    check->supervised += 1;
-    check->overlapping += child->overlap_count > 0;
-    check->apart += child->spec->apart;
-    if (check->fault == NULL) check_groups(check, child);
-    return check->fault == NULL;
+    audit->supervised += 1;
+    audit->overlapping += child->overlap_count > 0;
+    audit->apart += child->spec->apart;
+    if (audit->broken == NULL) audit_groups(audit, child);
+    return audit->broken == NULL;
 }
 
-static bool check_node(const struct node_record *node, void *data)
+static bool audit_node(const struct node_record *node, void *data)
 {
-    struct check *check = data;
-    check->assigned -= state_node_child_count(check->state, node->name);
-    if (node->session > check->state->revision)
-        check->fault = "a node's session is newer than the state";
+    struct audit *audit = data;
+    audit->assigned -= state_node_child_count(audit->state, node->name);
+    if (node->session > audit->state->revision)
+        audit->broken = "a node's session is newer than the state";
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
-        state_node_child_count(check->state, node->name) > 0) {
-        check->fault = "a node that has left holds children";
+        state_node_child_count(audit->state, node->name) > 0) {
+        audit->broken = "a node that has left holds children";
     }
-    return check->fault == NULL;
+    return audit->broken == NULL;
 }
 
 struct tally {
@@ -98,46 +136,61 @@ static gboolean tally_node(gpointer key, gpointer value, gpointer data)
     return FALSE;
 }
 
-static bool check_supervisor(const struct supervisor_record *record, void *data)
+static bool audit_supervisor(const struct supervisor_record *record, void *data)
 {
-    struct check *check = data;
-    const struct supervisor_slot *slot = state_supervisor_slot(check->state, record->name);
+    struct audit *audit = data;
+    const struct supervisor_slot *slot = state_supervisor_slot(audit->state, record->name);
     size_t counted = 0;
     for (size_t i = 0; i < CHILD_STATES; i++)
         counted += slot->by_state[i];
     if (counted != (size_t)g_tree_nnodes(slot->children))
-        check->fault = "a supervisor's counts are wrong";
+        audit->broken = "a supervisor's counts are wrong";
     struct tally tally = {0};
-    state_each_supervised(check->state, record->name, tally_child, &tally);
+    state_each_supervised(audit->state, record->name, tally_child, &tally);
     g_tree_foreach(slot->by_node, tally_node, &tally);
     if (tally.waiting != slot->waiting || tally.assigned != 0)
-        check->fault = "a supervisor's counts of turns or nodes are wrong";
+        audit->broken = "a supervisor's counts of turns or nodes are wrong";
     if (record->step == PLAN_STARTING && tally.waiting == 0)
-        check->fault = "a plan has nothing left to do";
-    check->supervised -= counted;
-    return check->fault == NULL;
+        audit->broken = "a plan has nothing left to do";
+    audit->supervised -= counted;
+    return audit->broken == NULL;
+}
+
+static bool audit_name(const struct name_record *record, uint64_t refreshed_index, void *data)
+{
+    struct audit *audit = data;
+    const uint64_t revision = state_revision(audit->state);
+    audit->names += 1;
+    if (state_child(audit->state, record->name) != NULL) {
+        audit->broken = "a name is a child's and registered besides";
+    } else if (record->create_index > record->modify_index ||
+               record->modify_index > refreshed_index || refreshed_index > revision) {
+        audit->broken = "a name is newer than its last refresh, or than the state";
+    }
+    return audit->broken == NULL;
 }
 
 const char *state_check_invariants(const struct state *state)
 {
-    struct check check = {.state = state};
-    state_each_child(state, NULL, check_child, &check);
-    if (check.fault == NULL) state_each_node(state, NULL, check_node, &check);
-    if (check.fault == NULL) state_each_supervisor(state, NULL, check_supervisor, &check);
-    if (check.fault == NULL && g_hash_table_size(state->names) != state_child_count(state))
-        check.fault = "there are names without a child";
-    if (check.fault == NULL && (check.assigned != 0 || check.supervised != 0))
-        check.fault = "the indexes hold more or fewer children than the state";
-    if (check.fault == NULL && check.overlapping != state->overlapping)
-        check.fault = "more or fewer children may live twice than are counted";
-    if (check.fault == NULL && check.apart != state->apart)
-        check.fault = "more or fewer children keep apart from others than are counted";
-    if (check.fault == NULL && check.members != groups_member_total(state->groups))
-        check.fault = "the groups hold more or fewer members than the state";
-    if (check.fault == NULL) check.fault = external_names_check(state);
-    if (check.fault == NULL && state->era.index > state->revision)
-        check.fault = "its era is newer than the state";
-    if (check.fault == NULL && state_supervisor(state, "default") == NULL)
-        check.fault = "the supervisor 'default' is missing";
-    return check.fault;
+    struct audit audit = {.state = state};
+    state_each_child(state, NULL, audit_child, &audit);
+    if (audit.broken == NULL) state_each_node(state, NULL, audit_node, &audit);
+    if (audit.broken == NULL) state_each_supervisor(state, NULL, audit_supervisor, &audit);
+    if (audit.broken == NULL) state_each_refreshed(state, 0, audit_name, &audit);
+    if (audit.broken != NULL) return audit.broken;
+    if (g_hash_table_size(state->names) != state_child_count(state))
+        return "there are names without a child";
+    if (audit.assigned != 0 || audit.supervised != 0)
+        return "the indexes hold more or fewer children than the state";
+    if (audit.overlapping != state->overlapping)
+        return "more or fewer children may live twice than are counted";
+    if (audit.apart != state->apart)
+        return "more or fewer children keep apart from others than are counted";
+    if (audit.members != groups_member_total(state->groups))
+        return "the groups hold more or fewer members than the state";
+    if (audit.names != state_name_count(state))
+        return "the order of refreshes holds more or fewer names than the state";
+    if (state->era.index > state->revision) return "its era is newer than the state";
+    if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
+    return NULL;
 }

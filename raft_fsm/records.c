@@ -360,45 +360,6 @@ uint64_t child_overlap_on(const struct child_record *child, const char *node)
     return 0;
 }
 
-const char *child_fault(const struct child_record *child)
-{
-    if (child->generation == 0) return "a child without a generation";
-    if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
-        return "a child that is being removed is wanted to run";
-    if (child->given_up != NULL && child->node == NULL)
-        return "a child that was given up has no node, and has not failed";
-    if (child->turn > TURN_STARTS || (child->turn != TURN_NONE && !child->ordered))
-        return "a child has a turn, though its supervisor knows no order";
-    if (child->tried_nodes != NULL && g_strv_length(child->tried_nodes) > LIMIT_TRIED_NODES)
-        return "a child was tried on too many nodes";
-    if ((child->handoff_state != NULL) != (child->handoff_state_index != 0))
-        return "a handed-over state has no index";
-    if (child->handoff_index != 0 &&
-        (child->node == NULL || child->want_down || child->handoff_index > child->wanted_index)) {
-        return "a child is asked for its state that is not there, or is stopping";
-    }
-    if (child->node == NULL) {
-        if (child->want_down) return "a child is stopping nowhere";
-        if (child->pid != 0) return "a child has a pid but no node";
-        if (child->state == BROOD__CHILD_STATE__RUNNING ||
-            child->state == BROOD__CHILD_STATE__STARTING ||
-            child->state == BROOD__CHILD_STATE__STOPPING ||
-            child->state == BROOD__CHILD_STATE__UNKNOWN) {
-            return "a child is alive but has no node";
-        }
-        return NULL;
-    }
-    if (child->epoch == 0 || child->wanted_index < child->epoch)
-        return "an assignment is older than its epoch";
-    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED && !child->want_down)
-        return "a child that should be stopped is wanted on its node";
-    if (child->state == BROOD__CHILD_STATE__PENDING ||
-        child->state == BROOD__CHILD_STATE__STOPPED || child->state == BROOD__CHILD_STATE__LOST) {
-        return "a child has a node, and a state that says otherwise";
-    }
-    return NULL;
-}
-
 /* ------------------------------------------------------------ supervisors */
 
 struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec)

@@ -41,12 +41,6 @@ static int compare_proposers(const void *a, const void *b)
     return left->session < right->session ? -1 : left->session > right->session;
 }
 
-static void keep_servers(struct snapshot *snapshot, const struct state *state)
-{
-    for (size_t i = 0; i < state_server_count(state); i++)
-        g_ptr_array_add(snapshot->servers, server_record_copy(state_server(state, i)));
-}
-
 static void keep_idempotency(struct snapshot *snapshot, const struct state *state)
 {
     for (const GList *at = state->idempotency_order.head; at != NULL; at = at->next) {
@@ -86,14 +80,6 @@ static bool keep_name(const struct name_record *record, uint64_t refreshed_index
     struct kept_name kept = {.record = name_ref(record), .refreshed_index = refreshed_index};
     g_array_append_val((GArray *)data, kept);
     return true;
-}
-
-static GArray *keep_names(const struct state *state)
-{
-    GArray *names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
-    g_array_set_clear_func(names, clear_kept_name);
-    state_each_refreshed(state, 0, keep_name, names);
-    return names;
 }
 
 /* The first era has nothing to say. */
@@ -161,10 +147,13 @@ struct snapshot *snapshot_take(const struct state *state)
     snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     snapshot->proposers = g_array_new(FALSE, FALSE, sizeof(struct proposer));
     snapshot->idempotency = g_ptr_array_new_with_free_func(message_free);
-    keep_servers(snapshot, state);
+    for (size_t i = 0; i < state_server_count(state); i++)
+        g_ptr_array_add(snapshot->servers, server_record_copy(state_server(state, i)));
     keep_header(snapshot, state);
     keep_idempotency(snapshot, state);
-    snapshot->names = keep_names(state);
+    snapshot->names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
+    g_array_set_clear_func(snapshot->names, clear_kept_name);
+    state_each_refreshed(state, 0, keep_name, snapshot->names);
     state_each_supervisor(state, NULL, keep_supervisor, snapshot);
     for (GTreeNode *at = g_tree_node_first(state->nodes); at != NULL; at = g_tree_node_next(at)) {
         const struct node_slot *slot = g_tree_node_value(at);
@@ -218,9 +207,16 @@ void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record)
     brood__snapshot_record__pack(record, bytes->data + at + 4);
 }
 
+static void append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind, const void *message)
+{
+    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
+    record.kind_case = kind;
+    record.header = (void *)message; /* a union of pointers: this sets the one of any kind */
+    snapshot_append(bytes, &record);
+}
+
 static void append_supervisor(GByteArray *bytes, const struct supervisor_record *record)
 {
-    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotSupervisor message = BROOD__SNAPSHOT_SUPERVISOR__INIT;
     message.n_restarts_ms = record->window != NULL ? record->window->count : 0;
     message.restarts_ms = record->window != NULL ? record->window->at_ms : NULL;
@@ -238,15 +234,12 @@ static void append_supervisor(GByteArray *bytes, const struct supervisor_record 
     message.removing = record->removing;
     message.has_by_manifest = true;
     message.by_manifest = record->by_manifest;
-    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR;
-    whole.supervisor = &message;
-    snapshot_append(bytes, &whole);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR, &message);
 }
 
 static void append_node(GByteArray *bytes, const struct kept_node *kept)
 {
     const struct node_record *node = kept->record;
-    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotNode message = BROOD__SNAPSHOT_NODE__INIT;
     message.name = node->name;
     message.registration = node->registration;
@@ -266,9 +259,7 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     message.agent_labels = node->agent_labels;
     message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
     message.n_penalties = kept->penalties->len;
-    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_NODE;
-    whole.node = &message;
-    snapshot_append(bytes, &whole);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_NODE, &message);
 }
 
 /* `status` and what it points at live as long as the caller's frame. */
@@ -386,7 +377,6 @@ static void fill_supervision(const struct child_record *child, Brood__SnapshotSu
 static void append_child(GByteArray *bytes, const struct child_record *child)
 {
     Brood__SnapshotSupervision supervision;
-    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotChild message = BROOD__SNAPSHOT_CHILD__INIT;
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
@@ -416,15 +406,12 @@ static void append_child(GByteArray *bytes, const struct child_record *child)
     fill_supervision(child, &supervision);
     message.supervision = &supervision;
     message.status = &status;
-    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_CHILD;
-    whole.child = &message;
-    snapshot_append(bytes, &whole);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_CHILD, &message);
 }
 
 static void append_name(GByteArray *bytes, const GArray *names, guint i)
 {
     const struct kept_name *kept = &g_array_index(names, struct kept_name, i);
-    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotName message = BROOD__SNAPSHOT_NAME__INIT;
     message.name = kept->record->name;
     message.spec = kept->record->spec;
@@ -432,9 +419,7 @@ static void append_name(GByteArray *bytes, const GArray *names, guint i)
     message.create_index = kept->record->create_index;
     message.modify_index = kept->record->modify_index;
     message.refreshed_index = kept->refreshed_index;
-    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_NAME;
-    whole.name = &message;
-    snapshot_append(bytes, &whole);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_NAME, &message);
 }
 
 /* ---------------------------------------------------- the order of records */
@@ -469,25 +454,19 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
 
 static void append_event(GByteArray *bytes, const struct event *event)
 {
-    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__Event message;
     event_to_message(event, &message);
-    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_EVENT;
-    whole.event = &message;
-    snapshot_append(bytes, &whole);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_EVENT, &message);
 }
 
 static void append_proposer(GByteArray *bytes, const struct proposer *proposer)
 {
-    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     Brood__SnapshotProposer message = BROOD__SNAPSHOT_PROPOSER__INIT;
     message.has_session = message.has_sequence = message.has_revision = true;
     message.session = proposer->session;
     message.sequence = proposer->sequence;
     message.revision = proposer->revision;
-    whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_PROPOSER;
-    whole.proposer = &message;
-    snapshot_append(bytes, &whole);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_PROPOSER, &message);
 }
 
 struct run {
@@ -508,13 +487,10 @@ static bool visit_child(const struct child_record *child, void *data)
 /* One record, or as many children as are wanted. */
 static void append_next(const struct snapshot *snapshot, struct run *run)
 {
-    Brood__SnapshotRecord whole = BROOD__SNAPSHOT_RECORD__INIT;
     guint at = (guint)run->place->record;
     switch ((enum part)run->place->part) {
     case PART_HEADER:
-        whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_HEADER;
-        whole.header = (Brood__SnapshotHeader *)&snapshot->header;
-        snapshot_append(run->bytes, &whole);
+        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_HEADER, &snapshot->header);
         break;
     case PART_SUPERVISORS:
         append_supervisor(run->bytes, g_ptr_array_index(snapshot->supervisors, at));
@@ -531,9 +507,8 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
         append_proposer(run->bytes, &g_array_index(snapshot->proposers, struct proposer, at));
         break;
     case PART_IDEMPOTENCY:
-        whole.kind_case = BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY;
-        whole.idempotency = g_ptr_array_index(snapshot->idempotency, at);
-        snapshot_append(run->bytes, &whole);
+        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY,
+                  g_ptr_array_index(snapshot->idempotency, at));
         break;
     case PARTS: g_assert_not_reached();
     }

@@ -1,13 +1,11 @@
 #include "base/message.h"
 #include "model/arena.h"
-#include "model/json.h"
-#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
-G_DEFINE_QUARK(brood - snapshot - error, snapshot_error)
+G_DEFINE_QUARK(brood_snapshot_error, snapshot_error)
 
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 {
@@ -194,46 +192,6 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
     return NULL;
 }
 
-static int node_state_number(const char *name)
-{
-    static const char *const names[] = {"ready", "silent", "lost", "draining", "drained", "left"};
-    for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
-        if (g_strcmp0(name, names[i]) == 0) return (int)i;
-    return -1;
-}
-
-static int child_state_number(const char *name)
-{
-    for (int i = 0; i < CHILD_STATES; i++)
-        if (g_strcmp0(name, json_enum_name(&brood__child_state__descriptor, i)) == 0) return i;
-    return -1;
-}
-
-static const char *restore_event(struct state *state, const Brood__Event *message)
-{
-    bool of_node = message->topic == BROOD__EVENT__TOPIC__NODE;
-    struct event *event = g_new0(struct event, 1);
-    g_atomic_ref_count_init(&event->references);
-    event->index = message->index;
-    event->at_ms = message->at;
-    event->topic = message->topic;
-    event->type = g_intern_string(message->type);
-    event->name = g_strdup(message->name);
-    event->supervisor = g_strdup(message->supervisor);
-    event->previous_supervisor = g_strdup(message->previous_supervisor);
-    event->node = g_strdup(message->node);
-    event->previous_node = g_strdup(message->previous_node);
-    event->reason = g_strdup(message->reason);
-    event->state = of_node ? node_state_number(message->state) : child_state_number(message->state);
-    event->previous_state = of_node ? node_state_number(message->previous_state)
-                                    : child_state_number(message->previous_state);
-    event->epoch = message->epoch;
-    event->incarnation = message->incarnation;
-    event->pid = message->pid;
-    events_add(state->events, event);
-    return NULL;
-}
-
 static const char *restore_proposer(struct state *state, const Brood__SnapshotProposer *message)
 {
     if (state->proposer_count == PROPOSERS_MAX) return "it holds too many proposers";
@@ -277,7 +235,9 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
         return restore_supervisor(state, record->supervisor);
     case BROOD__SNAPSHOT_RECORD__KIND_NODE: return restore_node(state, record->node);
     case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);
-    case BROOD__SNAPSHOT_RECORD__KIND_EVENT: return restore_event(state, record->event);
+    case BROOD__SNAPSHOT_RECORD__KIND_EVENT:
+        events_add(state->events, event_from_message(record->event));
+        return NULL;
     case BROOD__SNAPSHOT_RECORD__KIND_PROPOSER: return restore_proposer(state, record->proposer);
     case BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY:
         return restore_idempotency(state, record->idempotency);

@@ -361,4 +361,8 @@ uint64_t state_next_server_id(const struct state *state);
 /* Has a server of this id been in the cluster, and is no more? */
 bool state_server_was_removed(const struct state *state, uint64_t id);
 
+/* The invariants of the state; NULL, or the first one that does not hold. Cost: O(state); used by
+ * tests and after a restore. */
+const char *state_check_invariants(const struct state *state);
+
 #endif

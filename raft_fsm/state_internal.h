@@ -59,8 +59,6 @@ void external_names_remove(struct external_names *names, const char *name);
 /* 0: there is no such name. */
 uint64_t external_names_refreshed_index(const struct external_names *names, const char *name);
 
-const char *external_names_check(const struct state *state);
-
 /* raft_fsm/era.c: processes that the state does not have where they run. */
 struct stray {
     char *name, *node;

@@ -8,13 +8,7 @@
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
                      const char *name, int node_state, int previous_state, const char *reason)
 {
-    struct event *event = g_new0(struct event, 1);
-    g_atomic_ref_count_init(&event->references);
-    event->index = state->revision;
-    event->at_ms = state->at_ms;
-    event->topic = topic;
-    event->type = type;
-    event->name = g_strdup(name);
+    struct event *event = event_new(state->revision, state->at_ms, topic, type, name);
     event->reason = reason != NULL && reason[0] != '\0' ? g_strdup(reason) : NULL;
     event->state = node_state;
     event->previous_state = previous_state;
@@ -149,13 +143,8 @@ static struct event *child_event(const struct state *state, const char *type,
                                  const struct child_record *old, const struct child_record *next)
 {
     const struct child_record *shown = next != NULL ? next : old;
-    struct event *event = g_new0(struct event, 1);
-    g_atomic_ref_count_init(&event->references);
-    event->index = state->revision;
-    event->at_ms = state->at_ms;
-    event->topic = BROOD__EVENT__TOPIC__CHILD;
-    event->type = type;
-    event->name = g_strdup(shown->name);
+    struct event *event =
+        event_new(state->revision, state->at_ms, BROOD__EVENT__TOPIC__CHILD, type, shown->name);
     event->supervisor = g_strdup(shown->spec->supervisor);
     if (old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0)
         event->previous_supervisor = g_strdup(old->spec->supervisor);
@@ -248,16 +237,12 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
         slot = g_new0(struct node_slot, 1);
         slot->assigned = g_tree_new_full(compare_wanted, NULL, NULL, NULL);
         slot->penalties = g_ptr_array_new_with_free_func(message_free);
-        slot->record = node;
-        g_tree_insert(state->nodes, node->name, slot);
     } else {
-        /* The tree's key belongs to the record, so the slot is put in again under the new one. */
-        struct node_record *old = slot->record;
-        g_tree_steal(state->nodes, old->name);
-        slot->record = node;
-        g_tree_insert(state->nodes, node->name, slot);
-        node_unref(old);
+        g_tree_steal(state->nodes, node->name); /* the key belongs to the old record */
+        node_unref(slot->record);
     }
+    slot->record = node;
+    g_tree_insert(state->nodes, node->name, slot);
     slot->wanted_index = MAX(slot->wanted_index, wanted_index);
 }
 
@@ -309,15 +294,12 @@ void state_load_supervisor(struct state *state, struct supervisor_record *superv
         slot = g_new0(struct supervisor_slot, 1);
         slot->children = g_tree_new_full(compare_keys, NULL, NULL, NULL);
         slot->by_node = g_tree_new_full(compare_keys, NULL, g_free, NULL);
-        slot->record = supervisor;
-        g_tree_insert(state->supervisors, supervisor->name, slot);
-        return;
+    } else {
+        g_tree_steal(state->supervisors, supervisor->name); /* the key belongs to the old record */
+        supervisor_unref(slot->record);
     }
-    struct supervisor_record *old = slot->record;
-    g_tree_steal(state->supervisors, old->name);
     slot->record = supervisor;
     g_tree_insert(state->supervisors, supervisor->name, slot);
-    supervisor_unref(old);
 }
 
 void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type)

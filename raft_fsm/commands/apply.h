@@ -60,8 +60,4 @@ bool entry_read_header(const uint8_t *entry, size_t size, struct entry_header *h
 bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
                        struct apply_result *result);
 
-/* The invariants of the state; NULL, or the first one that does not hold. Cost: O(state); used by
- * tests and after a restore. */
-const char *state_check_invariants(const struct state *state);
-
 #endif
