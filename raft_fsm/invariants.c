@@ -3,7 +3,7 @@
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
-const char *child_fault(const struct child_record *child)
+const char *child_check_invariants(const struct child_record *child)
 {
     if (child->generation == 0) return "a child without a generation";
     if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
@@ -64,7 +64,7 @@ static bool audit_child(const struct child_record *child, void *data)
     const struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
     const struct supervisor_slot *supervisor =
         state_supervisor_slot(state, child->spec->supervisor);
-    audit->broken = child_fault(child);
+    audit->broken = child_check_invariants(child);
     if (audit->broken != NULL) return false;
     if (slot == NULL || slot->record != child) {
         audit->broken = "a child's name does not lead to it";
@@ -74,10 +74,10 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->broken = "a supervisor's children are not the state's";
     } else if (child->ordered != supervisor_is_ordered(supervisor->record)) {
         audit->broken = "a child does not know its supervisor's strategy";
-    } else if (child->turn != TURN_NONE && supervisor->record->step == PLAN_NONE) {
-        audit->broken = "a child has a turn in no plan";
+    } else if (child->turn != TURN_NONE && supervisor->record->step == SIBLINGS_IDLE) {
+        audit->broken = "a child has a turn but no siblings restart";
     } else if (child->turn == TURN_WAITS && child->node != NULL &&
-               supervisor->record->step == PLAN_STARTING) {
+               supervisor->record->step == SIBLINGS_STARTING) {
         audit->broken = "a child runs that its siblings think has stopped";
     } else if (child->turn != TURN_NONE && child->node == NULL &&
                (child->ended_at_ms != 0 || child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
@@ -150,8 +150,8 @@ static bool audit_supervisor(const struct supervisor_record *record, void *data)
     g_tree_foreach(slot->by_node, tally_node, &tally);
     if (tally.waiting != slot->waiting || tally.assigned != 0)
         audit->broken = "a supervisor's counts of turns or nodes are wrong";
-    if (record->step == PLAN_STARTING && tally.waiting == 0)
-        audit->broken = "a plan has nothing left to do";
+    if (record->step == SIBLINGS_STARTING && tally.waiting == 0)
+        audit->broken = "a restart of siblings has nothing left to do";
     audit->supervised -= counted;
     return audit->broken == NULL;
 }

@@ -1,7 +1,7 @@
 # raft_fsm: the replicated state machine. Pure; fsm.c joins it to libraft.
 noinst_LIBRARIES += raft_fsm/libraft_fsm.a
 raft_fsm_libraft_fsm_a_SOURCES = \
-	raft_fsm/child_index.c raft_fsm/child_index.h \
+	raft_fsm/child_map.c raft_fsm/child_map.h \
 	raft_fsm/era.c raft_fsm/era.h \
 	raft_fsm/events.c raft_fsm/events.h \
 	raft_fsm/external_names.c \

@@ -369,7 +369,7 @@ struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spe
     supervisor->name = g_strdup(spec->name);
     supervisor->spec = supervisor_canonical_copy(spec);
     supervisor->reason = g_strdup("");
-    supervisor->plan_reason = g_strdup("");
+    supervisor->restart_reason = g_strdup("");
     return supervisor;
 }
 
@@ -382,7 +382,7 @@ struct supervisor_record *supervisor_copy(const struct supervisor_record *superv
     copy->name = g_strdup(supervisor->name);
     copy->spec = message_copy(&supervisor->spec->base);
     copy->reason = g_strdup(supervisor->reason);
-    copy->plan_reason = g_strdup(supervisor->plan_reason);
+    copy->restart_reason = g_strdup(supervisor->restart_reason);
     copy->window = restart_window_ref(supervisor->window);
     return copy;
 }
@@ -405,7 +405,7 @@ void supervisor_unref(struct supervisor_record *supervisor)
     g_free(supervisor->name);
     message_free(supervisor->spec);
     g_free(supervisor->reason);
-    g_free(supervisor->plan_reason);
+    g_free(supervisor->restart_reason);
     restart_window_unref(supervisor->window);
     g_free(supervisor);
 }

@@ -29,7 +29,7 @@ void handoff_state_unref(struct handoff_state *handoff);                /* NULL 
 void child_join(struct child_record *child, const char *group);
 void child_leave(struct child_record *child, const char *group);
 /* The first thing that cannot be true of a record, or NULL. */
-const char *child_fault(const struct child_record *child);
+const char *child_check_invariants(const struct child_record *child);
 
 struct node_record *node_new(const char *name);
 struct node_record *node_copy(const struct node_record *node);

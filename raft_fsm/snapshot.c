@@ -19,7 +19,7 @@ struct snapshot {
     Brood__SnapshotDescription description; /* in the header of one that is to be kept */
     Brood__SnapshotEra era;                 /* in the header, but for the first one */
     GPtrArray *strays;                      /* Brood__Stray *, of the era */
-    struct child_index *children;
+    struct child_map *children;
     GPtrArray *servers, *supervisors, *events;
     GArray *nodes; /* kept_node */
     GArray *proposers;
@@ -143,7 +143,7 @@ struct snapshot *snapshot_take(const struct state *state)
     snapshot->strays = g_ptr_array_new_with_free_func(message_free);
     snapshot->supervisors = g_ptr_array_new_with_free_func((GDestroyNotify)supervisor_unref);
     snapshot->nodes = g_array_new(FALSE, FALSE, sizeof(struct kept_node));
-    snapshot->children = child_index_copy(state->children);
+    snapshot->children = child_map_copy(state->children);
     snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     snapshot->proposers = g_array_new(FALSE, FALSE, sizeof(struct proposer));
     snapshot->idempotency = g_ptr_array_new_with_free_func(message_free);
@@ -185,7 +185,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_array_unref(snapshot->proposers);
     g_array_unref(snapshot->names);
     g_ptr_array_unref(snapshot->supervisors);
-    child_index_free(snapshot->children);
+    child_map_free(snapshot->children);
     g_ptr_array_unref(snapshot->events);
     g_ptr_array_unref(snapshot->idempotency);
     g_ptr_array_unref(snapshot->servers);
@@ -221,12 +221,12 @@ static void append_supervisor(GByteArray *bytes, const struct supervisor_record 
     message.n_restarts_ms = record->window != NULL ? record->window->count : 0;
     message.restarts_ms = record->window != NULL ? record->window->at_ms : NULL;
     message.reason = record->reason;
-    message.has_plan_starting = record->step != PLAN_NONE;
-    message.plan_starting = record->step == PLAN_STARTING;
-    message.plan_reason = record->plan_reason;
+    message.has_plan_starting = record->step != SIBLINGS_IDLE;
+    message.plan_starting = record->step == SIBLINGS_STARTING;
+    message.plan_reason = record->restart_reason;
     message.has_plan_begun_ms = message.has_plan_not_before_ms = message.has_plan_starting;
-    message.plan_begun_ms = record->plan_begun_ms;
-    message.plan_not_before_ms = record->plan_not_before_ms;
+    message.plan_begun_ms = record->restart_begun_ms;
+    message.plan_not_before_ms = record->restart_not_before_ms;
     message.spec = record->spec;
     message.has_create_index = message.has_modify_index = message.has_removing = true;
     message.create_index = record->create_index;
@@ -442,7 +442,7 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
     case PART_HEADER: return 1;
     case PART_SUPERVISORS: return snapshot->supervisors->len;
     case PART_NODES: return snapshot->nodes->len;
-    case PART_CHILDREN: return child_index_count(snapshot->children);
+    case PART_CHILDREN: return child_map_count(snapshot->children);
     case PART_NAMES: return snapshot->names->len;
     case PART_EVENTS: return snapshot->events->len;
     case PART_PROPOSERS: return snapshot->proposers->len;
@@ -499,7 +499,7 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
         append_node(run->bytes, &g_array_index(snapshot->nodes, struct kept_node, at));
         break;
     case PART_CHILDREN:
-        child_index_each(snapshot->children, run->place->child, visit_child, run);
+        child_map_each(snapshot->children, run->place->child, visit_child, run);
         return; /* it has counted them */
     case PART_NAMES: append_name(run->bytes, snapshot->names, at); break;
     case PART_EVENTS: append_event(run->bytes, g_ptr_array_index(snapshot->events, at)); break;
@@ -535,7 +535,7 @@ bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *plac
 GByteArray *snapshot_serialise(const struct snapshot *snapshot)
 {
     GByteArray *bytes =
-        g_byte_array_sized_new((guint)(4096 + child_index_count(snapshot->children) * 512));
+        g_byte_array_sized_new((guint)(4096 + child_map_count(snapshot->children) * 512));
     struct snapshot_place place = {0};
     snapshot_write(snapshot, &place, bytes, SIZE_MAX);
     return bytes;
@@ -552,7 +552,7 @@ void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *
     saved->cluster_id = snapshot->header.cluster_id;
     saved->revision = snapshot->header.revision;
     saved->has_children = saved->has_supervisors = saved->has_nodes = saved->has_names = true;
-    saved->children = child_index_count(snapshot->children);
+    saved->children = child_map_count(snapshot->children);
     saved->supervisors = snapshot->supervisors->len;
     saved->nodes = snapshot->nodes->len;
     saved->names = snapshot->names->len;

@@ -60,10 +60,10 @@ static const char *restore_supervisor(struct state *state, const Brood__Snapshot
     record->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
     string_set(&record->reason, message->reason != NULL ? message->reason : "");
     if (message->has_plan_starting)
-        record->step = message->plan_starting ? PLAN_STARTING : PLAN_STOPPING;
-    string_set(&record->plan_reason, message->plan_reason != NULL ? message->plan_reason : "");
-    record->plan_begun_ms = message->plan_begun_ms;
-    record->plan_not_before_ms = message->plan_not_before_ms;
+        record->step = message->plan_starting ? SIBLINGS_STARTING : SIBLINGS_STOPPING;
+    string_set(&record->restart_reason, message->plan_reason != NULL ? message->plan_reason : "");
+    record->restart_begun_ms = message->plan_begun_ms;
+    record->restart_not_before_ms = message->plan_not_before_ms;
     record->removing = message->removing;
     record->create_index = message->create_index;
     record->modify_index = message->modify_index;
@@ -157,9 +157,7 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
         strings_set(&child->tried_nodes, message->status->tried_nodes,
                     message->status->n_tried_nodes);
     }
-    if (message->has_has_run) {
-        child->has_run = message->has_run;
-    } /* else as its status has it */
+    if (message->has_has_run) child->has_run = message->has_run; /* else as its status has it */
 }
 
 static const char *restore_child(struct state *state, const Brood__SnapshotChild *message)
@@ -177,7 +175,7 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
         return "a child has no name";
     }
     restore_fields(child, message);
-    const char *fault = child_fault(child);
+    const char *fault = child_check_invariants(child);
     if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
         fault = "a child belongs to a supervisor that is not there";
     if (fault == NULL && child->node != NULL && state_node_slot(state, child->node) == NULL)
@@ -269,7 +267,7 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
         message_free(record);
         if (fault == NULL) at += 4 + length;
     }
-    g_tree_remove_all(state->touched); /* its plans had gone as far as they could */
+    g_tree_remove_all(state->restarting); /* its plans had gone as far as they could */
     g_tree_remove_all(state->touched_places);
     if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;

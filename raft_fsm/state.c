@@ -35,7 +35,7 @@ static void idempotency_free(struct idempotency *record)
 struct state *state_new(void)
 {
     struct state *state = g_new0(struct state, 1);
-    state->children = child_index_new();
+    state->children = child_map_new();
     state->names = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
     state->nodes = g_tree_new_full(compare_keys, NULL, NULL, node_slot_free);
     state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
@@ -48,7 +48,7 @@ struct state *state_new(void)
     state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     state->idempotency = g_hash_table_new(g_str_hash, g_str_equal);
     g_queue_init(&state->idempotency_order);
-    state->touched = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->restarting = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
     state->external = external_names_new();
@@ -71,7 +71,7 @@ void state_free(struct state *state)
     groups_free(state->groups);
     external_names_free(state->external);
     g_hash_table_unref(state->names);
-    child_index_free(state->children);
+    child_map_free(state->children);
     events_free(state->events);
     g_free(state->cluster_id);
     g_ptr_array_unref(state->servers);
@@ -81,7 +81,7 @@ void state_free(struct state *state)
         next = link->next;
         idempotency_free(link->data); /* the link is a part of it */
     }
-    g_tree_unref(state->touched);
+    g_tree_unref(state->restarting);
     g_tree_unref(state->touched_places);
     g_tree_unref(state->strays);
     g_free(state);
@@ -145,7 +145,7 @@ static void each_child(GTree *tree, const void *after, child_visitor visit, void
 
 void state_each_child(const struct state *state, const char *after, child_visitor visit, void *data)
 {
-    child_index_each(state->children, after, visit, data);
+    child_map_each(state->children, after, visit, data);
 }
 
 void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,
@@ -212,7 +212,7 @@ void state_each_supervisor(const struct state *state, const char *after, supervi
 
 size_t state_child_count(const struct state *state)
 {
-    return child_index_count(state->children);
+    return child_map_count(state->children);
 }
 
 size_t state_node_child_count(const struct state *state, const char *node)

@@ -188,10 +188,10 @@ bool node_is_gone(const struct node_record *node);
 /* A restart of several children, which apply takes one step further whenever one of them changes:
  * they stop in the reverse order of their creation, and once all have stopped they start in order.
  */
-enum plan_step {
-    PLAN_NONE,
-    PLAN_STOPPING,
-    PLAN_STARTING,
+enum sibling_step {
+    SIBLINGS_IDLE,
+    SIBLINGS_STOPPING,
+    SIBLINGS_STARTING,
 };
 
 struct supervisor_record {
@@ -204,10 +204,10 @@ struct supervisor_record {
 
     struct restart_window *window; /* where restarts are counted over all children */
     char *reason;                  /* why all of its children were stopped; "": they were not */
-    enum plan_step step;
-    char *plan_reason; /* who ended and how; "" without a plan */
-    uint64_t plan_begun_ms;
-    uint64_t plan_not_before_ms; /* no start before this time of day; 0: at once */
+    enum sibling_step step;
+    char *restart_reason; /* who ended and how; "" without a plan */
+    uint64_t restart_begun_ms;
+    uint64_t restart_not_before_ms; /* no start before this time of day; 0: at once */
 };
 struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor);
 void supervisor_unref(struct supervisor_record *supervisor);

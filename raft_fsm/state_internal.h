@@ -2,7 +2,7 @@
 #ifndef BROOD_RAFT_FSM_STATE_INTERNAL_H
 #define BROOD_RAFT_FSM_STATE_INTERNAL_H
 
-#include "raft_fsm/child_index.h"
+#include "raft_fsm/child_map.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/penalties.h"
 #include "raft_fsm/records.h"
@@ -96,10 +96,10 @@ struct state {
     uint64_t stamp_ms;  /* of the last command, as it came */
     uint64_t steady_ms; /* grows with the stamps, by no more than LIMIT_STEADY_STEP_MS at once */
     uint64_t children_index, cluster_index, specs_index;
-    struct child_index *children; /* in the order of names; shared with snapshots */
-    GHashTable *names;            /* name → child_slot; its iteration order is never used */
-    GTree *nodes, *supervisors;   /* by name: node_slot, supervisor_slot */
-    size_t overlapping;           /* children that may live twice */
+    struct child_map *children; /* in the order of names; shared with snapshots */
+    GHashTable *names;          /* name → child_slot; its iteration order is never used */
+    GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */
+    size_t overlapping;         /* children that may live twice */
     struct groups *groups;
     struct external_names *external; /* names of what brood does not run */
     struct events *events;
@@ -116,7 +116,7 @@ struct state {
     GHashTable *idempotency;     /* key → idempotency; its iteration order is never used */
     GQueue idempotency_order;    /* the same, oldest first */
     uint64_t forgotten_revision; /* the last at which a key was used that is not among them now */
-    GTree *touched;        /* names of supervisors with a plan, of which a child has changed */
+    GTree *restarting;     /* names of supervisors with a plan, of which a child has changed */
     GTree *touched_places; /* names of nodes whose children may have come to be misplaced, or are no
                               more → enum place_change */
     size_t apart;          /* children that keep apart from others */
@@ -139,7 +139,7 @@ enum place_change {
 void place_touch(struct state *state, const char *node, enum place_change change);
 
 /* Each store takes the record over, stamps modify_index, keeps the secondary indexes, and adds an
- * event of `type` (NULL: none). Records must satisfy child_fault. */
+ * event of `type` (NULL: none). Records must satisfy child_check_invariants. */
 void state_store_child(struct state *state, struct child_record *next, const char *type);
 void state_remove_child(struct state *state, const char *name);
 void state_store_node(struct state *state, struct node_record *next, const char *type);

@@ -44,8 +44,8 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
     if (child->overlap_count > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
-    if (supervisor->record->step != PLAN_NONE)
-        g_tree_insert(state->touched, g_strdup(supervisor->record->name), NULL);
+    if (supervisor->record->step != SIBLINGS_IDLE)
+        g_tree_insert(state->restarting, g_strdup(supervisor->record->name), NULL);
 }
 
 static void unindex_child(struct state *state, struct child_slot *slot)
@@ -120,7 +120,7 @@ void state_load_child(struct state *state, struct child_record *child)
     struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
     if (slot == NULL) add_slot(state, child);
     else change_slot(state, slot, child);
-    child_index_put(state->children, child); /* and lets go of the old record */
+    child_map_put(state->children, child); /* and lets go of the old record */
 }
 
 /* A child that runs again has no reason any more: what its event is about is how it ended. */
@@ -187,7 +187,7 @@ static void touch_places(struct state *state, const struct child_record *old,
 
 void state_store_child(struct state *state, struct child_record *next, const char *type)
 {
-    const char *fault = child_fault(next);
+    const char *fault = child_check_invariants(next);
     const struct child_record *old = state_child(state, next->name);
     if (G_UNLIKELY(fault != NULL)) {
         g_error("child '%s' at revision %" G_GUINT64_FORMAT ": %s", next->name, state->revision,
@@ -211,7 +211,7 @@ void state_remove_child(struct state *state, const char *name)
     events_add(state->events, child_event(state, "removed", old, NULL));
     unindex_child(state, g_hash_table_lookup(state->names, old->name));
     g_hash_table_remove(state->names, old->name);
-    child_index_remove(state->children, old->name);
+    child_map_remove(state->children, old->name);
     penalties_forget(state, name);
     child_unref(old);
     if (slot->record->removing && g_tree_nnodes(slot->children) == 0)
@@ -315,7 +315,7 @@ void state_store_supervision(struct state *state, struct supervisor_record *next
 {
     if (type != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, reason);
-    if (next->step != PLAN_NONE) g_tree_insert(state->touched, g_strdup(next->name), NULL);
+    if (next->step != SIBLINGS_IDLE) g_tree_insert(state->restarting, g_strdup(next->name), NULL);
     state_load_supervisor(state, next);
 }
 

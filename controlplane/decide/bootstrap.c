@@ -4,7 +4,7 @@
 #include <glib.h>
 #include <string.h>
 
-static bool is_whole(const Brood__ServerSelf *document)
+static bool is_complete(const Brood__ServerSelf *document)
 {
     return document->has_id && document->raft != NULL && document->http != NULL &&
            document->phase != NULL;
@@ -62,7 +62,7 @@ static GPtrArray *distinct(Brood__ServerSelf *self, Brood__ServerSelf *const *ot
     GPtrArray *found = g_ptr_array_new();
     g_ptr_array_add(found, self);
     for (size_t i = 0; i < count; i++) {
-        bool known = !is_whole(others[i]);
+        bool known = !is_complete(others[i]);
         for (guint j = 0; j < found->len && !known; j++)
             known = ((const Brood__ServerSelf *)g_ptr_array_index(found, j))->id == others[i]->id;
         if (!known) g_ptr_array_add(found, others[i]);
@@ -86,8 +86,8 @@ static void take_members(Brood__ServerSelf *self, const GPtrArray *found)
 }
 
 /* Is `address` of one server that of another one, or does one id stand for two servers? */
-static enum bootstrap_decision find_twins(const Brood__ServerSelf *a, const Brood__ServerSelf *b,
-                                          char *reason, size_t size)
+static enum bootstrap_decision find_duplicate(const Brood__ServerSelf *a,
+                                              const Brood__ServerSelf *b, char *reason, size_t size)
 {
     bool same_raft = strcmp(a->raft, b->raft) == 0, same_http = strcmp(a->http, b->http) == 0;
     if (a->id == b->id && !(same_raft && same_http)) {
@@ -107,9 +107,9 @@ static enum bootstrap_decision find_twins(const Brood__ServerSelf *a, const Broo
 }
 
 /* Their connections would be refused, one after the other, and neither would say how to mend it. */
-static enum bootstrap_decision find_other_guard(const Brood__ServerSelf *self,
-                                                const Brood__ServerSelf *other, char *reason,
-                                                size_t size)
+static enum bootstrap_decision find_security_mismatch(const Brood__ServerSelf *self,
+                                                      const Brood__ServerSelf *other, char *reason,
+                                                      size_t size)
 {
     const struct {
         bool known, own, others;
@@ -161,11 +161,11 @@ static enum bootstrap_decision find_conflict(const Brood__ServerSelf *self, bool
 {
     enum bootstrap_decision decision = BOOTSTRAP_WAIT, found = BOOTSTRAP_WAIT;
     for (size_t i = 0; i < count && found != BOOTSTRAP_REFUSE; i++) {
-        if (!is_whole(others[i])) continue;
-        found = find_twins(self, others[i], reason, size);
+        if (!is_complete(others[i])) continue;
+        found = find_duplicate(self, others[i], reason, size);
         for (size_t j = 0; j < i && found == BOOTSTRAP_WAIT; j++)
-            if (is_whole(others[j])) found = find_twins(others[j], others[i], reason, size);
-        if (found == BOOTSTRAP_WAIT) found = find_other_guard(self, others[i], reason, size);
+            if (is_complete(others[j])) found = find_duplicate(others[j], others[i], reason, size);
+        if (found == BOOTSTRAP_WAIT) found = find_security_mismatch(self, others[i], reason, size);
         if (found == BOOTSTRAP_WAIT)
             found = find_loss(self, written, joins, others[i], reason, size);
         if (found != BOOTSTRAP_WAIT) decision = found;

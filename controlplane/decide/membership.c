@@ -69,16 +69,16 @@ static struct membership_step step(enum membership_action action, uint64_t id)
 }
 
 /* The voter that lacks least, to lead in this one's place; 0: none answers. */
-static uint64_t find_heir(const struct membership_view *view)
+static uint64_t find_successor(const struct membership_view *view)
 {
-    const struct membership_peer *heir = NULL;
+    const struct membership_peer *successor = NULL;
     for (size_t i = 0; i < view->peer_count; i++) {
         const struct membership_peer *peer = &view->peers[i];
         bool fits = peer->role == MEMBERSHIP_VOTER && peer->reachable && peer->id != view->self &&
                     !is_leaving(view, peer->id);
-        if (fits && (heir == NULL || peer->behind < heir->behind)) heir = peer;
+        if (fits && (successor == NULL || peer->behind < successor->behind)) successor = peer;
     }
-    return heir == NULL ? 0 : heir->id;
+    return successor == NULL ? 0 : successor->id;
 }
 
 static struct membership_step next_removal(const struct membership_view *view)
@@ -89,8 +89,8 @@ static struct membership_step next_removal(const struct membership_view *view)
         if (find_peer(view, id) == NULL) return step(MEMBERSHIP_FORGET, id);
         if (!keeps_quorum(view, id)) continue;
         if (id != view->self) return step(MEMBERSHIP_REMOVE, id);
-        uint64_t heir = find_heir(view);
-        if (heir != 0) return step(MEMBERSHIP_HAND_OVER, heir);
+        uint64_t successor = find_successor(view);
+        if (successor != 0) return step(MEMBERSHIP_HAND_OVER, successor);
     }
     return step(MEMBERSHIP_NOTHING, 0);
 }

@@ -7,7 +7,7 @@
 
 #define MOVE_MAX_MS 60000 /* one that takes longer holds the others up no more */
 #define BEGIN_MAX_MS 5000 /* so long after it was asked for it has begun, or was refused */
-#define PLAN_MAX 100      /* moves planned at once: later ones are better planned later */
+#define BATCH_MAX 100     /* moves planned at once: later ones are better planned later */
 
 struct moving {
     char *name, *from;
@@ -15,10 +15,10 @@ struct moving {
 };
 
 struct rebalance {
-    uint64_t asked_index; /* of what the plan is for; 0: none */
-    GQueue plan;          /* Brood__Move * */
+    uint64_t asked_index; /* of what the batch is for; 0: none */
+    GQueue queue;         /* Brood__Move * */
     GPtrArray *moving;    /* struct moving * */
-    char *after;       /* where the next plan goes on; NULL: it begins a pass over all children */
+    char *after;       /* where the next batch goes on; NULL: it begins a pass over all children */
     bool any;          /* this pass has found something to move */
     GHashTable *tried; /* names: each is moved once at most, whatever comes of it */
 };
@@ -34,15 +34,15 @@ static void moving_free(void *data)
 struct rebalance *rebalance_new(void)
 {
     struct rebalance *rebalance = g_new0(struct rebalance, 1);
-    g_queue_init(&rebalance->plan);
+    g_queue_init(&rebalance->queue);
     rebalance->moving = g_ptr_array_new_with_free_func(moving_free);
     rebalance->tried = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return rebalance;
 }
 
-static void begin_anew(struct rebalance *rebalance, uint64_t asked_index)
+static void reset(struct rebalance *rebalance, uint64_t asked_index)
 {
-    g_queue_clear_full(&rebalance->plan, message_free);
+    g_queue_clear_full(&rebalance->queue, message_free);
     g_clear_pointer(&rebalance->after, g_free);
     rebalance->asked_index = asked_index;
     rebalance->any = false;
@@ -51,7 +51,7 @@ static void begin_anew(struct rebalance *rebalance, uint64_t asked_index)
 
 void rebalance_clear(struct rebalance *rebalance)
 {
-    begin_anew(rebalance, 0);
+    reset(rebalance, 0);
     g_ptr_array_set_size(rebalance->moving, 0);
 }
 
@@ -79,8 +79,7 @@ static bool is_over(const struct state *state, const struct moving *moving, uint
     return child->state != BROOD__CHILD_STATE__STARTING;
 }
 
-static void drop_what_is_over(struct rebalance *rebalance, const struct state *state,
-                              uint64_t now_ms)
+static void drop_finished(struct rebalance *rebalance, const struct state *state, uint64_t now_ms)
 {
     for (guint i = 0; i < rebalance->moving->len;)
         if (is_over(state, g_ptr_array_index(rebalance->moving, i), now_ms))
@@ -115,10 +114,10 @@ static void begin(struct rebalance *rebalance, const struct child_record *child,
     g_ptr_array_add(rebalance->moving, moving);
 }
 
-static void begin_what_may(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
-                           GPtrArray *commands)
+static void begin_moves(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
+                        GPtrArray *commands)
 {
-    for (GList *at = rebalance->plan.head, *next = NULL;
+    for (GList *at = rebalance->queue.head, *next = NULL;
          at != NULL && rebalance->moving->len < REBALANCE_IN_FLIGHT; at = next) {
         Brood__Move *move = at->data;
         next = at->next;
@@ -127,26 +126,26 @@ static void begin_what_may(struct rebalance *rebalance, const struct state *stat
         if (child != NULL && rebalance_may_move(child) && strcmp(child->node, move->from) == 0)
             begin(rebalance, child, move, now_ms, commands);
         message_free(move);
-        g_queue_delete_link(&rebalance->plan, at);
+        g_queue_delete_link(&rebalance->queue, at);
     }
 }
 
 /* False: there is nothing more to move. */
-static bool plan_anew(struct rebalance *rebalance, const struct state *state)
+static bool refill_queue(struct rebalance *rebalance, const struct state *state)
 {
-    struct rebalance_moves *plan =
-        rebalance_moves_new(state, rebalance->after, rebalance->tried, PLAN_MAX);
-    bool pass_over = plan->after == NULL;
-    bool any = plan->moves->len > 0 || rebalance->any;
-    while (plan->moves->len > 0) {
-        Brood__Move *move = g_ptr_array_steal_index(plan->moves, 0);
+    struct rebalance_moves *batch =
+        rebalance_moves_new(state, rebalance->after, rebalance->tried, BATCH_MAX);
+    bool pass_over = batch->after == NULL;
+    bool any = batch->moves->len > 0 || rebalance->any;
+    while (batch->moves->len > 0) {
+        Brood__Move *move = g_ptr_array_steal_index(batch->moves, 0);
         g_hash_table_add(rebalance->tried, g_strdup(move->name));
-        g_queue_push_tail(&rebalance->plan, move);
+        g_queue_push_tail(&rebalance->queue, move);
     }
     g_free(rebalance->after);
-    rebalance->after = g_steal_pointer(&plan->after);
+    rebalance->after = g_steal_pointer(&batch->after);
     rebalance->any = any && !pass_over;
-    rebalance_moves_free(plan);
+    rebalance_moves_free(batch);
     return any || !pass_over;
 }
 
@@ -154,12 +153,12 @@ void rebalance_look(struct rebalance *rebalance, const struct state *state, uint
                     GPtrArray *commands)
 {
     uint64_t asked_index = state_rebalance_index(state);
-    if (asked_index != rebalance->asked_index) begin_anew(rebalance, asked_index);
+    if (asked_index != rebalance->asked_index) reset(rebalance, asked_index);
     if (asked_index == 0) return;
-    drop_what_is_over(rebalance, state, now_ms);
-    if (g_queue_is_empty(&rebalance->plan)) {
+    drop_finished(rebalance, state, now_ms);
+    if (g_queue_is_empty(&rebalance->queue)) {
         if (rebalance->moving->len > 0) return;
-        if (!plan_anew(rebalance, state)) {
+        if (!refill_queue(rebalance, state)) {
             Brood__Rebalance *end =
                 commands_add(commands, BROOD__COMMAND__KIND_REBALANCE)->rebalance;
             end->has_done = end->done = end->has_asked_index = true;
@@ -167,5 +166,5 @@ void rebalance_look(struct rebalance *rebalance, const struct state *state, uint
             return;
         }
     }
-    begin_what_may(rebalance, state, now_ms, commands);
+    begin_moves(rebalance, state, now_ms, commands);
 }

@@ -22,7 +22,7 @@ struct rebalance_moves {
 };
 struct rebalance_moves *rebalance_moves_new(const struct state *state, const char *after,
                                             GHashTable *but, size_t limit);
-void rebalance_moves_free(struct rebalance_moves *plan);
+void rebalance_moves_free(struct rebalance_moves *moves);
 
 /* Is it one that a rebalance may move at all? */
 bool rebalance_may_move(const struct child_record *child);

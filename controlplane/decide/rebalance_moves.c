@@ -6,23 +6,23 @@
 #include "model/limits.h"
 #include <string.h>
 
-/* How often a child with something to ask for is held against a node in one plan: some
+/* How often a child with something to ask for is held against a node in one search: some
  * milliseconds, on the thread that everybody waits for. */
 #define LOOKS_MAX 50000
 
 struct place {
     const struct node_record *node;
-    size_t children;    /* with those that are on their way to it, and as the plan has it so far */
+    size_t children; /* with those that are on their way to it, and as the search has it so far */
     GPtrArray *movable; /* const struct child_record *; NULL: not asked for yet */
     guint next;         /* of these: the first that has not been looked at */
     bool done;          /* it has none to give */
 };
 
-struct plan {
+struct search {
     const struct state *state;
     GPtrArray *places;   /* struct place *, in the order of names */
     GHashTable *by_name; /* the same */
-    GHashTable *moved;   /* names in the plan */
+    GHashTable *moved;   /* names in the search */
     struct rebalance_moves *result;
     GHashTable *but; /* names that are left alone; NULL: none */
     size_t limit, looks;
@@ -37,12 +37,12 @@ static void place_free(void *data)
 
 static bool add_place(const struct node_record *node, void *data)
 {
-    struct plan *plan = data;
+    struct search *search = data;
     struct place *place = g_new0(struct place, 1);
     place->node = node;
-    place->children = state_node_child_count(plan->state, node->name);
-    g_ptr_array_add(plan->places, place);
-    g_hash_table_insert(plan->by_name, node->name, place);
+    place->children = state_node_child_count(search->state, node->name);
+    g_ptr_array_add(search->places, place);
+    g_hash_table_insert(search->by_name, node->name, place);
     return true;
 }
 
@@ -54,12 +54,12 @@ bool rebalance_is_leaving(const struct child_record *child)
 /* One that is being moved counts where it goes. */
 static bool count_moving(const struct child_record *child, void *data)
 {
-    struct plan *plan = data;
+    struct search *search = data;
     struct place *goal = rebalance_is_leaving(child) && child->move_to != NULL
-                             ? g_hash_table_lookup(plan->by_name, child->move_to)
+                             ? g_hash_table_lookup(search->by_name, child->move_to)
                              : NULL;
     if (goal == NULL) return true;
-    struct place *place = g_hash_table_lookup(plan->by_name, child->node);
+    struct place *place = g_hash_table_lookup(search->by_name, child->node);
     place->children -= 1;
     goal->children += 1;
     return true;
@@ -74,21 +74,21 @@ bool rebalance_may_move(const struct child_record *child)
            child->spec->partition != BROOD__PARTITION_POLICY__HOLD;
 }
 
-static bool is_movable(const struct plan *plan, const struct child_record *child)
+static bool is_movable(const struct search *search, const struct child_record *child)
 {
     return rebalance_may_move(child) &&
-           (plan->but == NULL || !g_hash_table_contains(plan->but, child->name));
+           (search->but == NULL || !g_hash_table_contains(search->but, child->name));
 }
 
 struct movable {
-    const struct plan *plan;
+    const struct search *search;
     GPtrArray *children;
 };
 
 static bool add_movable(const struct child_record *child, void *data)
 {
     const struct movable *movable = data;
-    if (is_movable(movable->plan, child)) g_ptr_array_add(movable->children, (void *)child);
+    if (is_movable(movable->search, child)) g_ptr_array_add(movable->children, (void *)child);
     return true;
 }
 
@@ -112,19 +112,20 @@ static int fitness(const struct look *look, const struct place *place)
     return (int)scheduler_preferred(place->node, look->spec);
 }
 
-static bool is_open(const struct plan *plan, const struct look *look, const struct place *place)
+static bool is_open(const struct search *search, const struct look *look, const struct place *place)
 {
     const char *node = place->node->name;
     if (state_node_refuses(place->node, look->spec, NULL) != NULL ||
         place->children >= LIMIT_NODE_CHILDREN ||
-        state_node_penalty(plan->state, node, look->child->name, state_at_ms(plan->state)) > 0) {
+        state_node_penalty(search->state, node, look->child->name, state_at_ms(search->state)) >
+            0) {
         return false;
     }
     if (look->apart == NULL) return true;
     if (g_hash_table_contains(look->apart, node)) return false;
-    for (guint i = 0; i < plan->result->moves->len; i++) { /* who is to come there */
-        const Brood__Move *move = g_ptr_array_index(plan->result->moves, i);
-        const struct child_record *other = state_child(plan->state, move->name);
+    for (guint i = 0; i < search->result->moves->len; i++) { /* who is to come there */
+        const Brood__Move *move = g_ptr_array_index(search->result->moves, i);
+        const struct child_record *other = state_child(search->state, move->name);
         if (strcmp(move->to, node) != 0) continue;
         for (size_t j = 0; j < look->spec->placement->n_apart_from; j++)
             if (apart_names(look->spec->placement->apart_from[j], other)) return false;
@@ -168,46 +169,47 @@ static bool is_better(const struct look *look, const struct place *a, const stru
     }
 }
 
-static struct place *find_target(const struct plan *plan, const struct look *look,
+static struct place *find_target(const struct search *search, const struct look *look,
                                  const struct place *from)
 {
     struct place *best = NULL;
-    for (guint i = 0; i < plan->places->len; i++) {
-        struct place *place = g_ptr_array_index(plan->places, i);
-        if (place == from || !improves(look, from, place) || !is_open(plan, look, place)) continue;
+    for (guint i = 0; i < search->places->len; i++) {
+        struct place *place = g_ptr_array_index(search->places, i);
+        if (place == from || !improves(look, from, place) || !is_open(search, look, place))
+            continue;
         if (best == NULL || is_better(look, place, best)) best = place;
     }
     return best;
 }
 
-static void add_move(struct plan *plan, const struct child_record *child, struct place *from,
+static void add_move(struct search *search, const struct child_record *child, struct place *from,
                      struct place *to)
 {
     Brood__Move *move = message_new(&brood__move__descriptor);
     move->name = g_strdup(child->name);
     move->from = g_strdup(from->node->name);
     move->to = g_strdup(to->node->name);
-    g_ptr_array_add(plan->result->moves, move);
+    g_ptr_array_add(search->result->moves, move);
     from->children -= 1;
     to->children += 1;
-    g_hash_table_add(plan->moved, child->name);
+    g_hash_table_add(search->moved, child->name);
 }
 
 /* True when a move was found for it. */
-static bool try_child(struct plan *plan, const struct child_record *child, struct place *from,
+static bool try_child(struct search *search, const struct child_record *child, struct place *from,
                       bool only_fit)
 {
     struct arena arena;
     struct look look = {.child = child, .only_fit = only_fit};
-    if (g_hash_table_contains(plan->moved, child->name)) return false;
+    if (g_hash_table_contains(search->moved, child->name)) return false;
     arena_begin(&arena);
     if (child->spec->constrained) {
         look.spec = spec_unpack_in(child->spec, &arena.allocator);
         if (look.spec->placement != NULL) look.strategy = look.spec->placement->strategy;
     }
-    if (child->spec->apart) look.apart = state_apart_nodes(plan->state, child->name, look.spec);
-    struct place *to = find_target(plan, &look, from);
-    if (to != NULL) add_move(plan, child, from, to);
+    if (child->spec->apart) look.apart = state_apart_nodes(search->state, child->name, look.spec);
+    struct place *to = find_target(search, &look, from);
+    if (to != NULL) add_move(search, child, from, to);
     if (look.apart != NULL) g_hash_table_unref(look.apart);
     arena_end(&arena);
     return to != NULL;
@@ -215,40 +217,40 @@ static bool try_child(struct plan *plan, const struct child_record *child, struc
 
 /* ------------------------------------------------------------------ all of them */
 
-static bool is_full(const struct plan *plan)
+static bool is_full(const struct search *search)
 {
-    return plan->result->moves->len >= plan->limit;
+    return search->result->moves->len >= search->limit;
 }
 
 /* Those that ask for something go where that is. */
-static bool visit_choosy(const struct child_record *child, void *data)
+static bool visit_constrained(const struct child_record *child, void *data)
 {
-    struct plan *plan = data;
-    if (!child->spec->constrained || !is_movable(plan, child)) return true;
-    try_child(plan, child, g_hash_table_lookup(plan->by_name, child->node), true);
-    plan->looks += plan->places->len;
-    if (plan->looks < LOOKS_MAX && !is_full(plan)) return true;
-    plan->result->after = g_strdup(child->name);
+    struct search *search = data;
+    if (!child->spec->constrained || !is_movable(search, child)) return true;
+    try_child(search, child, g_hash_table_lookup(search->by_name, child->node), true);
+    search->looks += search->places->len;
+    if (search->looks < LOOKS_MAX && !is_full(search)) return true;
+    search->result->after = g_strdup(child->name);
     return false;
 }
 
-static struct place *find_fullest(const struct plan *plan)
+static struct place *find_fullest(const struct search *search)
 {
     struct place *fullest = NULL;
-    for (guint i = 0; i < plan->places->len; i++) {
-        struct place *place = g_ptr_array_index(plan->places, i);
+    for (guint i = 0; i < search->places->len; i++) {
+        struct place *place = g_ptr_array_index(search->places, i);
         if (place->done) continue;
         if (fullest == NULL || compare_load(place, 0, fullest, 0) > 0) fullest = place;
     }
     return fullest;
 }
 
-static bool has_failed(const struct plan *plan, const struct child_record *child)
+static bool has_failed(const struct search *search, const struct child_record *child)
 {
-    for (guint i = 0; i < plan->places->len; i++) {
-        const struct place *place = g_ptr_array_index(plan->places, i);
-        if (state_node_penalty(plan->state, place->node->name, child->name,
-                               state_at_ms(plan->state)) > 0) {
+    for (guint i = 0; i < search->places->len; i++) {
+        const struct place *place = g_ptr_array_index(search->places, i);
+        if (state_node_penalty(search->state, place->node->name, child->name,
+                               state_at_ms(search->state)) > 0) {
             return true;
         }
     }
@@ -256,69 +258,69 @@ static bool has_failed(const struct plan *plan, const struct child_record *child
 }
 
 /* One child off a node; false when it has none to give. */
-static bool give_one(struct plan *plan, struct place *place)
+static bool give_one(struct search *search, struct place *place)
 {
     if (place->movable == NULL) {
         place->movable = g_ptr_array_new();
-        struct movable movable = {.plan = plan, .children = place->movable};
-        state_each_assigned(plan->state, place->node->name, 0, add_movable, &movable);
+        struct movable movable = {.search = search, .children = place->movable};
+        state_each_assigned(search->state, place->node->name, 0, add_movable, &movable);
     }
     while (place->next < place->movable->len) {
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
-        bool choosy = child->spec->constrained;
-        if (g_hash_table_contains(plan->moved, child->name)) continue;
-        if (choosy && plan->looks >= LOOKS_MAX) {
-            plan->result->cut_short = true;
+        bool constrained = child->spec->constrained;
+        if (g_hash_table_contains(search->moved, child->name)) continue;
+        if (constrained && search->looks >= LOOKS_MAX) {
+            search->result->cut_short = true;
             continue;
         }
-        if (choosy) plan->looks += plan->places->len;
-        if (try_child(plan, child, place, false)) return true;
+        if (constrained) search->looks += search->places->len;
+        if (try_child(search, child, place, false)) return true;
         /* What keeps an ordinary one from a node keeps others too, unless it failed there. */
-        if (!choosy && !has_failed(plan, child)) return false;
+        if (!constrained && !has_failed(search, child)) return false;
     }
     return false;
 }
 
-static void even_out(struct plan *plan)
+static void even_out(struct search *search)
 {
     for (;;) {
-        struct place *place = find_fullest(plan);
+        struct place *place = find_fullest(search);
         if (place == NULL) return;
-        if (is_full(plan)) {
-            plan->result->cut_short = true;
+        if (is_full(search)) {
+            search->result->cut_short = true;
             return;
         }
-        place->done = !give_one(plan, place);
+        place->done = !give_one(search, place);
     }
 }
 
 struct rebalance_moves *rebalance_moves_new(const struct state *state, const char *after,
                                             GHashTable *but, size_t limit)
 {
-    struct plan plan = {.state = state, .but = but, .limit = MIN(limit, LIMIT_REBALANCE_MOVES)};
-    plan.result = g_new0(struct rebalance_moves, 1);
-    plan.result->moves = g_ptr_array_new_with_free_func(message_free);
-    plan.places = g_ptr_array_new_with_free_func(place_free);
-    plan.by_name = g_hash_table_new(g_str_hash, g_str_equal);
-    plan.moved = g_hash_table_new(g_str_hash, g_str_equal);
-    state_each_node(state, NULL, add_place, &plan);
-    for (guint i = 0; i < plan.places->len; i++) {
-        const struct place *place = g_ptr_array_index(plan.places, i);
+    struct search search = {.state = state, .but = but, .limit = MIN(limit, LIMIT_REBALANCE_MOVES)};
+    search.result = g_new0(struct rebalance_moves, 1);
+    search.result->moves = g_ptr_array_new_with_free_func(message_free);
+    search.places = g_ptr_array_new_with_free_func(place_free);
+    search.by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    search.moved = g_hash_table_new(g_str_hash, g_str_equal);
+    state_each_node(state, NULL, add_place, &search);
+    for (guint i = 0; i < search.places->len; i++) {
+        const struct place *place = g_ptr_array_index(search.places, i);
         state_each_assigned(state, place->node->name, state_rebalance_index(state), count_moving,
-                            &plan);
+                            &search);
     }
-    state_each_child(state, after, visit_choosy, &plan);
-    if (plan.result->after == NULL) even_out(&plan);
-    g_ptr_array_unref(plan.places);
-    g_hash_table_unref(plan.by_name);
-    g_hash_table_unref(plan.moved);
-    return plan.result;
+    state_each_child(state, after, visit_constrained, &search);
+    if (search.result->after == NULL) even_out(&search);
+    g_ptr_array_unref(search.places);
+    g_hash_table_unref(search.by_name);
+    g_hash_table_unref(search.moved);
+    return search.result;
 }
 
-void rebalance_moves_free(struct rebalance_moves *plan)
+void rebalance_moves_free(struct rebalance_moves *moves)
 {
-    if (plan == NULL) return;
-    g_ptr_array_unref(plan->moves);
-    g_free(plan->after);
-    g_free(plan);
+    if (moves == NULL) return;
+    g_ptr_array_unref(moves->moves);
+    g_free(moves->after);
+    g_free(moves);
 }

@@ -307,10 +307,10 @@ static void count_entries_clear(struct count_entries *counts)
 static void show_plan(const struct supervisor_record *supervisor,
                       const struct supervisor_counts *counts, Brood__Supervisor__Plan *plan)
 {
-    plan->step = (char *)(supervisor->step == PLAN_STOPPING ? "stopping" : "starting");
-    plan->reason = supervisor->plan_reason;
+    plan->step = (char *)(supervisor->step == SIBLINGS_STOPPING ? "stopping" : "starting");
+    plan->reason = supervisor->restart_reason;
     plan->has_begun_at = plan->has_waiting = true;
-    plan->begun_at = supervisor->plan_begun_ms;
+    plan->begun_at = supervisor->restart_begun_ms;
     plan->waiting = counts->waiting;
 }
 
@@ -326,7 +326,7 @@ char *render_supervisor(const struct supervisor_record *supervisor,
 
     message_borrow_fields(&message.base, &supervisor->spec->base);
     message.reason = supervisor->reason;
-    if (supervisor->step != PLAN_NONE) {
+    if (supervisor->step != SIBLINGS_IDLE) {
         show_plan(supervisor, counts, &plan);
         message.plan = &plan;
     }

@@ -162,7 +162,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
         if (answer_again(state, command, digest, result)) return;
     }
     apply_kind(state, command, result);
-    sibling_restarts_go_on(state);
+    sibling_restarts_advance(state);
     places_review(state);
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);

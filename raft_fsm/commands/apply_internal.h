@@ -73,7 +73,7 @@ void places_review(struct state *state);
 /* ---- restarts.c: how often children are started again */
 /* An operator asks for a start, or gives another spec: what was before does not count any more.
  * `next` is not stored yet. */
-void child_forgive(struct state *state, struct child_record *next);
+void child_reset_restarts(struct state *state, struct child_record *next);
 /* Takes from a status what it says of ends since the one before. Returns how many new ones ask for
  * another start. `next` is the copy of `old` that is to be stored. */
 uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
@@ -105,9 +105,9 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
 /* A child of an ordered supervisor was just created: its turn comes when those before it run. */
 void sibling_restart_admit(struct state *state, const struct child_record *child);
 /* There is none any more; the turns of the children are the caller's. */
-void plan_drop(struct state *state, const char *supervisor);
+void sibling_restart_end(struct state *state, const char *supervisor);
 /* After each command: every plan of which a child has changed goes as far as it can. */
-void sibling_restarts_go_on(struct state *state);
+void sibling_restarts_advance(struct state *state);
 
 /* ---- commands/handoff.c */
 #define REASON_STOPPED "it was asked to stop"

@@ -111,9 +111,7 @@ static void release_by_status(struct state *state, struct child_record *next,
         }
         if (child_may_start_later(next)) {
             g_clear_pointer(&next->tried_nodes, g_strfreev);
-            if (ends == 0) {
-                next->streak += 1;
-            } /* no process has ended: none was there */
+            if (ends == 0) next->streak += 1; /* no process has ended: none was there */
             release_to_restart(state, next, MAX(ends, 1), consequence);
             return;
         }
@@ -172,8 +170,8 @@ static void release_to_place(const struct state *state, const struct child_recor
 }
 
 /* It was to stop with its siblings, to be started with them. */
-static void release_in_plan(struct state *state, struct child_record *next,
-                            const Brood__ChildStatus *status, bool was_wanted)
+static void release_with_siblings(struct state *state, struct child_record *next,
+                                  const Brood__ChildStatus *status, bool was_wanted)
 {
     bool by_itself = was_wanted && status != NULL && !status->limit_reached &&
                      !child_may_start_later(next) &&
@@ -188,7 +186,7 @@ static void release_in_plan(struct state *state, struct child_record *next,
         const struct supervisor_record *supervisor =
             state_supervisor(state, next->spec->supervisor);
         g_autofree char *reason =
-            g_strdup_printf("waits for its turn to start: %s", supervisor->plan_reason);
+            g_strdup_printf("waits for its turn to start: %s", supervisor->restart_reason);
         next->state = BROOD__CHILD_STATE__PENDING;
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
         string_set(&next->reason, reason);
@@ -270,7 +268,7 @@ void child_release(struct state *state, const struct child_record *child, enum r
         g_autofree char *reason = g_strdup(next->given_up);
         child_give_up(state, next, reason);
     } else if (next->turn == TURN_WAITS) {
-        release_in_plan(state, next, status, was_wanted);
+        release_with_siblings(state, next, status, was_wanted);
     } else if (!was_wanted && leaves_temporary) {
         child_give_up(state, next, "its node was drained, and it is temporary");
     } else if (!was_wanted || why == RELEASE_NOT_FOUND) {

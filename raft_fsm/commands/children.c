@@ -70,7 +70,7 @@ static void child_set_idle(struct child_record *next, Brood__ChildState idle)
 static void child_make_pending(struct state *state, struct child_record *next)
 {
     child_set_idle(next, BROOD__CHILD_STATE__PENDING);
-    child_forgive(state, next);
+    child_reset_restarts(state, next);
 }
 
 void child_remove(struct state *state, const struct child_record *child)
@@ -126,8 +126,8 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
         return false;
     if (old != NULL && !check_not_removing(old, "", &result->fault)) return false;
     if (old == NULL && !check_name_free(state, command->spec->name, "/name", result)) return false;
-    bool moves_in = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
-    if (moves_in && !check_room(state, command->spec->supervisor, result)) return false;
+    bool joins = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
+    if (joins && !check_room(state, command->spec->supervisor, result)) return false;
     result->created = old == NULL;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
@@ -147,25 +147,23 @@ static void child_create(struct state *state, const Brood__ChildSpec *message, s
 }
 
 /* What was said, done or remembered of it as it lived before is over. */
-static void begin_another_life(struct state *state, struct child_record *next, bool restarts)
+static void forget_failures(struct state *state, struct child_record *next, bool restarts)
 {
     uint32_t exhausted = next->exhausted;
     bool displaced = restarts && child_was_displaced(state, next);
     next->has_run = next->has_run && !restarts;
-    child_forgive(state, next);
+    child_reset_restarts(state, next);
     if (displaced && next->node == NULL) string_set(&next->previous_node, NULL);
-    if (displaced && next->node != NULL) {
-        next->exhausted = exhausted;
-    } /* until it has stopped */
+    if (displaced && next->node != NULL) next->exhausted = exhausted; /* until it has stopped */
     penalties_forget(state, next->name);
 }
 
 /* What has no process does not wait any longer for what was to be waited for before. */
 static void update_idle(struct state *state, struct child_record *next, const Brood__PlanStep *step,
-                        bool lives_otherwise)
+                        bool changes_life)
 {
     bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->ended_at_ms == 0;
-    if (step->restarts || (waits && lives_otherwise)) child_make_pending(state, next);
+    if (step->restarts || (waits && changes_life)) child_make_pending(state, next);
 }
 
 static void update_assigned(struct state *state, struct child_record *next,
@@ -190,7 +188,7 @@ static void child_update(struct state *state, const struct child_record *old,
     struct child_record *next = child_copy(old);
     message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
     bool restarts = spec_needs_restart(before, message);
-    bool lives_otherwise = spec_changes_life(before, message);
+    bool changes_life = spec_changes_life(before, message);
     spec_unref(next->spec);
     next->spec = spec;
     next->generation += 1;
@@ -202,9 +200,9 @@ static void child_update(struct state *state, const struct child_record *old,
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
         next->held = true; /* what runs outlives the lease still, and must not live twice now */
     }
-    if (lives_otherwise) begin_another_life(state, next, restarts);
+    if (changes_life) forget_failures(state, next, restarts);
     if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
-    if (next->node == NULL) update_idle(state, next, step, lives_otherwise);
+    if (next->node == NULL) update_idle(state, next, step, changes_life);
     else update_assigned(state, next, step, restarts);
     state_store_child(state, next, "updated");
 }
@@ -313,13 +311,13 @@ static const char *apply_start(struct state *state, const struct child_record *o
         return "start";
     }
     if (is_waiting_locally(old)) { /* a new epoch starts at once, without the rest of the wait */
-        child_forgive(state, next);
+        child_reset_restarts(state, next);
         string_set(&next->reason, "it was asked to start");
         child_want_down(state, next, -1);
         return "start";
     }
     if (old->given_up != NULL) { /* it starts once it has stopped */
-        child_forgive(state, next);
+        child_reset_restarts(state, next);
         string_set(&next->reason, "it was asked to start");
         return "start";
     }
@@ -347,7 +345,7 @@ static const char *apply_restart(struct state *state, const struct child_record 
 {
     if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
-    child_forgive(state, next);
+    child_reset_restarts(state, next);
     string_set(&next->reason, "it was asked to restart");
     if (!old->want_down) child_want_down(state, next, -1);
     return "restart";

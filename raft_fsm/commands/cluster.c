@@ -91,9 +91,7 @@ void apply_add_server(struct state *state, const Brood__AddServer *command,
     Brood__ServerRecord next = BROOD__SERVER_RECORD__INIT;
     if (!check_add_server(state, command, result)) return;
     result->created = there == NULL;
-    if (there != NULL && (!there->awaited || command->token == NULL)) {
-        return;
-    } /* it says it again */
+    if (there != NULL && (!there->awaited || command->token == NULL)) return; /* it says it again */
     next.id = command->id;
     next.raft = command->raft;
     next.http = command->http;

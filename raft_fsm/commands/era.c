@@ -139,9 +139,7 @@ void era_take_strays(struct state *state, const char *node,
 {
     if (state->era.number == 1) return;
     state_end_strays(state, node, true);
-    if (registration->past == NULL) {
-        return;
-    } /* it would not say that it has killed them */
+    if (registration->past == NULL) return; /* it would not say that it has killed them */
     g_autoptr(GHashTable) idle = by_name(registration->past->idle, registration->past->n_idle);
     g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
     for (size_t i = 0; i < answer->n_kill; i++) {

@@ -16,7 +16,7 @@ static bool may_be_asked(const struct child_record *child, int64_t deadline_ms)
            child->reported_state == BROOD__CHILD_STATE__RUNNING;
 }
 
-static void end_question(struct child_record *next)
+static void end_request(struct child_record *next)
 {
     next->handoff_index = 0;
     next->handoff_leaves = false;
@@ -27,7 +27,7 @@ static void end_question(struct child_record *next)
 void handoff_give_up(struct state *state, struct child_record *next, const char *why)
 {
     if (next->handoff_index == 0) return;
-    end_question(next);
+    end_request(next);
     state_note_child(state, next, "handoff_failed", why);
 }
 
@@ -67,13 +67,13 @@ static void stop_asked(struct state *state, struct child_record *next)
     int64_t stop_ms = next->handoff_stop_ms;
     bool drains = next->handoff_leaves && state_node(state, next->node)->draining;
     string_set(&next->reason, drains ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
-    end_question(next);
+    end_request(next);
     child_want_down(state, next, stop_ms);
 }
 
 static void stay(struct state *state, struct child_record *next)
 {
-    end_question(next);
+    end_request(next);
     next->wanted_index = state->revision;
     string_set(&next->move_to, NULL);
     string_set(&next->avoid_node, NULL);

@@ -21,8 +21,9 @@ void node_settle_children(struct state *state, const char *node)
 
 /* What the agent that registers is to the one that holds the name. */
 enum kinship {
-    KIN_HEIR, /* it is the same one, or stands in its place: nothing of it lives unknown to this one
-               */
+    KIN_SUCCESSOR, /* it is the same one, or stands in its place: nothing of it lives unknown to
+                    * this one
+                    */
     KIN_NONE,
     KIN_COPY,  /* it has the same id, but does not come after it in one data directory */
     KIN_CLONE, /* it does, but on another machine, or beside it */
@@ -47,18 +48,18 @@ static enum kinship kinship_of(const struct state *state, const struct node_reco
     const Brood__AgentRegistration *registration = command->registration;
     if (g_strcmp0(node->registration->id, registration->id) != 0) return KIN_NONE;
     if (!comes_after(node, registration)) return KIN_COPY;
-    if (g_strcmp0(node->registration->boot_id, registration->boot_id) == 0) return KIN_HEIR;
+    if (g_strcmp0(node->registration->boot_id, registration->boot_id) == 0) return KIN_SUCCESSOR;
     bool same_machine = node->registration->machine == NULL ||
                         g_strcmp0(node->registration->machine, registration->machine) == 0;
     /* Nobody is heard in a session that an era has begun with. */
     bool heard = command->heard_since_boot && !state_node_is_awaited(state, node);
-    return same_machine && !heard ? KIN_HEIR : KIN_CLONE;
+    return same_machine && !heard ? KIN_SUCCESSOR : KIN_CLONE;
 }
 
 static const char *kinship_sentence(enum kinship kinship)
 {
     switch (kinship) {
-    case KIN_HEIR:
+    case KIN_SUCCESSOR:
     case KIN_NONE: break;
     case KIN_COPY:
         return "another start of this agent holds the name, from a copy of its data directory or "
@@ -82,7 +83,7 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
         return true;
     }
     enum kinship kinship = kinship_of(state, node, command);
-    if (kinship == KIN_HEIR || node->state == BROOD__NODE_STATE__NODE_LEFT) return true;
+    if (kinship == KIN_SUCCESSOR || node->state == BROOD__NODE_STATE__NODE_LEFT) return true;
     if (node->state != BROOD__NODE_STATE__NODE_LOST) {
         return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), and its lease may still run",
@@ -290,7 +291,7 @@ static void node_set_aside(struct state *state, const char *reason, struct node_
 }
 
 /* Nothing is to be done, because the node is already as the command wants it. */
-static bool is_node_so(const struct node_record *node, Brood__NodeChange__Kind kind)
+static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kind kind)
 {
     switch (kind) {
     case BROOD__NODE_CHANGE__KIND__SILENT: return node->state != BROOD__NODE_STATE__NODE_READY;
@@ -307,7 +308,7 @@ static bool is_node_so(const struct node_record *node, Brood__NodeChange__Kind k
 void apply_node_change(struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result)
 {
-    if (!check_node_change(state, command, result) || is_node_so(result->node, command->kind))
+    if (!check_node_change(state, command, result) || has_no_effect(result->node, command->kind))
         return;
     result->changed = true;
     if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {

@@ -7,7 +7,7 @@
 
 #define STREAK_MAX 1000u
 
-void child_forgive(struct state *state, struct child_record *next)
+void child_reset_restarts(struct state *state, struct child_record *next)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
     g_clear_pointer(&next->window, restart_window_unref);
@@ -15,16 +15,16 @@ void child_forgive(struct state *state, struct child_record *next)
     next->exhausted = 0;
     string_set(&next->given_up, NULL);
     if (supervisor->window == NULL && supervisor->reason[0] == '\0') return;
-    struct supervisor_record *forgiving = supervisor_copy(supervisor);
-    g_clear_pointer(&forgiving->window, restart_window_unref);
-    string_set(&forgiving->reason, "");
-    state_store_supervision(state, forgiving, NULL, NULL);
+    struct supervisor_record *cleared = supervisor_copy(supervisor);
+    g_clear_pointer(&cleared->window, restart_window_unref);
+    string_set(&cleared->reason, "");
+    state_store_supervision(state, cleared, NULL, NULL);
 }
 
 /* ------------------------------------------------------------------- ends */
 
 /* How many processes of its epoch have failed so that another start follows, or is to. */
-static uint32_t ends_said(const Brood__ChildStatus *status)
+static uint32_t reported_ends(const Brood__ChildStatus *status)
 {
     if (status->incarnation == 0) return 0;
     uint32_t ends = status->state == BROOD__CHILD_STATE__BACKOFF ? status->incarnation
@@ -62,7 +62,7 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
 {
     /* The program that has ended was replaced: its ends say nothing of the next one. */
     if (old->assigned_generation != old->generation) return 0;
-    uint32_t said = ends_said(status);
+    uint32_t said = reported_ends(status);
     uint32_t added = said > next->ends ? said - next->ends : 0;
     if (status->limit_reached && added == 0 &&
         status->failure != BROOD__CHILD_STATUS__FAILURE__NONE) {
@@ -90,12 +90,12 @@ static uint64_t wait_of(const Brood__Backoff *backoff, uint32_t streak)
 uint64_t child_wait_ms(const struct child_record *child, bool *often)
 {
     static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
-    static const Brood__RestartLimit usual_limit = BROOD__RESTART_LIMIT__INIT;
+    static const Brood__RestartLimit default_limit = BROOD__RESTART_LIMIT__INIT;
     struct arena arena;
     arena_begin(&arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     const Brood__RestartLimit *limit =
-        spec->restart_limit != NULL ? spec->restart_limit : &usual_limit;
+        spec->restart_limit != NULL ? spec->restart_limit : &default_limit;
     uint64_t wait_ms = wait_of(spec->backoff != NULL ? spec->backoff : &usual, child->streak);
     *often = child->streak > limit->max;
     arena_end(&arena);
@@ -181,10 +181,10 @@ void supervisor_stop_all(struct state *state, const char *name, const char *reas
     bool ordered = supervisor_is_ordered(next);
     string_set(&next->reason, reason);
     if (ordered) {
-        if (next->step == PLAN_NONE) next->plan_begun_ms = state->stamp_ms;
-        next->step = PLAN_STOPPING;
-        next->plan_not_before_ms = 0;
-        string_set(&next->plan_reason, reason);
+        if (next->step == SIBLINGS_IDLE) next->restart_begun_ms = state->stamp_ms;
+        next->step = SIBLINGS_STOPPING;
+        next->restart_not_before_ms = 0;
+        string_set(&next->restart_reason, reason);
     }
     state_store_supervision(state, next, "limit", reason);
     g_autoptr(GPtrArray) children = state_supervised(state, name);

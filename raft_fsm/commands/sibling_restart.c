@@ -43,14 +43,14 @@ static void wait_for_turn(struct state *state, const struct child_record *child,
     state_store_child(state, next, "state");
 }
 
-static void begin(struct state *state, const char *supervisor, enum plan_step step,
+static void begin(struct state *state, const char *supervisor, enum sibling_step step,
                   const char *reason, uint64_t not_before_ms, const char *event)
 {
     struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
-    if (next->step == PLAN_NONE) next->plan_begun_ms = state->stamp_ms;
-    if (next->step != PLAN_STOPPING) next->step = step;
-    next->plan_not_before_ms = MAX(next->plan_not_before_ms, not_before_ms);
-    string_set(&next->plan_reason, reason);
+    if (next->step == SIBLINGS_IDLE) next->restart_begun_ms = state->stamp_ms;
+    if (next->step != SIBLINGS_STOPPING) next->step = step;
+    next->restart_not_before_ms = MAX(next->restart_not_before_ms, not_before_ms);
+    string_set(&next->restart_reason, reason);
     state_store_supervision(state, next, event, reason);
 }
 
@@ -64,7 +64,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     g_autofree char *reason = g_strdup_printf("'%s' has ended: %s", cause->name, cause->reason);
     g_autoptr(GPtrArray) children = state_supervised(state, name);
     struct child_record *first = child_ref(cause);
-    begin(state, name, PLAN_STOPPING, reason, not_before_ms, "restarting");
+    begin(state, name, SIBLINGS_STOPPING, reason, not_before_ms, "restarting");
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         if (rest && child_compare_order(child, first) < 0) continue;
@@ -77,24 +77,24 @@ void sibling_restart_admit(struct state *state, const struct child_record *child
 {
     static const char reason[] = "children are started in the order of their creation";
     const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
-    if (supervisor->step == PLAN_NONE)
-        begin(state, child->spec->supervisor, PLAN_STARTING, reason, 0, NULL);
+    if (supervisor->step == SIBLINGS_IDLE)
+        begin(state, child->spec->supervisor, SIBLINGS_STARTING, reason, 0, NULL);
     wait_for_turn(state, child, reason);
 }
 
-static void leave_plan(struct state *state, const struct child_record *child, const char *event)
+static void end_turn(struct state *state, const struct child_record *child, const char *event)
 {
     struct child_record *next = child_copy(child);
     next->turn = TURN_NONE;
     state_store_child(state, next, event);
 }
 
-void plan_drop(struct state *state, const char *supervisor)
+void sibling_restart_end(struct state *state, const char *supervisor)
 {
     struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
-    next->step = PLAN_NONE;
-    next->plan_begun_ms = next->plan_not_before_ms = 0;
-    string_set(&next->plan_reason, "");
+    next->step = SIBLINGS_IDLE;
+    next->restart_begun_ms = next->restart_not_before_ms = 0;
+    string_set(&next->restart_reason, "");
     state_store_supervision(state, next, NULL, NULL);
 }
 
@@ -109,7 +109,7 @@ struct scan {
 static void gather(struct state *state, const struct supervisor_record *supervisor)
 {
     g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
-    g_autofree char *reason = g_strdup(supervisor->plan_reason);
+    g_autofree char *reason = g_strdup(supervisor->restart_reason);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         bool placeable = child->node == NULL && wants_to_run(child);
@@ -118,7 +118,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
         if (placeable && (child->turn == TURN_NONE || says_nothing))
             wait_for_turn(state, child, reason);
         else if (child->turn != TURN_NONE && child->node == NULL && !placeable)
-            leave_plan(state, child, NULL);
+            end_turn(state, child, NULL);
     }
 }
 
@@ -154,46 +154,46 @@ static void step_start(struct state *state, const struct supervisor_record *supe
     next->turn = TURN_STARTS;
     next->not_before_ms = next->restart_at_ms = 0;
     string_set(&next->reason, "");
-    if (record->plan_not_before_ms > state->stamp_ms) {
+    if (record->restart_not_before_ms > state->stamp_ms) {
         next->state = BROOD__CHILD_STATE__BACKOFF;
-        next->not_before_ms = next->restart_at_ms = record->plan_not_before_ms;
-        string_set(&next->reason, record->plan_reason);
+        next->not_before_ms = next->restart_at_ms = record->restart_not_before_ms;
+        string_set(&next->reason, record->restart_reason);
     }
-    record->plan_not_before_ms = 0;
+    record->restart_not_before_ms = 0;
     state_store_supervision(state, record, NULL, NULL);
     state_store_child(state, next, "plan_start");
 }
 
 static void set_step(struct state *state, const struct supervisor_record *supervisor,
-                     enum plan_step step)
+                     enum sibling_step step)
 {
     struct supervisor_record *next = supervisor_copy(supervisor);
     next->step = step;
-    state_store_supervision(state, next, "starting", next->plan_reason);
+    state_store_supervision(state, next, "starting", next->restart_reason);
 }
 
 /* False: it has to wait for somebody, or is done. */
-static bool step_plan(struct state *state, const char *name)
+static bool advance(struct state *state, const char *name)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, name);
     struct scan scan = {.stop = NULL};
-    if (supervisor == NULL || supervisor->step == PLAN_NONE) return false;
+    if (supervisor == NULL || supervisor->step == SIBLINGS_IDLE) return false;
     gather(state, supervisor);
     supervisor = state_supervisor(state, name);
     state_each_supervised(state, name, scan_child, &scan);
-    if (supervisor->step == PLAN_STOPPING) {
+    if (supervisor->step == SIBLINGS_STOPPING) {
         if (scan.stop != NULL) {
-            step_stop(state, scan.stop, supervisor->plan_reason);
+            step_stop(state, scan.stop, supervisor->restart_reason);
             return false;
         }
-        set_step(state, supervisor, PLAN_STARTING);
+        set_step(state, supervisor, SIBLINGS_STARTING);
         return true;
     }
     if (scan.start == NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR,
                         supervisor->reason[0] != '\0' ? "stopped" : "started", name, -1, -1,
-                        supervisor->plan_reason);
-        plan_drop(state, name);
+                        supervisor->restart_reason);
+        sibling_restart_end(state, name);
         return false;
     }
     if (scan.start->turn == TURN_WAITS) {
@@ -201,18 +201,19 @@ static bool step_plan(struct state *state, const char *name)
         return false;
     }
     if (scan.start->state != BROOD__CHILD_STATE__RUNNING) return false;
-    leave_plan(state, scan.start, NULL);
+    end_turn(state, scan.start, NULL);
     return true;
 }
 
-void sibling_restarts_go_on(struct state *state)
+void sibling_restarts_advance(struct state *state)
 {
-    if (g_tree_nnodes(state->touched) == 0) return;
+    if (g_tree_nnodes(state->restarting) == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (GTreeNode *at = g_tree_node_first(state->touched); at != NULL; at = g_tree_node_next(at))
+    for (GTreeNode *at = g_tree_node_first(state->restarting); at != NULL;
+         at = g_tree_node_next(at))
         g_ptr_array_add(names, g_strdup(g_tree_node_key(at)));
     for (guint i = 0; i < names->len; i++) {
-        while (step_plan(state, g_ptr_array_index(names, i))) {}
+        while (advance(state, g_ptr_array_index(names, i))) {}
     }
-    g_tree_remove_all(state->touched);
+    g_tree_remove_all(state->restarting);
 }

@@ -38,14 +38,12 @@ static bool has_done_its_work(const struct child_record *child, Brood__RestartPo
 
 /* A job that is done runs again only for what needs another process; what has failed is tried again
  * when anything has changed that its failure may have been about. */
-static bool runs_anew(const struct child_record *child, const Brood__ChildSpec *before,
-                      const Brood__ChildSpec *after)
+static bool runs_again(const struct child_record *child, const Brood__ChildSpec *before,
+                       const Brood__ChildSpec *after)
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
     if (child->node != NULL) return !child->want_down && spec_needs_restart(before, after);
-    if (child->ended_at_ms == 0) {
-        return false;
-    } /* it is about to start anyway */
+    if (child->ended_at_ms == 0) return false; /* it is about to start anyway */
     if (has_done_its_work(child, before->restart))
         return spec_needs_restart(before, after) || !has_done_its_work(child, after->restart);
     return spec_changes_life(before, after);
@@ -172,7 +170,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     step->has_generation = true;
     step->generation = old->generation + (step->n_changes > 0 ? 1 : 0);
     if (step->n_changes > 0) {
-        step->restarts = runs_anew(old, before, put->spec);
+        step->restarts = runs_again(old, before, put->spec);
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
         if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);
     }

@@ -62,8 +62,8 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
 static void set_order(struct state *state, const char *supervisor, bool ordered)
 {
     g_autoptr(GPtrArray) children = state_supervised(state, supervisor);
-    if (!ordered && state_supervisor(state, supervisor)->step != PLAN_NONE)
-        plan_drop(state, supervisor);
+    if (!ordered && state_supervisor(state, supervisor)->step != SIBLINGS_IDLE)
+        sibling_restart_end(state, supervisor);
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = child_copy(g_ptr_array_index(children, i));
         next->ordered = ordered;
@@ -79,9 +79,7 @@ static void take_spec(struct supervisor_record *record, const Brood__PutSupervis
 {
     const Brood__SupervisorSpec *spec = command->spec;
     record->by_manifest = command->by_manifest;
-    if (has_spec(record, spec)) {
-        return;
-    } /* what counts against the limit stays */
+    if (has_spec(record, spec)) return; /* what counts against the limit stays */
     message_free(record->spec);
     record->spec = supervisor_canonical_copy(spec);
     g_clear_pointer(&record->window, restart_window_unref); /* another limit counts anew */

@@ -34,7 +34,7 @@ static void ck_running(const char *const *names)
 {
     for (; *names != NULL; names++)
         ck_assert_str_eq(rig_state(rig, *names), "running");
-    ck_assert_int_eq(state_supervisor(rig->state, "shop")->step, PLAN_NONE);
+    ck_assert_int_eq(state_supervisor(rig->state, "shop")->step, SIBLINGS_IDLE);
 }
 #define ck_all_running() ck_running((const char *const[]){"db", "cache", "web", NULL})
 

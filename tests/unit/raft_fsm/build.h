@@ -12,11 +12,11 @@ Suite *suite_apply_servers(void);
 Suite *suite_apply_handoff(void);
 Suite *suite_apply_overlap(void);
 Suite *suite_snapshot(void);
-TCase *child_index_tests(void), *snapshot_file_tests(void); /* of that suite */
+TCase *child_map_tests(void), *snapshot_file_tests(void); /* of that suite */
 Suite *suite_names(void);
-Suite *suite_plans(void);
+Suite *suite_sibling_restart(void);
 Suite *suite_properties(void);
-Suite *suite_tried(void);
+Suite *suite_start_elsewhere(void);
 Suite *suite_spec_change(void);
 Suite *suite_node_returns(void);
 Suite *suite_era(void);

@@ -11,10 +11,10 @@ int main(void)
     srunner_add_suite(runner, suite_names());
     srunner_add_suite(runner, suite_apply_handoff());
     srunner_add_suite(runner, suite_apply_overlap());
-    srunner_add_suite(runner, suite_plans());
+    srunner_add_suite(runner, suite_sibling_restart());
     srunner_add_suite(runner, suite_snapshot());
     srunner_add_suite(runner, suite_properties());
-    srunner_add_suite(runner, suite_tried());
+    srunner_add_suite(runner, suite_start_elsewhere());
     srunner_add_suite(runner, suite_spec_change());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

@@ -119,7 +119,7 @@ START_TEST(what_could_start_later_waits_for_its_turn_when_it_ends_within_a_plan)
 }
 END_TEST
 
-Suite *suite_plans(void)
+Suite *suite_sibling_restart(void)
 {
     Suite *suite = suite_create("plans");
     TCase *tests = tcase_create("plans");

@@ -77,7 +77,7 @@ Suite *suite_snapshot(void)
     tcase_add_test(tests, a_damaged_snapshot_is_refused_and_says_where);
     tcase_add_test(tests, a_key_of_the_end_of_time_is_remembered_as_any_other);
     suite_add_tcase(suite, tests);
-    suite_add_tcase(suite, child_index_tests());
+    suite_add_tcase(suite, child_map_tests());
     suite_add_tcase(suite, snapshot_file_tests());
     return suite;
 }

@@ -186,7 +186,7 @@ START_TEST(a_snapshot_keeps_what_was_tried_and_what_limits_are_in_force)
 }
 END_TEST
 
-Suite *suite_tried(void)
+Suite *suite_start_elsewhere(void)
 {
     Suite *suite = suite_create("tried");
     TCase *tests = tcase_create("tried");

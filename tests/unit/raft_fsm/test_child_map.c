@@ -1,4 +1,4 @@
-#include "raft_fsm/child_index.h"
+#include "raft_fsm/child_map.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #include <pthread.h>
@@ -49,11 +49,11 @@ static bool walk_child(const struct child_record *child, void *data)
     return true;
 }
 
-/* In whatever order names come and go, the index holds what a plain table says. */
+/* In whatever order names come and go, the map holds what a plain table says. */
 START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
 {
     struct state *state = state_of_many(NAMES);
-    struct child_index *index = child_index_new();
+    struct child_map *map = child_map_new();
     bool there[NAMES] = {false};
     size_t count = 0;
     uint32_t random = 12345;
@@ -63,24 +63,24 @@ START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
         /* it fills, is emptied, and fills again */
         bool put = (random >> 28) < (step / 5000 % 2 == 0 ? 12 : 2);
         struct child_record *child = child_of(state, number);
-        if (put) child_index_put(index, child_ref(child));
-        else child_index_remove(index, child->name);
+        if (put) child_map_put(map, child_ref(child));
+        else child_map_remove(map, child->name);
         count += (size_t)put - (size_t)there[number];
         there[number] = put;
-        ck_assert_uint_eq(child_index_count(index), count);
+        ck_assert_uint_eq(child_map_count(map), count);
         if (step % 500 == 0) {
             struct walk all = {.count = 0}, rest = {.last = child->name};
             size_t after = 0;
             for (unsigned i = number + 1; i < NAMES; i++)
                 after += there[i];
-            child_index_each(index, NULL, walk_child, &all);
-            child_index_each(index, child->name, walk_child, &rest);
+            child_map_each(map, NULL, walk_child, &all);
+            child_map_each(map, child->name, walk_child, &rest);
             ck_assert_uint_eq(all.count, count);
             ck_assert_uint_eq(rest.count, after);
         }
         child_unref(child);
     }
-    child_index_free(index);
+    child_map_free(map);
     state_free(state);
 }
 END_TEST
@@ -88,26 +88,26 @@ END_TEST
 START_TEST(a_copy_keeps_what_the_original_gives_up)
 {
     struct state *state = state_of_many(300);
-    struct child_index *index = child_index_new();
+    struct child_map *map = child_map_new();
     struct walk copied = {.count = 0}, left = {.count = 0};
     for (unsigned i = 0; i < 300; i++)
-        child_index_put(index, child_of(state, i));
-    struct child_index *copy = child_index_copy(index);
+        child_map_put(map, child_of(state, i));
+    struct child_map *copy = child_map_copy(map);
     for (unsigned i = 0; i < 300; i += 2) {
         struct child_record *child = child_of(state, i);
-        child_index_remove(index, child->name);
+        child_map_remove(map, child->name);
         child_unref(child);
     }
     state_free(state);
-    child_index_each(index, NULL, walk_child, &left);
-    child_index_each(copy, NULL, walk_child, &copied);
+    child_map_each(map, NULL, walk_child, &left);
+    child_map_each(copy, NULL, walk_child, &copied);
     ck_assert_uint_eq(left.count, 150);
     ck_assert_uint_eq(copied.count, 300);
-    child_index_free(index);
+    child_map_free(map);
     copied = (struct walk){.count = 0};
-    child_index_each(copy, NULL, walk_child, &copied); /* it outlives the original */
+    child_map_each(copy, NULL, walk_child, &copied); /* it outlives the original */
     ck_assert_uint_eq(copied.count, 300);
-    child_index_free(copy);
+    child_map_free(copy);
 }
 END_TEST
 
@@ -178,7 +178,7 @@ START_TEST(a_snapshot_outlives_its_state)
 }
 END_TEST
 
-TCase *child_index_tests(void)
+TCase *child_map_tests(void)
 {
     TCase *tests = tcase_create("written elsewhere");
     tcase_set_timeout(tests, 120);

@@ -1,4 +1,4 @@
-#include "raft_fsm/child_index.h"
+#include "raft_fsm/child_map.h"
 
 #include <string.h>
 
@@ -7,12 +7,12 @@
 #define CHUNK_MAX 64
 
 struct chunk {
-    gint references; /* of indexes; only the one that has the last may write */
+    gint references; /* of maps; only the one that has the last may write */
     guint count;     /* never 0 */
     struct child_record *items[CHUNK_MAX];
 };
 
-struct child_index {
+struct child_map {
     GPtrArray *chunks; /* in order */
     size_t count;
 };
@@ -33,44 +33,44 @@ static void chunk_unref(struct chunk *chunk)
     g_free(chunk);
 }
 
-struct child_index *child_index_new(void)
+struct child_map *child_map_new(void)
 {
-    struct child_index *index = g_new0(struct child_index, 1);
-    index->chunks = g_ptr_array_new();
-    return index;
+    struct child_map *map = g_new0(struct child_map, 1);
+    map->chunks = g_ptr_array_new();
+    return map;
 }
 
-static struct chunk *chunk_at(const struct child_index *index, guint at)
+static struct chunk *chunk_at(const struct child_map *map, guint at)
 {
-    return g_ptr_array_index(index->chunks, at);
+    return g_ptr_array_index(map->chunks, at);
 }
 
-void child_index_free(struct child_index *index)
+void child_map_free(struct child_map *map)
 {
-    if (index == NULL) return;
-    for (guint i = 0; i < index->chunks->len; i++)
-        chunk_unref(chunk_at(index, i));
-    g_ptr_array_unref(index->chunks);
-    g_free(index);
+    if (map == NULL) return;
+    for (guint i = 0; i < map->chunks->len; i++)
+        chunk_unref(chunk_at(map, i));
+    g_ptr_array_unref(map->chunks);
+    g_free(map);
 }
 
-struct child_index *child_index_copy(const struct child_index *index)
+struct child_map *child_map_copy(const struct child_map *map)
 {
-    struct child_index *copy = g_new0(struct child_index, 1);
-    guint count = index->chunks->len;
-    copy->count = index->count;
+    struct child_map *copy = g_new0(struct child_map, 1);
+    guint count = map->chunks->len;
+    copy->count = map->count;
     copy->chunks = g_ptr_array_sized_new(count);
     for (guint i = 0; i < count; i++) {
-        struct chunk *chunk = chunk_at(index, i);
+        struct chunk *chunk = chunk_at(map, i);
         g_atomic_int_inc(&chunk->references);
         g_ptr_array_add(copy->chunks, chunk);
     }
     return copy;
 }
 
-size_t child_index_count(const struct child_index *index)
+size_t child_map_count(const struct child_map *map)
 {
-    return index->count;
+    return map->count;
 }
 
 /* ---- finding */
@@ -81,23 +81,23 @@ struct place {
 };
 
 /* The last chunk that does not begin after `name`; the first one when all do. */
-static guint find_chunk(const struct child_index *index, const char *name)
+static guint find_chunk(const struct child_map *map, const char *name)
 {
-    guint low = 0, high = index->chunks->len;
+    guint low = 0, high = map->chunks->len;
     while (high - low > 1) {
         guint middle = low + (high - low) / 2;
-        if (strcmp(chunk_at(index, middle)->items[0]->name, name) <= 0) low = middle;
+        if (strcmp(chunk_at(map, middle)->items[0]->name, name) <= 0) low = middle;
         else high = middle;
     }
     return low;
 }
 
-static struct place find(const struct child_index *index, const char *name)
+static struct place find(const struct child_map *map, const char *name)
 {
     struct place place = {.chunk = 0};
-    if (index->chunks->len == 0) return place;
-    place.chunk = find_chunk(index, name);
-    const struct chunk *chunk = chunk_at(index, place.chunk);
+    if (map->chunks->len == 0) return place;
+    place.chunk = find_chunk(map, name);
+    const struct chunk *chunk = chunk_at(map, place.chunk);
     guint high = chunk->count;
     while (place.item < high) {
         guint middle = place.item + (high - place.item) / 2;
@@ -109,16 +109,15 @@ static struct place find(const struct child_index *index, const char *name)
     return place;
 }
 
-void child_index_each(const struct child_index *index, const char *after, child_visitor visit,
-                      void *data)
+void child_map_each(const struct child_map *map, const char *after, child_visitor visit, void *data)
 {
     struct place place = {.chunk = 0};
     if (after != NULL) {
-        place = find(index, after);
+        place = find(map, after);
         place.item += place.found;
     }
-    for (; place.chunk < index->chunks->len; place.chunk++, place.item = 0) {
-        const struct chunk *chunk = chunk_at(index, place.chunk);
+    for (; place.chunk < map->chunks->len; place.chunk++, place.item = 0) {
+        const struct chunk *chunk = chunk_at(map, place.chunk);
         for (; place.item < chunk->count; place.item++)
             if (!visit(chunk->items[place.item], data)) return;
     }
@@ -126,69 +125,69 @@ void child_index_each(const struct child_index *index, const char *after, child_
 
 /* ---- changing */
 
-/* The chunk, copied first when another index shares it. Nobody else can begin to share it
- * meanwhile: whoever copies this index is the thread that changes it, or keeps it from doing so. */
-static struct chunk *own_chunk(struct child_index *index, guint at)
+/* The chunk, copied first when another map shares it. Nobody else can begin to share it
+ * meanwhile: whoever copies this map is the thread that changes it, or keeps it from doing so. */
+static struct chunk *own_chunk(struct child_map *map, guint at)
 {
-    struct chunk *shared = chunk_at(index, at);
+    struct chunk *shared = chunk_at(map, at);
     if (g_atomic_int_get(&shared->references) == 1) return shared;
     struct chunk *own = chunk_new();
     own->count = shared->count;
     for (guint i = 0; i < shared->count; i++)
         own->items[i] = child_ref(shared->items[i]);
-    index->chunks->pdata[at] = own;
+    map->chunks->pdata[at] = own;
     chunk_unref(shared);
     return own;
 }
 
 /* Makes room in a full chunk. Names that come in order fill chunk after chunk; others halve one. */
-static void split_chunk(struct child_index *index, struct place *place)
+static void split_chunk(struct child_map *map, struct place *place)
 {
-    struct chunk *chunk = own_chunk(index, place->chunk);
+    struct chunk *chunk = own_chunk(map, place->chunk);
     struct chunk *next = chunk_new();
     guint kept = place->item == CHUNK_MAX ? CHUNK_MAX : CHUNK_MAX / 2;
     next->count = CHUNK_MAX - kept;
     memcpy(next->items, chunk->items + kept, next->count * sizeof *next->items);
     chunk->count = kept;
-    g_ptr_array_insert(index->chunks, (gint)place->chunk + 1, next);
+    g_ptr_array_insert(map->chunks, (gint)place->chunk + 1, next);
     if (place->item >= kept) {
         place->chunk += 1;
         place->item -= kept;
     }
 }
 
-void child_index_put(struct child_index *index, struct child_record *child)
+void child_map_put(struct child_map *map, struct child_record *child)
 {
-    struct place place = find(index, child->name);
+    struct place place = find(map, child->name);
     if (place.found) {
-        struct chunk *chunk = own_chunk(index, place.chunk);
+        struct chunk *chunk = own_chunk(map, place.chunk);
         struct child_record *old = chunk->items[place.item];
         chunk->items[place.item] = child;
         child_unref(old);
         return;
     }
-    if (index->chunks->len == 0) g_ptr_array_add(index->chunks, chunk_new());
-    if (chunk_at(index, place.chunk)->count == CHUNK_MAX) split_chunk(index, &place);
-    struct chunk *chunk = own_chunk(index, place.chunk);
+    if (map->chunks->len == 0) g_ptr_array_add(map->chunks, chunk_new());
+    if (chunk_at(map, place.chunk)->count == CHUNK_MAX) split_chunk(map, &place);
+    struct chunk *chunk = own_chunk(map, place.chunk);
     memmove(chunk->items + place.item + 1, chunk->items + place.item,
             (chunk->count - place.item) * sizeof *chunk->items);
     chunk->items[place.item] = child;
     chunk->count += 1;
-    index->count += 1;
+    map->count += 1;
 }
 
-void child_index_remove(struct child_index *index, const char *name)
+void child_map_remove(struct child_map *map, const char *name)
 {
-    struct place place = find(index, name);
+    struct place place = find(map, name);
     if (!place.found) return;
-    struct chunk *chunk = own_chunk(index, place.chunk);
+    struct chunk *chunk = own_chunk(map, place.chunk);
     struct child_record *old = chunk->items[place.item];
     chunk->count -= 1;
     memmove(chunk->items + place.item, chunk->items + place.item + 1,
             (chunk->count - place.item) * sizeof *chunk->items);
-    index->count -= 1;
+    map->count -= 1;
     if (chunk->count == 0) {
-        g_ptr_array_remove_index(index->chunks, place.chunk);
+        g_ptr_array_remove_index(map->chunks, place.chunk);
         chunk_unref(chunk);
     }
     child_unref(old);
