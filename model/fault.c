@@ -49,6 +49,7 @@ static void make_utf8(char *text)
 bool fault_set(struct fault *fault, enum fault_code code, const char *field, const char *format,
                ...)
 {
+    g_assert(code < FAULT_CODES && field != NULL);
     if (fault == NULL) return false;
     va_list arguments;
     va_start(arguments, format);

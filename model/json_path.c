@@ -21,6 +21,7 @@ static void put_path(GString *pointer, const struct json_path *path)
 
 void json_path_format(const struct json_path *path, char *text, size_t size)
 {
+    g_assert(size > 0);
     g_autoptr(GString) pointer = g_string_new(NULL);
     put_path(pointer, path);
     g_strlcpy(text, pointer->str, size);

@@ -102,6 +102,7 @@ struct event *event_from_message(const Brood__Event *message)
 
 struct events *events_new(size_t size_max)
 {
+    g_assert(size_max > 0);
     struct events *events = g_malloc0(sizeof *events + size_max * sizeof events->ring[0]);
     events->size_max = size_max;
     return events;

@@ -9,6 +9,7 @@ size_t state_server_count(const struct state *state)
 
 const Brood__ServerRecord *state_server(const struct state *state, size_t i)
 {
+    g_assert(i < state->servers->len);
     return g_ptr_array_index(state->servers, i);
 }
 
@@ -112,6 +113,7 @@ void state_load_removed_server(struct state *state, uint64_t id)
 
 void state_remove_server(struct state *state, uint64_t id)
 {
+    g_assert(state_find_server(state, id) != NULL);
     g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, id);
     g_ptr_array_remove_index(state->servers, (guint)server_place(state, id));
     state_load_removed_server(state, id);

@@ -189,6 +189,7 @@ void state_store_child(struct state *state, struct child_record *next, const cha
 {
     const char *fault = child_check_invariants(next);
     const struct child_record *old = state_child(state, next->name);
+    g_assert(next != old); /* stored records are immutable */
     if (G_UNLIKELY(fault != NULL)) {
         g_error("child '%s' at revision %" G_GUINT64_FORMAT ": %s", next->name, state->revision,
                 fault);
@@ -204,6 +205,7 @@ void state_store_child(struct state *state, struct child_record *next, const cha
 
 void state_remove_child(struct state *state, const char *name)
 {
+    g_assert(state_child(state, name) != NULL);
     struct child_record *old = child_ref(state_child(state, name));
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
     state->children_index = state->revision;
@@ -268,6 +270,7 @@ static bool same_labels(const Brood__AgentRegistration *a, const Brood__AgentReg
 
 void state_store_node(struct state *state, struct node_record *next, const char *type)
 {
+    g_assert(next != state_node(state, next->name));
     const struct node_record *old = state_node(state, next->name);
     if (old != NULL && !same_labels(old->registration, next->registration))
         place_touch(state, next->name, PLACE_TERMS);
@@ -281,6 +284,7 @@ void state_store_node(struct state *state, struct node_record *next, const char 
 
 void state_remove_node(struct state *state, const char *name)
 {
+    g_assert(state_node(state, name) != NULL && state_node_child_count(state, name) == 0);
     const struct node_record *old = state_node(state, name);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
                     NULL);
@@ -289,6 +293,7 @@ void state_remove_node(struct state *state, const char *name)
 
 void state_load_supervisor(struct state *state, struct supervisor_record *supervisor)
 {
+    g_assert(supervisor != state_supervisor(state, supervisor->name));
     struct supervisor_slot *slot = state_supervisor_slot(state, supervisor->name);
     if (slot == NULL) {
         slot = g_new0(struct supervisor_slot, 1);
@@ -321,6 +326,7 @@ void state_store_supervision(struct state *state, struct supervisor_record *next
 
 void state_remove_supervisor(struct state *state, const char *name)
 {
+    g_assert(state_supervisor_counts(state, name).specs == 0);
     state->specs_index = state->revision;
     state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, "removed", name, -1, -1, NULL);
     g_tree_remove(state->supervisors, name);

@@ -1,9 +1,11 @@
 #include "controlplane/decide/brake.h"
+#include <glib.h>
 
 #define MISSING_MIN 3
 
 bool brake_look(struct brake *brake, uint64_t now_ms, const struct brake_count *count)
 {
+    g_assert(count->missing <= count->nodes);
     bool mass = count->missing >= MISSING_MIN && 2 * count->missing > count->nodes;
     if (!mass) brake->spent = false;
     if (brake->until_ms != 0) {

@@ -153,6 +153,7 @@ static void set_first(struct waiters *waiters, enum waiter_kind kind, const char
 
 void waiters_add(struct waiters *waiters, struct waiter *waiter)
 {
+    g_assert(!kind_is_named(waiter->interest.kind) || waiter->interest.name != NULL);
     enum waiter_kind kind = waiter->interest.kind;
     struct waiter *first = first_of(waiters, kind, waiter->interest.name);
 

@@ -295,6 +295,7 @@ void entry_pack(const Brood__Command *command, uint64_t proposer, uint64_t seque
 
 void entry_set_proposer(uint8_t *entry, uint64_t proposer, uint64_t sequence)
 {
+    g_assert(get_number(entry) == ENTRY_MAGIC);
     put_number(entry + 8, proposer);
     put_number(entry + 16, sequence);
 }

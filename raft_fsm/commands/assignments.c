@@ -26,6 +26,7 @@ bool child_was_displaced(const struct state *state, const struct child_record *c
 
 void child_give_up(const struct state *state, struct child_record *next, const char *reason)
 {
+    g_assert(next->node == NULL);
     next->state = BROOD__CHILD_STATE__FAILED;
     next->ended_at_ms = state->at_ms;
     /* Others are for once, and their record goes by itself. */
@@ -250,6 +251,7 @@ static struct child_record *without_node(struct state *state, const struct child
 void child_release(struct state *state, const struct child_record *child, enum release_reason why,
                    const Brood__ChildStatus *status)
 {
+    g_assert(child->node != NULL && (why == RELEASE_ENDED) == (status != NULL));
     const struct node_record *node = state_node(state, child->node);
     struct consequence consequence = {.limit = RESTARTS_KEPT};
     uint32_t ends;

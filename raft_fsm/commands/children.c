@@ -9,6 +9,7 @@
 
 void child_settle(const struct state *state, struct child_record *next)
 {
+    g_assert(next->node != NULL);
     const struct node_record *node = state_node(state, next->node);
     if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
         node->state == BROOD__NODE_STATE__NODE_LOST) {

@@ -42,6 +42,7 @@ void handoff_drop_state(struct state *state, struct child_record *next, const ch
 void child_move_away(struct state *state, struct child_record *next, const char *reason,
                      int64_t deadline_ms, bool leaves)
 {
+    g_assert(next->node != NULL);
     if (next->handoff_index != 0 && deadline_ms < 0) {
         next->handoff_leaves |= leaves;
         return;

@@ -10,6 +10,7 @@
 
 char *place_refusal_text(const char *node, const char *unmet, const char *apart_from)
 {
+    g_assert(unmet != NULL || apart_from != NULL);
     return unmet != NULL
                ? g_strdup_printf("its placement forbids '%s': constraint not met '%s'", node, unmet)
                : g_strdup_printf("its placement forbids '%s': it keeps apart from '%s'", node,

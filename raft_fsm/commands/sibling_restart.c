@@ -57,6 +57,7 @@ static void begin(struct state *state, const char *supervisor, enum sibling_step
 void sibling_restart_begin(struct state *state, const struct child_record *cause,
                            uint64_t not_before_ms)
 {
+    g_assert(cause->ordered);
     const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->supervisor);
     if (supervisor->removing) return;
     bool rest = supervisor->spec->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
@@ -75,6 +76,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
 
 void sibling_restart_admit(struct state *state, const struct child_record *child)
 {
+    g_assert(child->ordered && child->node == NULL);
     static const char reason[] = "children are started in the order of their creation";
     const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
     if (supervisor->step == SIBLINGS_IDLE)
