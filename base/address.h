@@ -20,7 +20,7 @@ bool address_is_loopback(const char *address);
 uint16_t address_read_port(const char *text);
 /* The first `size` bytes are a name, a dotted quad, or an IPv6 address in brackets. */
 bool address_is_host(const char *text, size_t size);
-/* Listened on, it means every address; told to others, it means nothing. */
+/* 0.0.0.0 or [::]: good for listening, but not to advertise. */
 bool address_is_wildcard(const char *address);
 /* host:port that others can reach. */
 bool address_is_reachable(const char *address);

@@ -1,19 +1,19 @@
-/* deadline.h — a timer that counts CLOCK_BOOTTIME. Loop thread only.
- * libuv's timers stand still while the machine sleeps; this one looks at least once a second. */
+/* deadline.h — a timer that counts CLOCK_BOOTTIME. Loop thread only. libuv's timers stop while the
+ * machine sleeps; this one reads the clock at least once a second. */
 #ifndef BROOD_BASE_DEADLINE_H
 #define BROOD_BASE_DEADLINE_H
 
 #include <stdint.h>
 #include <uv.h>
 
-/* The limit of something outside is over, which was to be at `end_ms` (of uv_now): how long it is
- * waited for still. What came in time may not have been read yet. Who looks late was halted or
- * kept busy himself, perhaps with the whole machine: then the whole `limit_ms` begins anew. */
+/* How much longer to wait after a timeout that was due at `end_ms` (by uv_now). Normally 1 ms, to
+ * read an answer that arrived in time. If the timer itself fired late, this process or the whole
+ * machine was paused, so the peer gets its full `limit_ms` again. */
 uint64_t deadline_grace_ms(const uv_loop_t *loop, uint64_t end_ms, uint64_t limit_ms);
 
 struct deadline {
     uv_timer_t timer;
-    uint64_t due_ms; /* UINT64_MAX: it stands */
+    uint64_t due_ms; /* UINT64_MAX: stopped */
     void (*expired)(void *data);
     void *data;
 };

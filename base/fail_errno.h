@@ -1,4 +1,4 @@
-/* fail_errno.h — what errno says of a file, as an error. */
+/* fail_errno.h — turns errno into a GError about a file. */
 #ifndef BROOD_BASE_FAIL_ERRNO_H
 #define BROOD_BASE_FAIL_ERRNO_H
 

@@ -9,7 +9,7 @@
 void *message_new(const ProtobufCMessageDescriptor *descriptor);
 /* A deep copy, which the caller frees. */
 void *message_copy(const ProtobufCMessage *message);
-/* Frees a message that is new, copied, unpacked or decoded, and all that it owns. Takes NULL. */
+/* Frees a message that is new, copied, unpacked or decoded, and all that it owns. Accepts NULL. */
 void message_free(void *message);
 /* Its `*size` bytes, never NULL; the caller frees them with g_free. */
 uint8_t *message_pack(const ProtobufCMessage *message, size_t *size);

@@ -1,5 +1,5 @@
-/* new_file.h — a file that is there whole or not at all: it is written beside its place, stored on
- * the disk, and then takes it. Blocks; any one thread at a time. */
+/* new_file.h — replaces a file atomically: write a temporary file, fsync, rename, fsync the folder.
+ * Blocks; one thread at a time. */
 #ifndef BROOD_BASE_NEW_FILE_H
 #define BROOD_BASE_NEW_FILE_H
 
@@ -8,27 +8,27 @@
 #include <stddef.h>
 
 struct new_file;
-/* For its owner alone (0600). NULL: the folder is missing, or cannot be written. */
+/* Creates the temporary file with mode 0600. NULL if the folder is missing or not writable. */
 struct new_file *new_file_open(const char *path, GError **error);
 bool new_file_write(struct new_file *file, const void *bytes, size_t size, GError **error);
 /* What has been written, to look at it before it is kept; the caller unmaps it. */
 GMappedFile *new_file_map(struct new_file *file, GError **error);
-/* Where it is until it is kept; borrowed. */
+/* The temporary file's path; borrowed. */
 const char *new_file_part(const struct new_file *file);
-/* Stores it in its place; what was there before goes. Frees `file` in any case; false: what was
- * there is as it was. */
+/* Syncs the file and renames it into place. Always frees `file`. After a failure the old file is
+ * intact, unless only the final fsync of the folder failed. */
 bool new_file_keep(struct new_file *file, GError **error);
-/* Removes what has been written. NULL is taken. */
+/* Removes what has been written. Accepts NULL. */
 void new_file_drop(struct new_file *file);
 /* All of it at once: after a crash `path` has either its old or its new content. */
 bool new_file_replace(const char *path, const void *bytes, size_t size, GError **error);
 
-/* What is written before it is kept begins with the file's name and this. */
+/* The temporary name is the final name, this mark, and six random characters. */
 #define NEW_FILE_MARK ".part-"
 
-/* The steps of it, for those who write otherwise. */
+/* Single steps, for callers that manage their own files. */
 bool new_file_write_all(int descriptor, const void *bytes, size_t size); /* false: see errno */
-/* What was made, renamed or removed in the folder stays so after a crash. */
+/* fsync of a folder: makes its new, renamed and removed entries durable. */
 bool new_file_store_folder(const char *folder, GError **error);
 
 #endif

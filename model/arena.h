@@ -1,5 +1,4 @@
-/* arena.h — memory for messages that live shortly: taken piece after piece, given back at once.
- * Pure; one thread at a time. */
+/* arena.h — a bump allocator for short-lived messages. Pure; one thread at a time. */
 #ifndef BROOD_MODEL_ARENA_H
 #define BROOD_MODEL_ARENA_H
 
@@ -10,10 +9,10 @@
 
 struct arena_block;
 
-/* Lies where its user wants it; must not move between begin and end. */
+/* Usually on the stack. It must not move between arena_begin and arena_end. */
 struct arena {
-    /* For protobuf-c's unpack functions. What they return is not freed, but ends with the arena,
-     * and nothing may be put into it that does not. */
+    /* For protobuf-c's unpack functions. arena_end frees what they return; do not attach heap
+     * memory to such a message. */
     ProtobufCAllocator allocator;
     struct arena_block *blocks; /* beyond the first bytes */
     char *next;

@@ -42,7 +42,7 @@ static bool take_value(const char *text, struct constraint *constraint)
     if (size == 0 || size >= sizeof constraint->value) return false;
     for (size_t i = 0; i < size; i++)
         if (g_ascii_iscntrl(text[i])) return false;
-    /* "a === b" and "a => b" are slips, not the values "= b" and "> b". */
+    /* "a === b" and "a => b" are typos, not the values "= b" and "> b". */
     if (strchr("=<>", text[0]) != NULL) return false;
     memcpy(constraint->value, text, size);
     constraint->value[size] = '\0';
@@ -145,8 +145,8 @@ static int compare_fraction(const char *a, const char *b)
     return 0;
 }
 
-/* Part by part; a part that is not there counts as 0. Of decimals, the second part is a fraction.
- */
+/* Part by part; a part that is not there counts as 0. Of decimals, the second part is a
+ * fraction. */
 static int compare_parts(const char *a, const char *b, bool decimals)
 {
     for (bool first = true; *a != '\0' || *b != '\0'; first = false) {
@@ -169,7 +169,7 @@ static const char *skip_v(const char *text, bool *version)
     return text + 1;
 }
 
-/* False: they stand in no order. */
+/* False if the values are not comparable. */
 static bool compare_values(const char *a, const char *b, int *order)
 {
     bool version = false;

@@ -7,7 +7,7 @@
 
 /* One constraint of placement.require, such as `zone == a` or `cores >= 8`. Order is that of what
  * the values look like: numbers (-1 < 2.5 < 10), or versions when one of them has two points or
- * more (1.9.2 < 1.10), or a 'v' in front (v6.1 < 6.10). A value that is neither stands in no order,
+ * more (1.9.2 < 1.10), or a 'v' in front (v6.1 < 6.10). A value that is neither is not comparable,
  * and such a constraint does not hold. Equality is that of the text. */
 enum constraint_kind {
     CONSTRAINT_EQUAL,
@@ -30,8 +30,7 @@ struct constraint {
 bool constraint_parse(const char *text, struct constraint *constraint);
 /* May it be a label's key, so that a constraint can name it? */
 bool label_is_valid(const char *key);
-/* May these be a node's labels? Keys as constraints know them, not too many, no value longer than
- * one of those. The fault's field is `path`/key. */
+/* Validates a node's labels: their number, keys and lengths. The fault's field is `path`/key. */
 bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *path,
                   struct fault *fault);
 /* Does it hold for these labels? */

@@ -25,8 +25,7 @@ cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, stru
  * with a fraction or out of the field's range, an unknown enum value (naming the known ones), an
  * unknown field (with a did-you-mean where a field's name is near), a required field that is
  * missing. `at` is the JSON Pointer of `object` itself ("" for a whole body), put before the faulty
- * field's path. ownership  the caller frees the message with protobuf_c_message_free_unpacked(m,
- * NULL) */
+ * field's path. The caller frees the message with message_free. */
 ProtobufCMessage *json_decode(const ProtobufCMessageDescriptor *type, const cJSON *object,
                               const char *at, struct fault *fault);
 
@@ -34,10 +33,9 @@ ProtobufCMessage *json_decode(const ProtobufCMessageDescriptor *type, const cJSO
 ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const char *text,
                                    size_t size, struct fault *fault);
 
-/* The same for what another part of brood sends or has kept, an agent, a server or a file, which
- * may be of a later release: an unknown field is passed over, and one with an unknown enum value is
- * left unset. What people and their programs send is decoded strictly: a slip must not go
- * unnoticed. */
+/* The same for JSON from an agent, a server or a file, which may be of a later release: unknown
+ * fields and enum values are ignored. Input from users is decoded strictly, so that they notice a
+ * typo. */
 ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, const char *text,
                                        size_t size, struct fault *fault);
 
@@ -46,16 +44,16 @@ ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, c
  * NULL (GLib aborts when memory ends). */
 cJSON *json_encode(const ProtobufCMessage *message);
 
-/* The same as compact text straight away, appended to nothing: a newly allocated string for g_free.
- * This is the fast path of every answer: it builds no tree. */
+/* The same as compact text, for g_free. This is the fast path of every response: it builds no
+ * tree. */
 char *json_encode_text(const ProtobufCMessage *message, size_t *size);
 
-/* An enum value's name as it stands in JSON, such as "running"; NULL when the number is not in the
- * enum. The string is static. */
+/* An enum value's name in JSON, such as "running"; NULL when the number is not in the enum. The
+ * string is static. */
 const char *json_enum_name(const ProtobufCEnumDescriptor *type, int value);
 
-/* RFC 3339 UTC with milliseconds, such as "2026-01-31T12:00:00.000Z". `text` has at least 25 bytes.
- */
+/* RFC 3339 UTC with milliseconds, such as "2026-01-31T12:00:00.000Z". `text` has at least 25
+ * bytes. */
 void json_format_time(uint64_t at_ms, char text[25]);
 
 #endif

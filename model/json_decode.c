@@ -293,7 +293,7 @@ static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessageDescript
     return field != NULL && !json_field_hidden(field) ? field : NULL;
 }
 
-/* A field that came later, or a word of it that did. */
+/* An unknown field, or an unknown value of an enum. */
 static bool is_of_later_release(const ProtobufCFieldDescriptor *field, const cJSON *item)
 {
     return field == NULL ||

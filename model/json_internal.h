@@ -58,7 +58,7 @@ ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, co
                                       const struct json_path *path, const char *besides,
                                       struct fault *fault);
 
-/* "a string", "an array" …: what stands there, for a sentence. */
+/* "a string", "an array" …: the item's type, for an error message. */
 const char *json_kind(const cJSON *item);
 
 #endif

@@ -1,5 +1,5 @@
-/* json_path.h — where in a JSON document a check stands: a chain of steps on the caller's stack,
- * written out as a JSON Pointer only when something is refused. */
+/* json_path.h — a location in a JSON document: a chain of steps on the caller's stack, written out
+ * as a JSON Pointer only when something is refused. */
 #ifndef BROOD_MODEL_JSON_PATH_H
 #define BROOD_MODEL_JSON_PATH_H
 
@@ -11,7 +11,7 @@ struct json_path {
     const struct json_path *parent; /* NULL: the beginning, whose `key` is itself a JSON Pointer */
     const char *key;                /* NULL: `index` counts */
     size_t index;
-    bool tolerant; /* what is not known is passed over: see json_decode_tolerant */
+    bool tolerant; /* what is not known is ignored: see json_decode_tolerant */
 };
 
 static inline struct json_path json_path_start(const char *at)

@@ -1,6 +1,6 @@
-/* json_text.h — parts of a JSON text without a tree, for what is passed on as it came: a number
- * keeps its digits, an object its order. Every text here was found good by json_parse before. Pure;
- * any thread. */
+/* json_text.h — slices JSON text without building a tree, for values that are passed on verbatim:
+ * numbers keep their digits, objects their order. The text must have passed json_parse. Pure; any
+ * thread. */
 #ifndef BROOD_MODEL_JSON_TEXT_H
 #define BROOD_MODEL_JSON_TEXT_H
 

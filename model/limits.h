@@ -2,21 +2,19 @@
 #ifndef BROOD_MODEL_LIMITS_H
 #define BROOD_MODEL_LIMITS_H
 
-#define LIMIT_NAME_SIZE                                                                            \
-    63 /* a name is a DNS label's length: it appears in paths, cgroups, hosts                      \
-        */
+/* A name is a DNS label's length: it appears in paths, cgroups, hosts. */
+#define LIMIT_NAME_SIZE 63
 #define LIMIT_BODY_BYTES (1024u * 1024) /* a request's body: a spec is a few hundred bytes */
 #define LIMIT_MANIFEST_BYTES (8u * 1024 * 1024)
 #define LIMIT_MANIFEST_CHILDREN 1000       /* they share one log entry */
 #define LIMIT_JSON_DEPTH 32                /* the deepest message of the schema has five levels */
 #define LIMIT_COMMAND_BYTES (1024u * 1024) /* a log entry; libraft sends one in one message */
 #define LIMIT_SPEC_BYTES (256u * 1024)     /* a packed spec */
-#define LIMIT_EXEC_BYTES                                                                           \
-    (64u * 1024)               /* command and environment of a child: one message to the warden */
+/* Command and environment of a child: one message to the warden. */
+#define LIMIT_EXEC_BYTES (64u * 1024)
 #define LIMIT_EXEC_STRINGS 512 /* arguments, or variables */
-#define LIMIT_MESSAGE_BYTES                                                                        \
-    (64u * 1024)             /* to a child or from it, without what stands around it               \
-                              */
+/* To a child or from it, without its envelope. */
+#define LIMIT_MESSAGE_BYTES (64u * 1024)
 #define LIMIT_CALL_MS 600000 /* for a child's answer */
 #define LIMIT_CALL_DEFAULT_MS 5000
 #define LIMIT_CALL_MEMBERS 1000                /* of a group that is called, or published to */
@@ -28,18 +26,18 @@
 #define LIMIT_CONSTRAINTS 32
 #define LIMIT_TEXT_BYTES 1024     /* a description, a reason */
 #define LIMIT_REPORT_CHILDREN 256 /* statuses in one report */
-#define LIMIT_REPORT_BYTES                                                                         \
-    (256u * 1024) /* packed; as JSON it is thrice as much at most, which a body holds */
+/* Packed; its JSON, up to three times as large, fits a body. */
+#define LIMIT_REPORT_BYTES (256u * 1024)
 #define LIMIT_HANDOFF_BYTES (64u * 1024) /* of state that a child hands over: it is in the log */
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
 #define LIMIT_RESTART_WAIT_MS 300000 /* after a spent restart budget, before the next try */
-#define LIMIT_TRIED_NODES 3          /* on so many a command that does not exist is looked for */
+#define LIMIT_TRIED_NODES 3          /* nodes that try a child that cannot be started */
 #define LIMIT_WAIT_MS 600000         /* a blocking query */
 #define LIMIT_EVENTS 8192            /* kept for those who resume */
 #define LIMIT_SERVERS 9              /* of the control plane: each write waits for most of them */
 #define LIMIT_AGENT_HANGS_MS 60000   /* its main loop; then its warden starts another one */
-#define LIMIT_AGENT_STARTS 16        /* of an agent that it tells: those that never registered */
+#define LIMIT_AGENT_STARTS 16        /* earlier starts that an agent lists when it registers */
 #define LIMIT_WINDOW_RESTARTS 1000   /* of max_restarts: that many times are remembered */
 #define LIMIT_WINDOW_SECONDS 86400
 #define LIMIT_NODES 1000
@@ -50,14 +48,14 @@
 #define LIMIT_IDEMPOTENCY_KEYS 10000
 #define LIMIT_IDEMPOTENCY_KEY_BYTES 128
 #define LIMIT_IDEMPOTENCY_MS 3600000
-/* Of one command: a leader's clock that jumps expires no more. */
+/* How far one command can age idempotency keys, however far the leader's clock jumps. */
 #define LIMIT_STEADY_STEP_MS 60000
 #define LIMIT_NAMES 10000 /* of what brood does not run: each refresh is an entry of the log */
 #define LIMIT_NAME_TTL_MIN_MS 1000 /* an election and a refresh that is tried again fit into it */
 #define LIMIT_NAME_TTL_MAX_MS 86400000
 #define LIMIT_ADDRESS_BYTES 255
-#define LIMIT_PENALTIES 64         /* children that failed on a node lately, of which it knows */
-#define LIMIT_REBALANCE_MOVES 1000 /* in one plan */
+#define LIMIT_PENALTIES 64         /* recent failures remembered per node */
+#define LIMIT_REBALANCE_MOVES 1000 /* in one search */
 #define LIMIT_LEASE_MIN_MS 2000
 #define LIMIT_LEASE_MAX_MS 300000
 /* Commands that a cluster may have applied since a copy of its state was made: so many at once, and
@@ -66,10 +64,10 @@
 #define LIMIT_ERA_RATE 16
 /* Of revisions, and so of epochs: a fencing token is exact in JSON below 2^53. */
 #define LIMIT_REVISION (UINT64_C(1) << 37)
-/* Output waits in the agent's memory while the disk is busy: so much of one child, and so much of
- * all together. Whose own is less than a share may always add to it, so that a loud child silences
- * no other. Then a child waits too, as it would for a file of its own; but one that has waited so
- * long without any progress goes on, and what it writes is lost, and counted in its log. */
+/* The agent buffers output while the disk is busy, up to a limit per child and a total. A child
+ * below its share may always add to it, so a noisy child cannot silence others. With a full buffer
+ * the child blocks, as on a file. After the wait without progress it continues: its output is
+ * dropped, and the loss is noted in its log. */
 #define LIMIT_OUTPUT_CHILD_BYTES (1024u * 1024)
 #define LIMIT_OUTPUT_BYTES (64u * 1024 * 1024)
 #define LIMIT_OUTPUT_SHARE_BYTES (16u * 1024)

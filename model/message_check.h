@@ -1,6 +1,5 @@
-/* message_check.h — can a message that was unpacked from bytes be worked with? protobuf itself
- * takes any number for an enum, and leaves out any optional field; what has come as JSON and was
- * checked is whole. Pure; any thread. */
+/* message_check.h — validates an unpacked message: protobuf accepts any number for an enum, and
+ * lets any optional field be missing. Pure; any thread. */
 #ifndef BROOD_MODEL_MESSAGE_CHECK_H
 #define BROOD_MODEL_MESSAGE_CHECK_H
 

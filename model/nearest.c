@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#define WORD_SIZE_MAX 48 /* longer words are no slip of the pen */
+#define WORD_SIZE_MAX 48 /* longer words get no suggestion */
 
 /* The number of letters to insert, remove, replace, or swap with their neighbour (optimal string
  * alignment). */
@@ -106,7 +106,7 @@ void nearest_consider(struct nearest *nearest, const char *known)
     size_t known_size = strlen(known);
     if (size > WORD_SIZE_MAX || known_size > WORD_SIZE_MAX) return;
     unsigned distance = edit_distance(nearest->word, size, known, known_size);
-    /* Of a word of three letters one may be wrong, of five two: else every word is near to every
+    /* Allow one edit in three letters and two in five; otherwise all short words are near each
      * other. */
     if (distance > 2 || distance * 2 >= MAX(size, known_size)) return;
     if (nearest->known == NULL || distance < nearest->distance) {

@@ -2,8 +2,8 @@
 #ifndef BROOD_MODEL_NEAREST_H
 #define BROOD_MODEL_NEAREST_H
 
-/* Looks for the known word that someone may have meant: what others call the same, or two slips
- * away at most, fewer for short words. */
+/* Finds the known word that `word` probably means: our term for another tool's, or a word at most
+ * two edits away (fewer for short words). Call nearest_consider for each known word. */
 struct nearest {
     const char *word;
     const char *known; /* NULL: none is near */

@@ -2,7 +2,7 @@
 #ifndef BROOD_MODEL_SIGNALS_H
 #define BROOD_MODEL_SIGNALS_H
 
-/* The number of a signal's name ("SIGTERM", "TERM", "15" is refused), or 0. */
+/* The number of a signal such as "SIGTERM"; 0 for anything else, including "TERM" and "15". */
 int signal_from_name(const char *name);
 /* "SIGTERM", or "SIGRTMIN+2", or NULL. Static. */
 const char *signal_to_name(int signal);

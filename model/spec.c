@@ -1,5 +1,5 @@
-/* spec.c — is a spec one that brood can run? Every refusal names its field, and says what is
- * allowed. */
+/* spec.c — the rules for each field of a spec: which values are valid, and what a change does.
+ * Every refusal names its field and says what is allowed. */
 #include "model/spec.h"
 #include "base/address.h"
 #include "model/constraint.h"
@@ -303,7 +303,7 @@ static bool check_probe_port(const Brood__ChildSpec *spec, const char *port,
         at, "port", fault, "'%.64s' is neither a label of ports nor a number of 1 to 65535", port);
 }
 
-/* It stands in the first line of a request. */
+/* The path goes into an HTTP request line verbatim. */
 static bool check_path(const char *path, const struct json_path *at, struct fault *fault)
 {
     bool good = path[0] == '/' && strlen(path) <= HTTP_PATH_SIZE;
@@ -316,7 +316,7 @@ static bool check_path(const char *path, const struct json_path *at, struct faul
                                 path, HTTP_PATH_SIZE);
 }
 
-/* So does this. */
+/* The host goes into an HTTP header verbatim. */
 static bool check_host(const char *host, const struct json_path *at, struct fault *fault)
 {
     bool good = host == NULL || (host[0] != '\0' && strlen(host) <= HOST_SIZE);
@@ -329,7 +329,7 @@ static bool check_host(const char *host, const struct json_path *at, struct faul
                                 host, HOST_SIZE);
 }
 
-/* What another type would look at is a mistake. */
+/* Refuses a field that belongs to another type of probe. */
 static bool refuse_useless(bool given, const char *key, const char *types,
                            const struct json_path *at, struct fault *fault)
 {
@@ -354,7 +354,7 @@ static bool check_probe_command(char *const *command, size_t count, const struct
                                 count, size, LIMIT_EXEC_STRINGS, LIMIT_EXEC_BYTES);
 }
 
-/* What both have, each for its own types. */
+/* The fields that `ready` and `health` share. */
 struct probe {
     bool http, tcp, command;
     const char *command_type;

@@ -1,4 +1,5 @@
-/* spec.h — defaults and validation of specs and manifests. Pure; any thread. */
+/* spec.h — validates specs (spec.c) and gives them a canonical form (spec_form.c). Pure; any
+ * thread. */
 #ifndef BROOD_MODEL_SPEC_H
 #define BROOD_MODEL_SPEC_H
 
@@ -13,9 +14,7 @@ bool name_is_valid(const char *name);
 /* The same with a fault that names `field`. */
 bool name_check(const char *name, const char *field, struct fault *fault);
 
-/* Checks every field of a spec: the name, the command (not empty, no empty program, bounds of
- * limits.h), env keys, cwd absolute, umask octal, a known stop signal, ranges of every number,
- * constraints that parse, port labels, group names. `at` is the JSON Pointer of the spec. */
+/* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);
 
 /* Brings a checked spec into the one form in which equal specs have equal bytes: fields equal to
@@ -28,16 +27,16 @@ void spec_canonicalise(Brood__ChildSpec *spec);
  * that are unset keep their default in the struct, as protobuf-c's unpack leaves it. */
 void spec_fill_defaults(Brood__ChildSpec *spec);
 
-/* Must a running process be replaced when its canonical spec changes from `a` to `b`? Only for what
- * it was given at its start and cannot be given again: command, env, cwd, user, umask, ports,
- * limits, partition, channel, a notify socket, and the time of its watchdog. */
+/* Whether a running process must be replaced when its canonical spec changes from `a` to `b`: a
+ * field of `fixed_at_start` (spec.c) or the watchdog's time differs, or it needs a notify socket
+ * now. */
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
-/* Does anything differ that decides how the child is started, judged, placed or ended? If not
- * (description, groups, meta, retain_ms, logs), what is known of its failures still holds. */
+/* Whether the change affects how the child is started, checked, placed or stopped. If not, its
+ * history of failures still applies. */
 bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
-/* Does the child get a NOTIFY_SOCKET: is its readiness or health what it says there? */
+/* Whether the child reports readiness or health through NOTIFY_SOCKET. */
 bool spec_uses_notify(const Brood__ChildSpec *spec);
 
 /* The names of the top-level fields in which two canonical specs differ, in the schema's order: a

@@ -1,5 +1,5 @@
-/* spec_form.c — the one form of a spec in which equal specs have equal bytes, its opposite that
- * shows every default, and what differs between two. */
+/* spec_form.c — the canonical form of a spec, in which equal specs have equal bytes; the form that
+ * shows every default; and the difference between two specs. */
 #include "base/compare.h"
 #include "base/message.h"
 #include "model/json_internal.h"
@@ -62,7 +62,7 @@ static int compare_codes(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Each once. */
+/* Also removes duplicates. */
 static void sort_names(char **names, size_t *count)
 {
     if (*count < 2) return;
@@ -74,7 +74,7 @@ static void sort_names(char **names, size_t *count)
     *count = kept;
 }
 
-/* Without 0, which is always one of them. */
+/* Drops 0, which always counts as success. */
 static void sort_exit_codes(Brood__ChildSpec *spec)
 {
     size_t kept = 0;
@@ -94,7 +94,7 @@ static void sort_exit_codes(Brood__ChildSpec *spec)
     }
 }
 
-/* 022 and 0022 are one. */
+/* 022 and 0022 are the same. */
 static void write_umask(Brood__ChildSpec *spec)
 {
     /* protobuf-c marks an unset string by the very pointer of its default. */
@@ -104,7 +104,7 @@ static void write_umask(Brood__ChildSpec *spec)
     spec->umask = whole;
 }
 
-/* /srv/ and /srv are one; / is where a child starts that names no directory. */
+/* /srv/ and /srv are the same; / is where a child starts that names no directory. */
 static void write_directory(Brood__ChildSpec *spec)
 {
     if (spec->cwd == NULL) return;

@@ -7,7 +7,7 @@
 #define CHUNK_MAX 64
 
 struct chunk {
-    gint references; /* of maps; only the one that has the last may write */
+    gint references; /* a chunk is writable only while one map holds it */
     guint count;     /* never 0 */
     struct child_record *items[CHUNK_MAX];
 };
@@ -77,7 +77,7 @@ size_t child_map_count(const struct child_map *map)
 
 struct place {
     guint chunk, item;
-    bool found; /* otherwise it is where the name would stand; `item` may be one past the chunk's */
+    bool found; /* else the insertion point; `item` may equal the chunk's count */
 };
 
 /* The last chunk that does not begin after `name`; the first one when all do. */
@@ -125,8 +125,8 @@ void child_map_each(const struct child_map *map, const char *after, child_visito
 
 /* ---- changing */
 
-/* The chunk, copied first when another map shares it. Nobody else can begin to share it
- * meanwhile: whoever copies this map is the thread that changes it, or keeps it from doing so. */
+/* Returns the chunk for writing, after copying it if it is shared. It cannot become shared
+ * meanwhile, because copying a map and changing it exclude each other. */
 static struct chunk *own_chunk(struct child_map *map, guint at)
 {
     struct chunk *shared = chunk_at(map, at);
@@ -140,7 +140,8 @@ static struct chunk *own_chunk(struct child_map *map, guint at)
     return own;
 }
 
-/* Makes room in a full chunk. Names that come in order fill chunk after chunk; others halve one. */
+/* Makes room in a full chunk. An append starts a new chunk, so sorted input fills chunks
+ * completely; any other insert splits the chunk in half. */
 static void split_chunk(struct child_map *map, struct place *place)
 {
     struct chunk *chunk = own_chunk(map, place->chunk);

@@ -1,9 +1,9 @@
-/* child_map.h — the children in the order of their names, of which a copy costs next to nothing.
+/* child_map.h — the children sorted by name, in a copy-on-write map.
  *
- * They stand in small chunks that are counted by reference. A copy shares all of them; whoever
- * changes a child in a shared chunk copies that chunk first. So a snapshot is taken in the time
- * that it takes to count the chunks, and then be read and freed in another thread while the
- * original goes on. Nobody may use an map while it is changed; the copies are independent. */
+ * Records are kept in small reference-counted chunks. A copy shares all chunks, and a write to a
+ * shared chunk copies it first. So taking a snapshot costs one increment per chunk, and another
+ * thread can read and free the snapshot while the original changes. A map must not be read while it
+ * is being changed; copies are independent. */
 #ifndef BROOD_RAFT_FSM_CHILD_MAP_H
 #define BROOD_RAFT_FSM_CHILD_MAP_H
 
@@ -11,14 +11,14 @@
 
 struct child_map;
 struct child_map *child_map_new(void);
-/* NULL is taken. */
+/* Accepts NULL. */
 void child_map_free(struct child_map *map);
 struct child_map *child_map_copy(const struct child_map *map);
 
 size_t child_map_count(const struct child_map *map);
-/* Takes the reference over; a child of the same name goes. */
+/* Takes ownership of the reference, and replaces a child of the same name. */
 void child_map_put(struct child_map *map, struct child_record *child);
-/* Nothing happens when there is none. */
+/* Does nothing if there is no such child. */
 void child_map_remove(struct child_map *map, const char *name);
 /* From the first name after `after` (NULL: from the beginning), until `visit` returns false. */
 void child_map_each(const struct child_map *map, const char *after, child_visitor visit,

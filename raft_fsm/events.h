@@ -1,6 +1,6 @@
-/* events.h — the ring of what happened, alike on every server.
- * Every event carries the revision of the command that caused it (`index`); one command may cause
- * several, which then stand together. Pure; the owner of the state guards it. */
+/* events.h — a ring of recent events, identical on every server. Each event carries the revision of
+ * the command that caused it (`index`); the events of one command are adjacent. Pure; the state's
+ * lock guards it. */
 #ifndef BROOD_RAFT_FSM_EVENTS_H
 #define BROOD_RAFT_FSM_EVENTS_H
 
@@ -10,17 +10,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Immutable once added; reference-counted, so that a reader may keep one without the state's lock.
- */
+/* Immutable once added. Reference-counted, so a reader can keep one without the state's lock. */
 struct event {
     gatomicrefcount references;
     uint64_t index;
     uint64_t at_ms;
     Brood__Event__Topic topic;
-    const char *type;          /* static: see events.c for the list */
+    const char *type;          /* a static string, such as "created" */
     char *name;                /* of the child, node or supervisor */
     char *supervisor;          /* a child's; NULL for others */
-    char *previous_supervisor; /* which it has left by this; NULL: none */
+    char *previous_supervisor; /* the one that the child has just left, or NULL */
     char *node, *previous_node;
     char *reason;
     int state, previous_state; /* Brood__ChildState, or Brood__NodeState for a node; -1: none */
@@ -41,21 +40,19 @@ void event_to_message(const struct event *event, Brood__Event *message);
 struct events;
 struct events *events_new(size_t size_max);
 void events_free(struct events *events);
-/* Takes the reference over. */
+/* Takes ownership of the reference. */
 void events_add(struct events *events, struct event *event);
 
-/* Positions count events since the beginning of the ring's life on this server, and only grow; they
- * mean nothing elsewhere. */
+/* A position counts the events added to this ring. It only grows, and is local to this server. */
 uint64_t events_first_position(const struct events *events);
 uint64_t events_end_position(const struct events *events); /* one past the newest */
 /* Borrowed; `position` must lie in [first, end). */
 const struct event *events_at(const struct events *events, uint64_t position);
 /* The first position whose event has an index above `index`; the end when there is none. */
 uint64_t events_after(const struct events *events, uint64_t index);
-/* True when nothing later than `index` has been dropped from the ring, so that one may resume
- * there. */
+/* Whether the ring still has every event after `index`, so that a reader can resume there. */
 bool events_reach_back_to(const struct events *events, uint64_t index);
-/* The lowest index that one may resume after. */
+/* The lowest index that a reader can resume after. */
 uint64_t events_oldest_index(const struct events *events);
 /* For a restored ring: everything up to `index` is gone. */
 void events_set_oldest_index(struct events *events, uint64_t index);

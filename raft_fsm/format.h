@@ -1,12 +1,12 @@
-/* format.h — what the log and the snapshots may hold, so that servers of two releases make the same
- * state of them.
+/* format.h — the version of the log's and the snapshots' content. It makes servers of two releases
+ * compute the same state.
  *
- * A release that adds a command, a field of one, or another meaning to either, raises STATE_FORMAT,
- * and does none of it before state_settings().format is there: while a cluster is upgraded, server
- * by server, some of them still run the release before. Each server tells the leader what it
- * understands (ServerRelease); once all of them understand a newer format, an operator puts it into
- * use (`brood cluster upgrade`). Until then every server can go back to the release before; after
- * that an older one is neither taken in nor goes on. */
+ * A release that adds a command or a field, or changes the meaning of either, raises STATE_FORMAT.
+ * It must not use the addition until state_settings().format has reached that number, because
+ * during a rolling upgrade some servers still run the previous release. Each server tells the
+ * leader which format it understands (ServerRelease). When all understand a newer one, an operator
+ * enables it (`brood cluster upgrade`). Until then any server can be downgraded; afterwards an
+ * older release can neither join nor continue. */
 #ifndef BROOD_RAFT_FSM_FORMAT_H
 #define BROOD_RAFT_FSM_FORMAT_H
 

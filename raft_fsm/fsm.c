@@ -6,7 +6,7 @@ struct fsm {
     struct raft_fsm raft;
     struct fsm_hooks hooks;
     struct state *state;
-    /* A snapshot on its way; libraft makes one at a time. */
+    /* The snapshot in progress; libraft takes one at a time. */
     struct snapshot *taken;
     GByteArray *serialised;
     struct raft_buffer buffer; /* the same bytes, as libraft wants them */
@@ -23,9 +23,8 @@ static void fsm_unlock(const struct fsm *fsm)
     if (fsm->hooks.unlock != NULL) fsm->hooks.unlock(fsm->hooks.data);
 }
 
-/* Never fails but for an entry that is none: a refused command is a result. An error here would
- * stop this node's state machine for good, which is right: its state would differ from the others'.
- */
+/* Fails only for a malformed entry or a newer format; a refused command is a normal result. An
+ * error stops this server's state machine for good, as it must: its state would diverge. */
 static int on_apply(struct raft_fsm *raft, const struct raft_buffer *buffer, void **result)
 {
     struct fsm *fsm = raft->data;
@@ -46,7 +45,7 @@ static int on_apply(struct raft_fsm *raft, const struct raft_buffer *buffer, voi
     return 0;
 }
 
-/* In libraft's thread: only what must not change any more is taken hold of. */
+/* In libraft's thread: only takes references. */
 static int on_snapshot(struct raft_fsm *raft, struct raft_buffer *buffers[], unsigned *count)
 {
     struct fsm *fsm = raft->data;
@@ -59,8 +58,8 @@ static int on_snapshot(struct raft_fsm *raft, struct raft_buffer *buffers[], uns
     return 0;
 }
 
-/* In another thread, while entries are applied. What only the snapshot still held is freed here,
- * too: there may be as many records as the state has. */
+/* In a worker thread, while entries are applied. Records that only the snapshot still holds are
+ * freed here too, because there can be very many. */
 static int on_snapshot_async(struct raft_fsm *raft, struct raft_buffer *buffers[], unsigned *count)
 {
     struct fsm *fsm = raft->data;

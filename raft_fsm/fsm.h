@@ -16,14 +16,13 @@ struct fsm_hooks {
     void (*unlock)(void *data);
     void (*applied)(void *data, const struct entry_header *header, struct apply_result *result);
     void (*restored)(void *data);
-    /* Takes the state over that a restore has replaced, to free it where nobody waits for it. */
+    /* Takes ownership of the state that a restore has replaced, to free it off the loop thread. */
     void (*replaced)(void *data, struct state *old);
     bool (*snapshot_allowed)(void *data); /* false: not now; asked again at the next entry */
-    void (*snapshot_taken)(
-        void *data); /* the state may change again; writing it goes on in another thread */
+    void (*snapshot_taken)(void *data);   /* another thread serialises it from here on */
 };
 
-/* What an entry or a snapshot of a newer format (format.h) is refused with: nothing is damaged. */
+/* The error for an entry or a snapshot of a newer format (format.h). It does not mean damage. */
 #define FSM_TOO_NEW RAFT_INVALID
 #define FSM_TOO_NEW_TEXT                                                                           \
     "it is of a newer release of brood than this one, which does not understand it: install that"

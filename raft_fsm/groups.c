@@ -1,5 +1,4 @@
-/* groups.c — which children are in which group: an index of the records, kept as they are stored.
- */
+/* groups.c — the members of each group: a secondary index of the children. */
 #include "base/compare.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>

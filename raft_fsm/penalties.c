@@ -38,7 +38,7 @@ static uint32_t points_at(const Brood__SnapshotPenalty *penalty, uint64_t at_ms)
     return halvings < 32 ? penalty->points >> halvings : 0;
 }
 
-/* Makes room for one more: what has decayed goes, or else the one with the fewest points. */
+/* Drops the fully decayed entries, and then, if none is free, the one with the fewest points. */
 static void make_room(GPtrArray *penalties, uint64_t at_ms)
 {
     guint fewest = 0;
@@ -52,7 +52,7 @@ static void make_room(GPtrArray *penalties, uint64_t at_ms)
     g_ptr_array_remove_index(penalties, fewest);
 }
 
-/* Where it stands, or would stand. */
+/* The position of the child's entry, or where to insert it. */
 static guint place_of(const GPtrArray *penalties, const char *child, bool *found)
 {
     guint first = 0, end = penalties->len;

@@ -324,7 +324,7 @@ bool child_has_tried(const struct child_record *child, const char *node)
            g_strv_contains((const char *const *)child->tried_nodes, node);
 }
 
-#define OVERLAPS_MAX 16 /* of one child: more of its nodes were lost one after the other */
+#define OVERLAPS_MAX 16 /* per child; beyond that the oldest is dropped */
 
 static void remove_overlap(struct child_record *child, size_t at)
 {
@@ -444,7 +444,8 @@ void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels
     if (count > 1) qsort(own->labels, count, sizeof *own->labels, compare_labels);
 }
 
-/* An agent repeats its labels whenever it registers: what somebody has set since is newer. */
+/* An agent sends its labels at every registration. Unless they changed, keep the current ones,
+ * which an operator may have edited. */
 static void take_agent_labels(struct node_record *node, Brood__StringEntry *const *labels,
                               size_t count)
 {

@@ -1,4 +1,5 @@
-/* records.h — making, copying and comparing the state's records. Pure. */
+/* records.h — creates, copies and edits the state's records. Pure. A record may be edited only
+ * until it is stored: copy it, edit the copy, store the copy. */
 #ifndef BROOD_RAFT_FSM_RECORDS_H
 #define BROOD_RAFT_FSM_RECORDS_H
 
@@ -10,25 +11,21 @@ struct spec *spec_from_packed(const uint8_t *packed, size_t size);
 bool spec_in_group(const struct spec *spec, const char *group);
 bool spec_equal(const struct spec *a, const struct spec *b);
 
-struct child_record *child_record_new(const char *name,
-                                      struct spec *spec);          /* takes the spec's reference */
+struct child_record *child_record_new(const char *name, struct spec *spec); /* owns the reference */
 struct child_record *child_copy(const struct child_record *child); /* without the rendered caches */
-/* Takes over what an agent said (state, pid, ports, last exit …); the record must not be stored
- * yet. */
+/* Copies what an agent reported: state, pid, ports, last exit and so on. */
 void child_take_status(struct child_record *child, const Brood__ChildStatus *status);
-/* The state that waits for its next process; NULL: none. Copies `text`. The record must not be
- * stored yet.  */
+/* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
 void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
-/* The record must not be stored yet. Of a node that has one already it is replaced. */
+/* A child has at most one overlap per node; a new one replaces it. */
 void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch);
 void child_end_overlap(struct child_record *child, const char *node);
-struct handoff_state *handoff_state_ref(struct handoff_state *handoff); /* NULL is taken */
-void handoff_state_unref(struct handoff_state *handoff);                /* NULL is taken */
-/* Into a group that is not one of its spec's, and out of one that it has joined; the record must
- * not be stored yet. */
+struct handoff_state *handoff_state_ref(struct handoff_state *handoff); /* Accepts NULL */
+void handoff_state_unref(struct handoff_state *handoff);                /* Accepts NULL */
+/* Joins or leaves a group at run time. The groups of the spec are not affected. */
 void child_join(struct child_record *child, const char *group);
 void child_leave(struct child_record *child, const char *group);
-/* The first thing that cannot be true of a record, or NULL. */
+/* The first invariant that the record breaks, or NULL (invariants.c). */
 const char *child_check_invariants(const struct child_record *child);
 
 struct node_record *node_new(const char *name);
@@ -41,22 +38,22 @@ struct supervisor_record *supervisor_copy(const struct supervisor_record *superv
 /* Whether it restarts siblings together: one_for_all or rest_for_one. */
 bool supervisor_is_ordered(const struct supervisor_record *supervisor);
 
-/* Takes the message over. */
+/* Takes ownership of the message. */
 struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
 
-/* NULL is taken everywhere, and is an empty window. */
+/* NULL is the empty window. */
 struct restart_window *restart_window_ref(const struct restart_window *window);
 void restart_window_unref(struct restart_window *window);
-/* A new one with `added` more restarts at `now_ms`, of which the newest `keep` stay. What is
- * further from now than `width_ms` goes, also what lies ahead: then the clock was set back. */
+/* Returns a new window with `added` more restarts at `now_ms`, cut to the newest `keep`. Drops
+ * times more than `width_ms` from now, also future ones, which mean that the clock was set back. */
 struct restart_window *restart_window_add(const struct restart_window *window, uint32_t added,
                                           uint64_t now_ms, uint64_t width_ms, size_t keep);
-/* Takes what a snapshot holds. */
+/* Copies the times. */
 struct restart_window *restart_window_new(const uint64_t *at_ms, size_t count);
 
 /* Replaces a g_malloc'ed string; `value` NULL clears it. */
 void string_set(char **string, const char *value);
-/* Copies `values`; no values make it NULL. */
+/* Replaces a vector with a copy of `values`; NULL if `count` is 0. */
 void strings_set(char ***strings, char *const *values, size_t count);
 
 #endif

@@ -16,8 +16,8 @@ struct kept_node {
 
 struct snapshot {
     Brood__SnapshotHeader header;
-    Brood__SnapshotDescription description; /* in the header of one that is to be kept */
-    Brood__SnapshotEra era;                 /* in the header, but for the first one */
+    Brood__SnapshotDescription description; /* only for a snapshot file */
+    Brood__SnapshotEra era;                 /* only after a recovery */
     GPtrArray *strays;                      /* Brood__Stray *, of the era */
     struct child_map *children;
     GPtrArray *servers, *supervisors, *events;
@@ -82,7 +82,7 @@ static bool keep_name(const struct name_record *record, uint64_t refreshed_index
     return true;
 }
 
-/* The first era has nothing to say. */
+/* The first era is implicit. */
 static void keep_era(struct snapshot *snapshot, const struct state *state)
 {
     Brood__SnapshotEra *era = &snapshot->era;

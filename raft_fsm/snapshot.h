@@ -7,14 +7,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A copy of pointers, taken by the thread that changes the state, or while nobody may change it;
- * it is then serialised and freed in any one thread while the state goes on. */
+/* A snapshot holds references to the state's records. Take it while the state cannot change;
+ * afterwards any one thread can serialise and free it. */
 struct snapshot;
 struct snapshot *snapshot_take(const struct state *state);
 GByteArray *snapshot_serialise(const struct snapshot *snapshot);
 void snapshot_free(struct snapshot *snapshot);
 
-/* Up to where a snapshot has been written; all zero at first. */
+/* How far a snapshot has been written. Start with all zeros. */
 struct snapshot_place {
     unsigned part;
     size_t record;     /* of that part */
@@ -24,14 +24,14 @@ struct snapshot_place {
 bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
                     GByteArray *bytes, size_t enough);
 
-/* Who keeps a snapshot, and when. */
+/* Which server saved a snapshot, and when. */
 struct snapshot_origin {
     const char *version; /* of brood; must stay as long as the snapshot */
     uint64_t server_id;
     uint64_t at_ms; /* since 1970 */
 };
-/* Puts into its header what it holds. For one that is kept in a file (snapshot_file.h): equal
- * states do not give equal bytes any more. */
+/* Adds a summary to the header, for a snapshot file (snapshot_file.h). After this, equal states no
+ * longer give equal bytes. */
 void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin);
 
 /* A new state, or NULL with an error that says at which byte and what was wrong, or that it is of a

@@ -1,3 +1,4 @@
+/* snapshot_restore.c — bytes → state. The bytes may be damaged, so everything is validated. */
 #include "base/message.h"
 #include "model/arena.h"
 #include "raft_fsm/format.h"
@@ -157,7 +158,7 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
         strings_set(&child->tried_nodes, message->status->tried_nodes,
                     message->status->n_tried_nodes);
     }
-    if (message->has_has_run) child->has_run = message->has_run; /* else as its status has it */
+    if (message->has_has_run) child->has_run = message->has_run; /* else derived from the status */
 }
 
 static const char *restore_child(struct state *state, const Brood__SnapshotChild *message)
@@ -267,7 +268,7 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
         message_free(record);
         if (fault == NULL) at += 4 + length;
     }
-    g_tree_remove_all(state->restarting); /* its plans had gone as far as they could */
+    g_tree_remove_all(state->restarting); /* already advanced before the snapshot */
     g_tree_remove_all(state->touched_places);
     if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;

@@ -338,7 +338,7 @@ void state_remember_key(struct state *state, struct idempotency *record)
     g_queue_push_tail_link(&state->idempotency_order, &record->link);
     for (;;) {
         struct idempotency *oldest = g_queue_peek_head(&state->idempotency_order);
-        if (record->at_ms - oldest->at_ms < LIMIT_IDEMPOTENCY_MS && /* as the record itself is */
+        if (record->at_ms - oldest->at_ms < LIMIT_IDEMPOTENCY_MS && /* true for `record` itself */
             g_hash_table_size(state->idempotency) <= LIMIT_IDEMPOTENCY_KEYS) {
             return;
         }
@@ -359,7 +359,7 @@ struct copies {
     unsigned count;
 };
 
-/* Those that `count` in a manifest makes of one name: front-0, front-1 … */
+/* Lists the children that a manifest's `count` made from one name: front-0, front-1 … */
 static bool add_copy(const struct child_record *child, void *data)
 {
     struct copies *copies = data;

@@ -1,9 +1,9 @@
 /* state.h — the replicated state: supervisors, children, nodes, assignments, revision.
  *
  * Records are immutable once stored, and reference-counted: a change stores a new record. So a
- * reader takes its references under the owner's lock and uses them without it. (Counted by
- * g_atomic_int_…, which is compiled in: the thread sanitizer does not see into
- * g_atomic_ref_count_….) Pure: no clock, no I/O; time comes in the commands. */
+ * reader takes its references under the owner's lock and uses them without it. (The counts use the
+ * inline g_atomic_int_*, because the thread sanitizer cannot see inside g_atomic_ref_count_*.)
+ * Pure: no clock, no I/O; time comes in the commands. */
 #ifndef BROOD_RAFT_FSM_STATE_H
 #define BROOD_RAFT_FSM_STATE_H
 
@@ -24,10 +24,10 @@ struct spec {
     Brood__PartitionPolicy partition;
     int64_t retain_ms;
     int64_t handoff_timeout_ms;
-    bool constrained; /* its placement says something */
+    bool constrained; /* it has placement rules */
     bool apart;       /* placement.apart_from is not empty */
     bool channel;
-    bool has_readiness; /* `ready` says more than that it was started */
+    bool has_readiness; /* it is not ready as soon as it starts */
     size_t group_count;
     char **groups;
     size_t size;
@@ -35,13 +35,12 @@ struct spec {
 };
 struct spec *spec_ref(const struct spec *spec);
 void spec_unref(struct spec *spec);
-/* The message again; the caller frees it with brood__child_spec__free_unpacked(…, NULL). */
+/* Unpacks the message. For message_free. */
 Brood__ChildSpec *spec_unpack(const struct spec *spec);
-/* The same in an arena's memory (model/arena.h): it is not freed by itself. */
+/* The same in an arena (model/arena.h), which then owns it. */
 Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator);
 
-/* When restarts happened that still count, oldest first. Immutable, counted by reference; NULL is
- * an empty one. */
+/* The times of recent restarts, oldest first. Immutable and reference-counted; NULL is empty. */
 struct restart_window {
     gatomicrefcount references;
     size_t count;
@@ -67,7 +66,7 @@ struct child_record {
     struct spec *spec;
     uint64_t generation;
     Brood__Desired desired;
-    bool removing; /* DELETE was asked for; the record goes once nothing of it lives */
+    bool removing; /* deleted; the record stays until its processes are gone */
     Brood__ChildState state;
     char *reason; /* "" or a sentence */
     uint64_t create_index, modify_index;
@@ -77,13 +76,13 @@ struct child_record {
     uint64_t epoch;
     uint64_t assigned_generation;
     bool want_down;
-    bool held; /* what runs was started to outlive the lease, whatever its spec says by now */
+    bool held;              /* its process outlives the lease, even if the spec has changed since */
     uint64_t wanted_index;  /* when the agent's view of this assignment last changed */
     int64_t stop_within_ms; /* -1: the spec's shutdown_ms */
     char *signal;           /* the last one asked for; NULL: none */
     uint64_t signal_index;
 
-    /* What the agent last said; kept after the assignment has ended. */
+    /* The agent's last report; kept after the assignment has ended. */
     uint32_t incarnation;
     int32_t pid; /* 0: none */
     size_t port_count;
@@ -98,38 +97,37 @@ struct child_record {
     uint64_t exit_at_ms;
     uint64_t started_at_ms, restart_at_ms;
     bool ready;
-    char *status_text; /* NULL: it says nothing */
+    char *status_text; /* NULL: none */
     bool unkillable;
     Brood__ChildState reported_state;
     char *reported_reason;
     Brood__ChildStatus__Failure failure;
-    char *misplaced;        /* why it may not be where it runs; NULL: it may */
-    char **limits_in_force; /* NULL at the end; NULL: none */
+    char *misplaced;        /* why its placement forbids its node, or NULL */
+    char **limits_in_force; /* NULL-terminated; NULL: none */
     uint32_t restarts;      /* of earlier epochs; the current one adds incarnation - 1 */
 
-    char **joined; /* groups that it has joined beside those of its spec: sorted, NULL at the end;
-                      NULL: none */
+    char **joined; /* groups joined at run time: sorted, NULL-terminated; or NULL */
 
-    /* What its supervisor remembers of it. */
-    struct restart_window *window; /* its restarts, where those of each child are counted */
-    char *given_up;                /* why it fails once nothing of it lives; NULL: it does not */
-    uint32_t ends;                 /* of this epoch's processes, those that ask for another start */
-    uint32_t streak; /* the same in a row, over all epochs: its back-off goes on there */
+    /* Supervision. */
+    struct restart_window *window; /* its restarts, with on_limit = stop_child */
+    char *given_up;                /* why it will be failed once stopped, or NULL */
+    uint32_t ends;                 /* exits in this epoch that call for a restart */
+    uint32_t streak;               /* consecutive ones, across epochs; sets the back-off */
     enum child_turn turn;
-    bool ordered;         /* its supervisor answers its end, not its agent */
-    uint64_t order_index; /* where it stands among its siblings, as if created then; 0: it was */
+    bool ordered;         /* the state machine restarts it, not its agent */
+    uint64_t order_index; /* replaces create_index in the order of siblings, unless 0 */
     uint32_t place;       /* among the children that were created by one command */
 
     /* The hand-off. */
     uint64_t handoff_index;    /* when its process was asked for its state; 0: it is not asked */
-    bool handoff_leaves;       /* whatever it answers, it does not stay where it is */
+    bool handoff_leaves;       /* it moves even if it asks to stay */
     int64_t handoff_within_ms; /* to answer */
     int64_t handoff_stop_ms;   /* the stop_within_ms of the stop that follows */
     struct handoff_state *handoff_state; /* waits for the next process; NULL: none */
-    uint64_t handoff_state_index;        /* which one it is: when it was exported */
-    bool handoff_conflict;               /* it is of an older epoch, which lived beside this one */
+    uint64_t handoff_state_index;        /* the revision at which it was exported */
+    bool handoff_conflict;               /* the state comes from an overlapping older epoch */
     char *handoff_trouble;               /* why it stayed, or was not given the state; or NULL */
-    /* Older epochs that may live still on nodes that were lost: its policy is `overlap`. */
+    /* Older epochs that may still run on lost nodes (partition policy `overlap`). */
     size_t overlap_count;
     struct overlap {
         char *node;
@@ -141,19 +139,18 @@ struct child_record {
     char *move_to;          /* asked for by a move */
     char *avoid_node;       /* where its local budget was spent, or where it is moved away from */
     uint32_t exhausted;     /* times in a row that a local budget was spent */
-    char **tried_nodes;     /* where it could not be started; NULL at the end; NULL: none */
-    bool has_run;           /* by its present spec: what keeps it from starting may pass */
-    uint64_t not_before_ms; /* no placement before this time of day, as the leader counted it; 0: at
-                               once */
-    uint64_t ended_at_ms;   /* since when it is completed, or failed for good; 0: it is not */
+    char **tried_nodes;     /* where it could not be started; NULL-terminated; NULL: none */
+    bool has_run;           /* with this spec, so a start failure may be transient */
+    uint64_t not_before_ms; /* earliest placement, by the leader's wall clock; 0: now */
+    uint64_t ended_at_ms;   /* when it completed or finally failed; else 0 */
 
-    char *rendered_child,
-        *rendered_name; /* caches of http/: JSON, set once, atomically; NULL until asked for */
+    /* Caches of http/: JSON, set once, atomically; NULL until asked for. */
+    char *rendered_child, *rendered_name;
 };
 struct child_record *child_ref(const struct child_record *child);
 void child_unref(struct child_record *child);
-uint64_t child_fencing_token(
-    const struct child_record *child); /* epoch · 65536 + incarnation; 0 before the first start */
+/* epoch · 65536 + incarnation; 0 before the first start. */
+uint64_t child_fencing_token(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
 bool child_has_tried(const struct child_record *child, const char *node);
@@ -168,8 +165,8 @@ struct node_record {
     gatomicrefcount references;
     char *name;
     /* The agent's last registration, without what was true only at that moment (children, former,
-     * past, uptime). `weight` is 1 … LIMIT_NODE_WEIGHT; `labels` are those in force, sorted by key.
-     */
+     * past, uptime). `weight` is 1 … LIMIT_NODE_WEIGHT; `labels` are those in force, sorted by
+     * key. */
     Brood__AgentRegistration *registration;
     char *agent_labels; /* as the agent last sent them, to notice when they change */
     Brood__NodeState state;
@@ -185,9 +182,8 @@ void node_unref(struct node_record *node);
 /* Whether it is lost or has left, and so holds no lease. */
 bool node_is_gone(const struct node_record *node);
 
-/* A restart of several children, which apply takes one step further whenever one of them changes:
- * they stop in the reverse order of their creation, and once all have stopped they start in order.
- */
+/* The phase of a restart of siblings (commands/sibling_restart.c): they stop in reverse order, and
+ * when all have stopped they start in order. */
 enum sibling_step {
     SIBLINGS_IDLE,
     SIBLINGS_STOPPING,
@@ -198,16 +194,16 @@ struct supervisor_record {
     gatomicrefcount references;
     char *name;
     Brood__SupervisorSpec *spec; /* canonical */
-    bool by_manifest; /* its settings are: a manifest that leaves them out takes them back */
+    bool by_manifest;            /* a manifest made its settings, so the next one can reset them */
     bool removing;
     uint64_t create_index, modify_index;
 
-    struct restart_window *window; /* where restarts are counted over all children */
+    struct restart_window *window; /* restarts of all children, with on_limit = stop_all */
     char *reason;                  /* why all of its children were stopped; "": they were not */
     enum sibling_step step;
-    char *restart_reason; /* who ended and how; "" without a plan */
+    char *restart_reason; /* which child ended and how; "" when idle */
     uint64_t restart_begun_ms;
-    uint64_t restart_not_before_ms; /* no start before this time of day; 0: at once */
+    uint64_t restart_not_before_ms; /* no start before this wall-clock time; 0: at once */
 };
 struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor);
 void supervisor_unref(struct supervisor_record *supervisor);
@@ -235,7 +231,7 @@ const struct child_record *state_child(const struct state *state, const char *na
 const struct node_record *state_node(const struct state *state, const char *name);
 const struct supervisor_record *state_supervisor(const struct state *state, const char *name);
 
-/* What somebody has registered under a name; never beside a child of that name. */
+/* A registered name. It is never also the name of a child. */
 const struct name_record *state_name(const struct state *state, const char *name);
 size_t state_name_count(const struct state *state);
 /* The registered names whose last refresh came after the revision `after`, in that order.
@@ -245,8 +241,8 @@ typedef bool (*name_visitor)(const struct name_record *record, uint64_t refreshe
 void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit,
                           void *data);
 
-/* There is no child of this name, and the fault says so: with those that `count` has made of the
- * name, or that it is a node's. Returns false, as fault_set. */
+/* Sets a not-found fault, with a hint if the name is a node's or the stem of NAME-0, NAME-1 …
+ * Returns false, like fault_set. */
 bool state_no_child(const struct state *state, const char *name, const char *field,
                     struct fault *fault);
 
@@ -268,17 +264,16 @@ struct node_cursor {
 };
 bool state_next_node(const struct state *state, struct node_cursor *cursor);
 
-/* What failed on a node lately (penalties.h), in points at `at_ms`: of one child, or of all (child
- * NULL). */
+/* A node's penalty points (penalties.h) at `at_ms`: of one child, or of all if `child` is NULL. */
 uint32_t state_node_penalty(const struct state *state, const char *node, const char *child,
                             uint64_t at_ms);
-/* Each child that has failed there lately, by name; `since_ms`: since it failed last. */
+/* Each child that has failed there recently, by name; `since_ms`: since it failed last. */
 typedef void (*penalty_visitor)(const char *child, uint32_t points, uint64_t since_ms, void *data);
 void state_each_penalty(const struct state *state, const char *node, uint64_t at_ms,
                         penalty_visitor visit, void *data);
 
-/* The children assigned to a node whose wanted_index is above `after`, in the order of that index.
- */
+/* The children assigned to a node whose wanted_index is above `after`, in the order of that
+ * index. */
 void state_each_assigned(const struct state *state, const char *node, uint64_t after,
                          child_visitor visit, void *data);
 /* The children of a supervisor, by name. */
@@ -293,7 +288,7 @@ GPtrArray *state_supervised(const struct state *state, const char *supervisor);
 /* The members of a group, by name, from the first after `after` (NULL: from the beginning). */
 void state_each_member(const struct state *state, const char *group, const char *after,
                        child_visitor visit, void *data);
-/* The groups that have members, by name. `members` are their children; borrowed. */
+/* The groups that have members, by name. `members` is their number. */
 typedef bool (*group_visitor)(const char *group, size_t members, void *data);
 void state_each_group(const struct state *state, const char *after, group_visitor visit,
                       void *data);
@@ -306,13 +301,12 @@ void state_child_counts(const struct state *state, size_t *counts, size_t size);
 /* Stops that had to kill, among the commands that this server has applied since its start. */
 uint64_t state_kill_count(const struct state *state);
 size_t state_node_child_count(const struct state *state, const char *node);
-uint64_t state_node_wanted_index(
-    const struct state *state,
-    const char *node); /* the newest of its assignments; also counts those that went */
+/* The highest wanted_index that any of the node's assignments has had. */
+uint64_t state_node_wanted_index(const struct state *state, const char *node);
 struct supervisor_counts {
     uint32_t specs, active, stopped, failed;
     uint32_t by_state[CHILD_STATES];
-    uint32_t waiting;     /* children that have a turn in its plan */
+    uint32_t waiting;     /* children that have a turn in a restart of siblings */
     const GTree *by_node; /* name → count (GPOINTER_TO_SIZE); NULL: no such supervisor. Borrowed */
 };
 struct supervisor_counts state_supervisor_counts(const struct state *state, const char *supervisor);
@@ -336,7 +330,7 @@ const char *node_unmet_constraint(const struct node_record *node, const Brood__C
  * forbids it, both borrowed from the state and the spec. Cost: O(members of what it names). */
 GHashTable *state_apart_nodes(const struct state *state, const char *name,
                               const Brood__ChildSpec *spec);
-/* Is `child` what an entry of apart_from names? */
+/* Whether an entry of apart_from matches `child`. */
 bool apart_names(const char *entry, const struct child_record *child);
 
 struct cluster_settings {
@@ -345,7 +339,7 @@ struct cluster_settings {
     Brood__RebalancePolicy rebalance;
     uint32_t format; /* in use: see format.h */
 };
-/* The revision at which it was asked to even the nodes out, until that is done; 0: it was not. */
+/* The revision at which the current rebalance was requested; 0 if none is running. */
 uint64_t state_rebalance_index(const struct state *state);
 struct cluster_settings state_settings(const struct state *state);
 size_t state_server_count(const struct state *state);
@@ -358,7 +352,7 @@ char **state_server_addresses(const struct state *state);
 uint32_t state_known_format(const struct state *state);
 /* Above every id that a server has or ever had. */
 uint64_t state_next_server_id(const struct state *state);
-/* Has a server of this id been in the cluster, and is no more? */
+/* Whether a server with this id was removed from the cluster. */
 bool state_server_was_removed(const struct state *state, uint64_t id);
 
 /* The invariants of the state; NULL, or the first one that does not hold. Cost: O(state); used by

@@ -1,4 +1,4 @@
-/* state_internal.h — the inside of the state, for apply and snapshot alone. */
+/* state_internal.h — the state's layout and the functions that change it. Private to raft_fsm/. */
 #ifndef BROOD_RAFT_FSM_STATE_INTERNAL_H
 #define BROOD_RAFT_FSM_STATE_INTERNAL_H
 
@@ -10,15 +10,15 @@
 
 #define PROPOSERS_MAX 32 /* runs of servers whose last sequence is remembered */
 
-/* A child's place, which stays as long as its name does: so a new record of it touches no tree,
- * unless the child goes to another supervisor, or its assignment changes. */
+/* The trees point to this slot, which lives as long as the name. So replacing a child's record
+ * touches no tree, unless its supervisor or its assignment changes. */
 struct child_slot {
     struct child_record *record; /* borrowed from state->children */
     char name[];
 };
 
-/* What belongs to a node's name beside its record. The tree's keys and values are child_slot, in
- * the order of (wanted_index, name). */
+/* A node's record and its mutable data. `assigned` holds child_slot, sorted by (wanted_index,
+ * name). */
 struct node_slot {
     struct node_record *record;
     GTree *assigned;
@@ -50,7 +50,7 @@ size_t groups_member_total(const struct groups *groups);
 struct external_names;
 struct external_names *external_names_new(void);
 void external_names_free(struct external_names *names);
-/* Takes the record over; one of the same name goes. No event, no stamp. */
+/* Takes ownership of the record; it replaces one of the same name. No event, no stamp. */
 void external_names_put(struct external_names *names, struct name_record *record,
                         uint64_t refreshed_index);
 void external_names_refresh(struct external_names *names, const char *name,
@@ -81,7 +81,7 @@ struct proposer {
     uint64_t session, sequence, revision;
 };
 
-/* What came of a request with an Idempotency-Key. */
+/* The outcome of a request with an Idempotency-Key. */
 struct idempotency {
     GList link; /* in state->idempotency_order */
     char *key;
@@ -107,7 +107,7 @@ struct state {
     uint32_t format;
     int64_t lease_ms, kill_budget_ms;
     Brood__RebalancePolicy rebalance;
-    uint64_t rebalance_index; /* it was asked for, and is not done; 0: no */
+    uint64_t rebalance_index; /* see state_rebalance_index */
     uint64_t outage_ms;       /* when no node was left, by at_ms; 0: never */
     GPtrArray *servers;       /* Brood__ServerRecord *, by id */
     GArray *removed_servers;  /* uint64_t, sorted */
@@ -115,10 +115,9 @@ struct state {
     size_t proposer_count;
     GHashTable *idempotency;     /* key → idempotency; its iteration order is never used */
     GQueue idempotency_order;    /* the same, oldest first */
-    uint64_t forgotten_revision; /* the last at which a key was used that is not among them now */
-    GTree *restarting;     /* names of supervisors with a plan, of which a child has changed */
-    GTree *touched_places; /* names of nodes whose children may have come to be misplaced, or are no
-                              more → enum place_change */
+    uint64_t forgotten_revision; /* the latest use of any key that has been evicted */
+    GTree *restarting;           /* supervisors whose restart of siblings may be able to advance */
+    GTree *touched_places; /* node → enum place_change: where to look for misplaced children */
     size_t apart;          /* children that keep apart from others */
     uint32_t made;         /* children that the command under way has created */
     uint64_t kills;        /* see state_kill_count */
@@ -129,45 +128,45 @@ struct state {
 struct node_slot *state_node_slot(const struct state *state, const char *name);
 struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name);
 
-/* What has changed on a node that placements ask for; the later one has all of those before it. */
+/* What changed on a node, as far as placement cares. A later value includes the earlier ones. */
 enum place_change {
-    PLACE_NEIGHBOURS, /* who is there: it concerns only those that keep apart from others */
+    PLACE_NEIGHBOURS, /* its set of children; matters only for apart_from */
     PLACE_TERMS,      /* its labels, or what a child there requires */
 };
 
-/* The node's children are looked at after the command. NULL is taken. */
+/* Marks the node for places_review after this command. Accepts NULL. */
 void place_touch(struct state *state, const char *node, enum place_change change);
 
-/* Each store takes the record over, stamps modify_index, keeps the secondary indexes, and adds an
- * event of `type` (NULL: none). Records must satisfy child_check_invariants. */
+/* Each store takes ownership of the record, stamps modify_index, keeps the secondary indexes, and
+ * adds an event of `type` (NULL: none). Records must satisfy child_check_invariants. */
 void state_store_child(struct state *state, struct child_record *next, const char *type);
 void state_remove_child(struct state *state, const char *name);
 void state_store_node(struct state *state, struct node_record *next, const char *type);
 void state_remove_node(struct state *state, const char *name);
 void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type);
 void state_remove_supervisor(struct state *state, const char *name);
-/* What it remembers has changed, not what it was told: no index that conditions ask about grows.
- * `type` NULL: no event. */
+/* Stores a change of a supervisor's restart bookkeeping. Its spec is the same, so modify_index
+ * stays. `type` NULL: no event. */
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
                              const char *reason);
-/* An event about a child as `shown`, for something beside the change that is stored. */
+/* Adds an event about `shown` without storing anything. */
 void state_note_child(struct state *state, const struct child_record *shown, const char *type,
                       const char *reason);
-/* -1, NULL: says nothing of it. */
+/* Pass -1 for no state, and NULL for no reason. */
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
                      const char *name, int node_state, int previous_state, const char *reason);
 void state_put_server(struct state *state, const Brood__ServerRecord *server, const char *type);
 /* Its id is remembered, so that it is never used again. */
 void state_remove_server(struct state *state, uint64_t id);
 Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server);
-/* The same without a stamp and an event: for a restore. */
+/* Store without setting modify_index or adding an event: for a restore. */
 void state_load_child(struct state *state, struct child_record *child);
 void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index);
 void state_load_supervisor(struct state *state, struct supervisor_record *supervisor);
 void state_load_server(struct state *state, const Brood__ServerRecord *server);
 void state_load_removed_server(struct state *state, uint64_t id);
-/* Remembers a key that is new, or has been used again and is remembered already, and forgets the
- * oldest. Takes the record over; `revision` and `at_ms` are those of the use. */
+/* Adds or refreshes a key, and evicts the oldest ones. Takes ownership of the record, whose
+ * `revision` and `at_ms` are those of this use. */
 void state_remember_key(struct state *state, struct idempotency *record);
 
 #endif

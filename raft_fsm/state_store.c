@@ -34,7 +34,7 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
     else g_tree_insert(supervisor->by_node, g_strdup(node), GSIZE_TO_POINTER(count));
 }
 
-/* What a supervisor counts of its children; and the next step of its plan may have come. */
+/* Updates the counters for one child, and marks a restart of siblings as able to advance. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
                         const struct child_record *child, bool one_more)
 {
@@ -89,7 +89,7 @@ static void add_slot(struct state *state, struct child_record *child)
     index_child(state, slot);
 }
 
-/* Gives the slot a new record; the trees whose order it changes are taken along. */
+/* Gives the slot a new record, and updates the trees whose order that changes. */
 static void change_slot(struct state *state, struct child_slot *slot, struct child_record *next)
 {
     const struct child_record *old = slot->record;
@@ -120,10 +120,10 @@ void state_load_child(struct state *state, struct child_record *child)
     struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
     if (slot == NULL) add_slot(state, child);
     else change_slot(state, slot, child);
-    child_map_put(state->children, child); /* and lets go of the old record */
+    child_map_put(state->children, child); /* releases the old record */
 }
 
-/* A child that runs again has no reason any more: what its event is about is how it ended. */
+/* A restarted child has no reason, so its event says how the previous process ended. */
 static char *event_reason(const struct child_record *old, const struct child_record *next)
 {
     if (next == NULL) return NULL;
@@ -169,7 +169,7 @@ void state_note_child(struct state *state, const struct child_record *shown, con
     events_add(state->events, event);
 }
 
-/* Whether it, or its neighbours, may be where they are is looked at again. */
+/* Marks the nodes on which this change can make a child misplaced, or end that. */
 static void touch_places(struct state *state, const struct child_record *old,
                          const struct child_record *next)
 {
@@ -248,7 +248,7 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
     slot->wanted_index = MAX(slot->wanted_index, wanted_index);
 }
 
-/* What a node's event says: draining is a state to those who read, too. */
+/* Events show draining as a state, although the record has it as a flag. */
 static int event_node_state(const struct node_record *node)
 {
     return node->state == BROOD__NODE_STATE__NODE_READY && node->draining

@@ -61,8 +61,8 @@ Brood__Assignments *agent_assignments_answer(const struct agent_assignments *tak
 {
     guint count = taken->children->len;
     Brood__Assignments *answer = message_new(&brood__assignments__descriptor);
-    /* Everything up to the revision that was looked at is in it, so one may ask on from there;
-     * nothing new leaves the index as it was, which may be ahead of this server. */
+    /* The answer is complete up to our revision, so the agent continues from there. If nothing is
+     * new it keeps its index, which may be ahead of this server. */
     answer->has_index = answer->has_session = true;
     answer->index = taken->after > 0 && count == 0 ? taken->after : taken->revision;
     answer->session = taken->session;

@@ -4,8 +4,8 @@
 
 #include "raft_fsm/state.h"
 
-/* What a node is to run, of what changed after `index` (0: all of it), taken from the state while
- * it stands still. `children` are references, to be made an answer of later. */
+/* A node's assignments that changed after `index` (0: all). Take them under the state's lock; they
+ * are references, so the answer can be built without it. */
 struct agent_assignments {
     bool known; /* there is such a node */
     uint64_t session, revision, after;
@@ -14,8 +14,7 @@ struct agent_assignments {
 void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
                             const char *node, uint64_t index);
 void agent_assignments_clear(struct agent_assignments *taken);
-/* The specs have everything spelt out that the agent needs to know. For
- * brood__assignments__free_unpacked. */
+/* The answer, with all defaults of the specs filled in. For message_free. */
 Brood__Assignments *agent_assignments_answer(const struct agent_assignments *taken);
 
 #endif

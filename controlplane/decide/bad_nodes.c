@@ -10,7 +10,7 @@ struct judgement {
     GPtrArray *commands;
     size_t ready, aside; /* nodes that live, and those of them that are set aside */
     size_t bad;          /* nodes with evidence against them */
-    GHashTable *failed;  /* children that failed lately → on how many nodes */
+    GHashTable *failed;  /* children that failed recently → on how many nodes */
 };
 
 /* What speaks against one node. */
@@ -30,9 +30,8 @@ static void count_failure(const char *name, uint32_t points, uint64_t since_ms, 
     g_hash_table_insert(judgement->failed, (void *)name, GSIZE_TO_POINTER(nodes + 1));
 }
 
-/* It failed here and nowhere else, and has run elsewhere since without a crash. One that failed on
- * several nodes alike says nothing of them: it was its own fault, or that of something that all of
- * them need. */
+/* Counts a child that failed only here, and has since run elsewhere without a crash. A failure on
+ * several nodes points to the child or to a shared dependency instead. */
 static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *data)
 {
     struct evidence *evidence = data;
@@ -57,7 +56,7 @@ static unsigned count_evidence(const struct judgement *judgement, const struct n
     return evidence.children;
 }
 
-/* It carries out nothing new until it comes round again. */
+/* A hanging agent starts and stops nothing. */
 static const struct agent_trouble *find_hanging(const struct judgement *judgement,
                                                 const struct node_record *node)
 {
@@ -67,7 +66,7 @@ static const struct agent_trouble *find_hanging(const struct judgement *judgemen
     return trouble != NULL && trouble->stalled_ms >= HANGING_NODE_MS ? trouble : NULL;
 }
 
-/* After an election its agent may hang still, and has not said so again. */
+/* After an election, the new leader does not know yet whether the agent still hangs. */
 static bool may_hang(const struct judgement *judgement, const struct node_record *node)
 {
     return judgement->leases != NULL &&

@@ -85,7 +85,7 @@ static void take_members(Brood__ServerSelf *self, const GPtrArray *found)
     }
 }
 
-/* Is `address` of one server that of another one, or does one id stand for two servers? */
+/* Refuses two servers with one id, or with one address. */
 static enum bootstrap_decision find_duplicate(const Brood__ServerSelf *a,
                                               const Brood__ServerSelf *b, char *reason, size_t size)
 {
@@ -106,7 +106,7 @@ static enum bootstrap_decision find_duplicate(const Brood__ServerSelf *a,
     return BOOTSTRAP_WAIT;
 }
 
-/* Their connections would be refused, one after the other, and neither would say how to mend it. */
+/* Refuse now, with advice: otherwise every connection between the two would fail without any. */
 static enum bootstrap_decision find_security_mismatch(const Brood__ServerSelf *self,
                                                       const Brood__ServerSelf *other, char *reason,
                                                       size_t size)
@@ -128,9 +128,9 @@ static enum bootstrap_decision find_security_mismatch(const Brood__ServerSelf *s
     return BOOTSTRAP_WAIT;
 }
 
-/* A server is among another's members only once its document was on its disk, and a server is
- * initialised only once all of its members had them on theirs. Who has less than that has lost its
- * disk, and with it what it voted and stored. */
+/* A server is listed as a member only after it wrote its document, and a server is initialised only
+ * after all members wrote the list. A server that has less on disk has lost its data, including its
+ * votes and its log. */
 static enum bootstrap_decision find_loss(const Brood__ServerSelf *self, bool written, bool joins,
                                          const Brood__ServerSelf *other, char *reason, size_t size)
 {
@@ -154,7 +154,7 @@ static enum bootstrap_decision find_loss(const Brood__ServerSelf *self, bool wri
                   other->id);
 }
 
-/* REFUSE, or JOIN, or WAIT when there is neither. What refuses is looked for in all of them. */
+/* Returns REFUSE, JOIN or WAIT. A refusal because of any answer wins. */
 static enum bootstrap_decision find_conflict(const Brood__ServerSelf *self, bool written,
                                              bool joins, Brood__ServerSelf *const *others,
                                              size_t count, char *reason, size_t size)
@@ -173,8 +173,8 @@ static enum bootstrap_decision find_conflict(const Brood__ServerSelf *self, bool
     return decision;
 }
 
-/* Whoever shows members shows those of `self`? All must before any starts; one that is initialised
- * has seen that they do. */
+/* All members must show the same list before any starts. An initialised server has already seen
+ * that they do. */
 static enum bootstrap_decision compare_with_all(const Brood__ServerSelf *self,
                                                 const GPtrArray *found, char *reason, size_t size)
 {
@@ -195,7 +195,7 @@ static enum bootstrap_decision compare_with_all(const Brood__ServerSelf *self,
     return initialised || agreeing == self->n_members ? BOOTSTRAP_START : BOOTSTRAP_WAIT;
 }
 
-/* Not written down before it is known that nobody has written something else. */
+/* Adopts the list of members, unless another server has written a different one. */
 static enum bootstrap_decision agree(Brood__ServerSelf *self, const GPtrArray *found, char *reason,
                                      size_t size)
 {

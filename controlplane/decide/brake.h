@@ -1,13 +1,12 @@
-/* brake.h — when so many nodes are lost at once that the fault is more likely here. Pure; times are
- * CLOCK_BOOTTIME in milliseconds.
+/* brake.h — holds back moves when many nodes are lost at once. Pure; times are CLOCK_BOOTTIME in
+ * milliseconds.
  *
- * A switch that fails, or a leader that hears nobody, looks like the death of every node. Then half
- * of the cluster would be started on the other half. So when more than half of the nodes, and at
- * least three, are lost within one lease, nothing is moved for a minute: who comes back in time
- * finds its children where they were. A node that is silent counts already, because those that
- * vanished together end their leases up to a fifth of one apart, and the first must be held too.
- * Nothing of this is replicated: a new leader waits for every lease anew, and then sees the same.
- */
+ * A failed switch or an isolated leader looks like the death of many nodes, and their children
+ * would all be started on the rest. So when more than half of the nodes, and at least three, are
+ * lost within one lease, nothing moves for a minute. A node that returns in time keeps its
+ * children. Silent nodes count too: leases of nodes that vanish together end up to a fifth of a
+ * lease apart, and the first must already be held. The brake is not replicated; a new leader waits
+ * out every lease again and reaches the same decision. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_BRAKE_H
 #define BROOD_CONTROLPLANE_DECIDE_BRAKE_H
 
@@ -20,7 +19,7 @@
 /* A plain value; all zero at first. */
 struct brake {
     uint64_t until_ms; /* moves are held until then; 0: they are not */
-    bool spent;        /* it has held for those that are still missing */
+    bool spent;        /* it has already held once for this outage */
 };
 
 struct brake_count {

@@ -8,7 +8,7 @@ uint64_t disk_reserve_bytes(int64_t asked, uint64_t total_bytes, uint64_t snapsh
     return bytes + snapshot_bytes;
 }
 
-/* Is there less than `bytes`, or, when there was before, not clearly more? */
+/* The threshold is higher if the space `was` below it. */
 static bool is_below(bool was, uint64_t bytes, uint64_t free_bytes)
 {
     return free_bytes < bytes + (was ? bytes / 16 : 0);
@@ -28,14 +28,14 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_REMOVE_SERVER:
     case BROOD__COMMAND__KIND_PUT_SERVER_RELEASE:
     case BROOD__COMMAND__KIND_BEGIN_ERA:
-    case BROOD__COMMAND__KIND_PUT_CLUSTER: return true; /* the way to another disk */
+    case BROOD__COMMAND__KIND_PUT_CLUSTER: return true; /* needed to replace a server */
     case BROOD__COMMAND__KIND_REGISTER_NODE:
     case BROOD__COMMAND__KIND_NODE_CHANGE:
     case BROOD__COMMAND__KIND_SETTLE_ERA:
     case BROOD__COMMAND__KIND_ASSIGN:
     case BROOD__COMMAND__KIND_REPORT:
     case BROOD__COMMAND__KIND_FORGET:
-    case BROOD__COMMAND__KIND_PUT_NAME: /* the signs of life of what is outside */
+    case BROOD__COMMAND__KIND_PUT_NAME: /* refreshes of registered names */
     case BROOD__COMMAND__KIND_DELETE_NAME:
     case BROOD__COMMAND__KIND_EXPIRE_NAMES: return level != DISK_SCARCE;
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:

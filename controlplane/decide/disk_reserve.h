@@ -1,11 +1,10 @@
-/* disk_reserve.h — how much of the disk a server keeps free, and what it still takes when there is
- * less. Pure.
+/* disk_reserve.h — how much disk space a server keeps free, and which commands it accepts below
+ * that. Pure.
  *
- * Leases, reads that are current, and the moves of a lost node's names are entries of the log, too:
- * a server that filled its disk with what users write could keep no promise any more. libraft has
- * three segments of 8 MiB ready, and takes another at each snapshot before the oldest goes; a
- * snapshot is written beside the two that are kept. So writes end early, and what keeps the cluster
- * going ends later: at half of the reserve. */
+ * Leases, linearizable reads and failover need log entries too, so users' writes must not fill the
+ * disk. libraft preallocates three segments of 8 MiB, takes another at each snapshot, and writes a
+ * snapshot beside the two that it keeps. So users' writes stop at the reserve, and the cluster's
+ * own commands at half of it. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 #define BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 
@@ -24,13 +23,12 @@ enum disk_level {
                   * hands over */
 };
 
-/* `asked`: by --disk-reserve; DISK_RESERVE_DEFAULT: nothing was. Room for one more snapshot, like
- * the newest, is added. An `asked` of 0 is no reserve at all. */
+/* `asked` is --disk-reserve, or DISK_RESERVE_DEFAULT; 0 disables the reserve. Adds room for one
+ * more snapshot. */
 uint64_t disk_reserve_bytes(int64_t asked, uint64_t total_bytes, uint64_t snapshot_bytes);
-/* A level is left again with a sixteenth more than what it began at, so that it does not flicker.
- */
+/* With hysteresis: leaving a level takes a sixteenth more than its threshold. */
 enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, uint64_t free_bytes);
-/* Is such a command still taken? */
+/* Whether a command of this kind is accepted at this level. */
 bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind);
 
 #endif

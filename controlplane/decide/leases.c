@@ -1,19 +1,19 @@
 #include "controlplane/decide/leases.h"
 #include <glib.h>
 
-#define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stood */
+#define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stalled */
 
 struct lease {
     char *node;
     uint64_t session, granted_ms;
-    uint64_t heard_ms; /* of this session; 0: not by us */
+    uint64_t heard_ms; /* the last renewal that this leader saw, or 0 */
     int64_t lease_ms;
-    bool over; /* it has been told so */
+    bool over; /* leases_look has reported it */
     struct agent_trouble trouble;
 };
 
 struct leases {
-    GPtrArray *items; /* by node's name; some hundred at most, so they are searched in order */
+    GPtrArray *items; /* searched linearly: at most LIMIT_NODES */
     int64_t lease_ms, kill_budget_ms;
     uint64_t looked_ms;
 };

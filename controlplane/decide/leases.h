@@ -12,15 +12,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* For so long after it was granted a lease may still run. */
+/* How long after a grant the leader must assume that the node's processes may still run. */
 uint64_t lease_over_ms(int64_t lease_ms, int64_t kill_budget_ms);
 
 struct leases;
 struct leases *leases_new(void);
 void leases_free(struct leases *leases);
 
-/* The cluster's settings; what has been granted keeps the longer of the old and the new duration.
- */
+/* The cluster's settings; what has been granted keeps the longer of the old and the new
+ * duration. */
 void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budget_ms);
 
 /* Forgets everything: for a server that has just been elected, before it adds the nodes that may
@@ -28,22 +28,20 @@ void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budg
 void leases_clear(struct leases *leases);
 /* A node's session was granted a lease at `now_ms` (or may have been, by the former leader). */
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
-/* The same for a renewal. False, and nothing has changed, when a look has already told that the
- * lease is over: somebody acts on that, so it must not come back to life; the node registers again.
- */
+/* The same for a renewal. Fails once leases_look has reported the lease as over: the leader acts on
+ * that, so the lease must not revive. The node has to register again. */
 bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
 void leases_forget(struct leases *leases, const char *node);
 
-/* What an agent said of itself with its last renewal: the lease of one that hangs is renewed too.
- */
+/* What an agent reported with its last renewal. A hanging agent still renews its lease. */
 struct agent_trouble {
-    int64_t stalled_ms; /* for so long its main loop has not come round; 0: it does */
-    int64_t waited_ms;  /* for what `waits_for` says; 0: for nothing */
+    int64_t stalled_ms; /* how long its main loop has been stalled, or 0 */
+    int64_t waited_ms;  /* how long it has waited for `waits_for`, or 0 */
     char waits_for[128];
 };
 void leases_note_trouble(struct leases *leases, const char *node, uint64_t session,
                          const struct agent_trouble *trouble);
-/* NULL: it gets on, or nothing is known of this session. Borrowed until the lease changes. */
+/* NULL if there is no trouble, or the session is unknown. Borrowed until the lease changes. */
 const struct agent_trouble *leases_trouble(const struct leases *leases, const char *node,
                                            uint64_t session);
 /* In a sentence, for g_free. */
@@ -52,22 +50,20 @@ char *agent_trouble_describe(const struct agent_trouble *trouble);
 /* Has this leader heard the session's agent itself? Before that it knows nothing of its trouble. */
 bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session);
 
-/* Until when the leader holds this session to be alive; 0: unknown. */
+/* When the session's lease is over for the leader; 0 if unknown. */
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session);
 
-/* Has the session's agent been heard within the last `within_ms`, or may it have been? That is so
- * where this server has renewed nothing yet: after an election every lease runs anew, until it is
- * silent. */
+/* Whether the agent may have renewed within the last `within_ms`. A new leader that has seen no
+ * renewal yet assumes so until the lease turns silent. */
 bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
                            int64_t within_ms, uint64_t now_ms);
 
 enum lease_state { LEASE_RUNS, LEASE_SILENT, LEASE_OVER };
 typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_state state,
                               void *data);
-/* The loop comes round, whether or not it can look at the leases now. When the clock has jumped
- * since the last time (this process was stopped, or the machine slept), every lease counts as
- * granted now: renewals that wait to be read must not be taken for silence. A loop that merely
- * waits for a commit keeps ticking: to such a wait no lost node owes a longer lease. */
+/* Call on every tick of the loop, even when leases_look cannot be called. After a gap between ticks
+ * (the process was paused, or the machine slept), every lease counts as granted now, because
+ * renewals may be waiting unread. Waiting for a commit is not such a gap, and extends no lease. */
 void leases_tick(struct leases *leases, uint64_t now_ms);
 /* Tells the state of every lease at `now_ms`. It is a tick too. */
 void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);

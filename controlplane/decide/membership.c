@@ -21,7 +21,7 @@ static bool is_leaving(const struct membership_view *view, uint64_t id)
     return server != NULL && server->leaving;
 }
 
-/* The voters but `without`, and how many of them answer. */
+/* Counts the voters except `without`, and in `live` those that answer. */
 static unsigned count_voters(const struct membership_view *view, uint64_t without, unsigned *live)
 {
     unsigned voters = 0;
@@ -41,7 +41,7 @@ static bool is_voter(const struct membership_view *view, uint64_t id)
     return peer != NULL && peer->role == MEMBERSHIP_VOTER;
 }
 
-/* Would those that are left still be able to decide? */
+/* Whether the remaining voters have a live majority. */
 static bool keeps_quorum(const struct membership_view *view, uint64_t id)
 {
     unsigned live, voters = count_voters(view, id, &live);
@@ -68,7 +68,7 @@ static struct membership_step step(enum membership_action action, uint64_t id)
     return (struct membership_step){.action = action, .id = id};
 }
 
-/* The voter that lacks least, to lead in this one's place; 0: none answers. */
+/* The most up-to-date voter, to take over as leader; 0 if none answers. */
 static uint64_t find_successor(const struct membership_view *view)
 {
     const struct membership_peer *successor = NULL;
@@ -95,9 +95,9 @@ static struct membership_step next_removal(const struct membership_view *view)
     return step(MEMBERSHIP_NOTHING, 0);
 }
 
-/* What does not answer is not promoted: libraft would wait for it, and allow no other change
- * meanwhile. Nor is any while a voter does not answer: one more silent server could then end it
- * all, and the dead one is to be removed first. */
+/* An unreachable server is not promoted: libraft would wait for it and block other changes. No
+ * server is promoted while a voter is unreachable, since one more failure could then cost the
+ * quorum; the dead voter must be removed first. */
 static struct membership_step next_addition(const struct membership_view *view,
                                             const struct membership_server *server)
 {
@@ -124,16 +124,16 @@ struct membership_step membership_next(const struct membership_view *view)
 
 /* ---- what may be asked for */
 
-/* One change at a time: is another server coming or going? One that comes waits for a silent voter
- * to go, so it does not hold up that. */
+/* One change at a time: fails if another server is joining or leaving. A joining server waits for
+ * the removal of a silent voter, so it must not block that removal. */
 static bool is_quiet(const struct membership_view *view, uint64_t but, bool removes_silent,
                      struct fault *fault)
 {
     for (size_t i = 0; i < view->server_count; i++) {
         const struct membership_server *server = &view->servers[i];
         if (server->id == but) continue;
-        /* One that cannot go, since too few would answer without it, may be there for good: the way
-         * out is to remove a dead one, or to add another. */
+        /* A removal that would break the quorum may wait forever. It must not block the remedy:
+         * removing a dead server, or adding one. */
         if (server->leaving && !keeps_quorum(view, server->id)) continue;
         if (server->leaving) {
             fault_set(fault, FAULT_CONFLICT, "",
@@ -166,7 +166,7 @@ bool membership_may_add(const struct membership_view *view, uint64_t id, struct 
 {
     const struct membership_server *there = find_server(view, id);
     uint64_t silent = find_silent_voter(view);
-    if (there != NULL && !there->awaited) return true; /* it says it again */
+    if (there != NULL && !there->awaited) return true; /* a retry */
     if (!is_quiet(view, id, false, fault)) return false;
     if (silent == 0) return true;
     fault_set(fault, FAULT_CONFLICT, "",
@@ -194,8 +194,7 @@ bool membership_may_remove(const struct membership_view *view, uint64_t id, stru
                      id, live, voters, voters / 2 + 1);
 }
 
-/* It has not come back yet as anybody, so the old one is as good as dead: what counts is who would
- * be left without it. */
+/* The replaced server is as good as dead, so the question is whether it may be removed. */
 bool membership_may_replace(const struct membership_view *view, uint64_t id, uint64_t replaces,
                             struct fault *fault)
 {

@@ -2,8 +2,8 @@
  *
  * The replicated state says who is a server; Raft's configuration follows it, one change at a time,
  * led by whoever leads: a new one is added as a spare, caught up as a standby, made a voter; one
- * that leaves hands leadership over, is removed, and is forgotten then. A step is decided anew from
- * what is there, so that a new leader goes on where the former one stopped. */
+ * that leaves hands leadership over, is removed, and is forgotten then. A step is decided again
+ * from what is there, so that a new leader goes on where the former one stopped. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
 #define BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
 
@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* As close as this (in log entries) a standby is made a voter; libraft brings it up to the last. */
+/* A standby at most this many log entries behind is promoted; libraft sends it the rest. */
 #define MEMBERSHIP_CLOSE 2000
 
 enum membership_role { MEMBERSHIP_SPARE, MEMBERSHIP_STANDBY, MEMBERSHIP_VOTER };
@@ -21,7 +21,7 @@ enum membership_role { MEMBERSHIP_SPARE, MEMBERSHIP_STANDBY, MEMBERSHIP_VOTER };
 struct membership_server {
     uint64_t id;
     bool awaited, leaving;
-    uint64_t replaces; /* whose address it has: it is added once that one has gone; 0: nobody */
+    uint64_t replaces; /* the server with its address, which must go first; or 0 */
 };
 
 /* A server as Raft knows it. */
@@ -45,9 +45,9 @@ enum membership_action {
     MEMBERSHIP_ADD,       /* as a spare */
     MEMBERSHIP_CATCH_UP,  /* make it a standby */
     MEMBERSHIP_PROMOTE,   /* make it a voter */
-    MEMBERSHIP_HAND_OVER, /* let `id` lead, for this server leaves */
+    MEMBERSHIP_HAND_OVER, /* transfer leadership to `id`: this server is leaving */
     MEMBERSHIP_REMOVE,
-    MEMBERSHIP_FORGET, /* in the state, for Raft knows it no more */
+    MEMBERSHIP_FORGET, /* remove it from the state: Raft has dropped it */
 };
 struct membership_step {
     enum membership_action action;

@@ -3,8 +3,8 @@
 #include "controlplane/decide/commands.h"
 #include <string.h>
 
-#define JUMP_MS 1000      /* a gap between two looks that means that the loop stood */
-#define TRY_AGAIN_MS 2000 /* an expiry whose end is not known */
+#define JUMP_MS 1000      /* a longer gap between two calls means that the loop stalled */
+#define TRY_AGAIN_MS 2000 /* before an expiry is proposed again */
 
 struct lease {
     char *name;
@@ -14,7 +14,7 @@ struct lease {
 struct name_leases {
     GHashTable *by_name; /* name → lease; its order is never used */
     GTree *due;          /* the same, by (due_ms, name) */
-    uint64_t seen_index; /* refreshes up to here are taken note of */
+    uint64_t seen_index; /* the newest refresh seen */
     uint64_t looked_ms;
     uint64_t late_ms; /* what gaps between the looks have added to every lease */
 };

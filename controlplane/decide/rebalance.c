@@ -5,9 +5,9 @@
 #include "model/limits.h"
 #include <string.h>
 
-#define MOVE_MAX_MS 60000 /* one that takes longer holds the others up no more */
-#define BEGIN_MAX_MS 5000 /* so long after it was asked for it has begun, or was refused */
-#define BATCH_MAX 100     /* moves planned at once: later ones are better planned later */
+#define MOVE_MAX_MS 60000 /* a slower move no longer blocks the others */
+#define BEGIN_MAX_MS 5000 /* a move that has not begun by then was refused */
+#define BATCH_MAX 100     /* moves chosen at once; later ones use a fresher state */
 
 struct moving {
     char *name, *from;
@@ -15,12 +15,12 @@ struct moving {
 };
 
 struct rebalance {
-    uint64_t asked_index; /* of what the batch is for; 0: none */
+    uint64_t asked_index; /* the request being served; 0: none */
     GQueue queue;         /* Brood__Move * */
     GPtrArray *moving;    /* struct moving * */
-    char *after;       /* where the next batch goes on; NULL: it begins a pass over all children */
-    bool any;          /* this pass has found something to move */
-    GHashTable *tried; /* names: each is moved once at most, whatever comes of it */
+    char *after;          /* where the next search resumes; NULL: a new pass */
+    bool any;             /* this pass has found something to move */
+    GHashTable *tried;    /* names: each is moved once at most, whatever comes of it */
 };
 
 static void moving_free(void *data)

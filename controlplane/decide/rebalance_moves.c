@@ -6,13 +6,13 @@
 #include "model/limits.h"
 #include <string.h>
 
-/* How often a child with something to ask for is held against a node in one search: some
- * milliseconds, on the thread that everybody waits for. */
+/* The most node checks for constrained children in one search: a few milliseconds of the loop
+ * thread. */
 #define LOOKS_MAX 50000
 
 struct place {
     const struct node_record *node;
-    size_t children; /* with those that are on their way to it, and as the search has it so far */
+    size_t children;    /* after the moves in flight and those found so far */
     GPtrArray *movable; /* const struct child_record *; NULL: not asked for yet */
     guint next;         /* of these: the first that has not been looked at */
     bool done;          /* it has none to give */
@@ -22,7 +22,7 @@ struct search {
     const struct state *state;
     GPtrArray *places;   /* struct place *, in the order of names */
     GHashTable *by_name; /* the same */
-    GHashTable *moved;   /* names in the search */
+    GHashTable *moved;   /* names that have a move */
     struct rebalance_moves *result;
     GHashTable *but; /* names that are left alone; NULL: none */
     size_t limit, looks;
@@ -103,7 +103,7 @@ struct look {
     bool only_fit; /* evenness alone is no reason yet */
 };
 
-/* How well a place suits it: by what it asks for, then by its strategy. -1: not at all. */
+/* How many of the child's preferences the node meets; -1 if it breaks a constraint. */
 static int fitness(const struct look *look, const struct place *place)
 {
     const char *constraint = NULL;
@@ -123,7 +123,7 @@ static bool is_open(const struct search *search, const struct look *look, const 
     }
     if (look->apart == NULL) return true;
     if (g_hash_table_contains(look->apart, node)) return false;
-    for (guint i = 0; i < search->result->moves->len; i++) { /* who is to come there */
+    for (guint i = 0; i < search->result->moves->len; i++) { /* children that will arrive there */
         const Brood__Move *move = g_ptr_array_index(search->result->moves, i);
         const struct child_record *other = state_child(search->state, move->name);
         if (strcmp(move->to, node) != 0) continue;
@@ -141,8 +141,8 @@ static int compare_load(const struct place *a, size_t more_a, const struct place
     return left < right ? -1 : left > right;
 }
 
-/* Is `to` clearly better than `from`, where it is? Each such move brings the whole nearer to an
- * end. */
+/* Whether `to` is strictly better than `from`. Only such moves are made, so a rebalance
+ * terminates. */
 static bool improves(const struct look *look, const struct place *from, const struct place *to)
 {
     int was = fitness(look, from), would_be = fitness(look, to);
@@ -222,7 +222,7 @@ static bool is_full(const struct search *search)
     return search->result->moves->len >= search->limit;
 }
 
-/* Those that ask for something go where that is. */
+/* Moves children with placement rules to the nodes that suit them better. */
 static bool visit_constrained(const struct child_record *child, void *data)
 {
     struct search *search = data;
@@ -275,7 +275,8 @@ static bool give_one(struct search *search, struct place *place)
         }
         if (constrained) search->looks += search->places->len;
         if (try_child(search, child, place, false)) return true;
-        /* What keeps an ordinary one from a node keeps others too, unless it failed there. */
+        /* If an unconstrained child has no target, neither have the others, unless its penalties
+         * were the cause. */
         if (!constrained && !has_failed(search, child)) return false;
     }
     return false;

@@ -8,8 +8,8 @@
 #include "raft_fsm/era.h"
 #include <string.h>
 
-/* So many children that fit nowhere are all looked at again whenever a place may be free; more of
- * them, once a second. */
+/* Up to this many unplaced children are retried whenever room may have appeared. If there are more,
+ * they are retried once a second. */
 #define LOOKED_AT_ONCE 64
 #define LOOK_AGAIN_MS 1000
 
@@ -23,11 +23,10 @@ struct reconciler {
     GQueue list;          /* the same, oldest first; keys of `listed` */
     GTree *due;           /* struct due → itself: children that wait for a time */
     GHashTable *due_of;   /* name → its struct due */
-    GHashTable *unplaced; /* names that fitted nowhere: looked at again when a node changes, or a
-                             place may be free */
-    bool freed;           /* one may be, and they were too many to be looked at */
-    uint64_t looked_ms;   /* when they last were for that */
-    GPtrArray *reasons;   /* Brood__Assign__Item *: why they fit nowhere, not yet said */
+    GHashTable *unplaced; /* names that fit nowhere; retried when room may have appeared */
+    bool freed;           /* such a retry was put off */
+    uint64_t looked_ms;   /* the last delayed retry */
+    GPtrArray *reasons;   /* Brood__Assign__Item *: why they fit nowhere, not yet proposed */
     GHashTable *lost;     /* node → when it was called lost (uint64_t *), for one lease */
     struct brake brake;
 };
@@ -107,7 +106,7 @@ static bool wants_placement(const struct child_record *child)
            child->ended_at_ms == 0 && child->turn != TURN_WAITS;
 }
 
-/* When the record of an ended child goes; 0: it stays. */
+/* When an ended child's record expires; 0: never. */
 static uint64_t forget_at_ms(const struct child_record *child)
 {
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
@@ -143,7 +142,7 @@ static void list_unplaced(struct reconciler *reconciler)
         list_child(reconciler, name);
 }
 
-/* A child leaves a node, or what others keep apart from. */
+/* A child has left a node, or may have left a group that others keep apart from. */
 static bool may_free_a_place(const struct event *event)
 {
     if (event->previous_node == NULL) return false;
@@ -188,7 +187,7 @@ struct round {
     GPtrArray *assign, *forget;
 };
 
-/* It ran on a node that was lost: to place it is to move it. */
+/* The brake holds back the children of lost nodes. */
 static bool is_held_back(const struct reconciler *reconciler, const struct child_record *child)
 {
     return reconciler->brake.until_ms != 0 &&

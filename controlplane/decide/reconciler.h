@@ -15,23 +15,20 @@ void reconciler_free(struct reconciler *reconciler);
 /* Puts on the work list whatever may need work in this state: after an election or a restore.
  * O(state). */
 void reconciler_rebuild(struct reconciler *reconciler, const struct state *state);
-/* Puts on it what an event concerns. */
+/* Adds the children that an event affects to the work list. */
 void reconciler_observe(struct reconciler *reconciler, const struct event *event);
-/* Puts children on it again whose placement was proposed, and may have been refused as decided on
- * old news. */
+/* Adds the children of a proposed command again, since it may have been refused as stale. */
 void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *command);
 
-/* Decides about the children of the work list, and what has become due by `at_ms` (the state's kind
- * of time: milliseconds since 1970), until the list is empty or `is_time_up`, which is asked after
- * each child; NULL: it never is. What a child costs grows with the nodes, so only the caller's
- * clock can bound a round. Appends commands (Brood__Command *, to be freed with
- * brood__command__free_unpacked). */
+/* Works through the work list and the children due at `at_ms` (wall clock), and appends commands
+ * (commands.h). Stops when the list is empty or `is_time_up`, which is called after each child and
+ * may be NULL. The cost per child grows with the nodes, so only the caller's clock can bound a
+ * round. */
 void reconciler_step(struct reconciler *reconciler, const struct state *state, uint64_t at_ms,
                      bool (*is_time_up)(void *data), void *data, GPtrArray *commands);
 
-/* Why children that were looked at fit nowhere, as one command; none when there is nothing to say.
- * Kept apart from the placements, because it may wait a little: said for each child by itself it
- * would stand in the way of the next write. */
+/* Appends one command with the reasons why children fit nowhere, if there are any. The caller can
+ * delay this to batch them: a log entry per child would slow down other writes. */
 void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands);
 
 /* What the leases say of nodes, as commands: silent, heard again, lost. While the brake holds
@@ -47,7 +44,7 @@ uint64_t reconciler_held_until_ms(const struct reconciler *reconciler);
 GPtrArray *reconciler_work(const struct reconciler *reconciler);
 /* Is there anything on the work list now? */
 bool reconciler_has_work(const struct reconciler *reconciler);
-/* When the next time comes that a child waits for (of at_ms); UINT64_MAX: none. */
+/* The wall-clock time at which the next child is due; UINT64_MAX if none is. */
 uint64_t reconciler_deadline_ms(const struct reconciler *reconciler);
 
 #endif

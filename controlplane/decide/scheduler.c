@@ -14,7 +14,7 @@ struct candidate {
     const char *refusal;    /* of the present choice; NULL: fits */
     const char *constraint; /* that it does not meet; NULL: it is refused for something else */
     unsigned preferred;
-    uint32_t penalty; /* what this child has failed there lately */
+    uint32_t penalty; /* this child's penalty there */
 };
 
 /* A choice of this round, which the state does not know yet. */
@@ -77,8 +77,8 @@ struct refusals {
     unsigned nodes;
 };
 
-/* In the order of their first nodes. There are many nodes and few reasons: no more than a spec has
- * entries that a node can fail, and some words. */
+/* Groups the nodes by reason, in order of first appearance. There are few reasons, so a linear
+ * search will do. */
 static GArray *count_refusals(const GArray *candidates)
 {
     GArray *counted = g_array_new(FALSE, FALSE, sizeof(struct refusals));
@@ -174,7 +174,7 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
 
 /* ------------------------------------------------------------------- choices */
 
-/* What the round itself has put on the node; NULL, or the entry that names it. */
+/* The entry of apart_from that matches a child placed on `node` in this round, or NULL. */
 static const char *apart_from_chosen(const struct scheduler *scheduler,
                                      const struct child_record *child,
                                      const Brood__Placement *placement, const char *node)

@@ -12,16 +12,16 @@ struct scheduler *scheduler_new(const struct state *state);
 void scheduler_free(struct scheduler *scheduler);
 
 /* Chooses in this order: where a move asks for; never where the child is moved away from, unless
- * nothing else fits; where it failed least lately (penalties.h); where it ran last (not on a ring);
- * most of placement.prefer; what the strategy says (see brood.proto; counts are divided by the
- * nodes' weights); first by name. NULL when no node fits; `reason` (size at least 256) then counts
- * the nodes refused per reason. The child must live as long as the scheduler. */
+ * nothing else fits; where it failed least recently (penalties.h); where it ran last (not on a
+ * ring); most of placement.prefer; what the strategy says (see brood.proto; counts are divided by
+ * the nodes' weights); first by name. NULL when no node fits; `reason` (size at least 256) then
+ * counts the nodes refused per reason. The child must live as long as the scheduler. */
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            const struct child_record *child, char *reason,
                                            size_t reason_size);
 
 /* What scheduler_choose would do now, and why not each other node; nothing is chosen. The caller
- * frees it with brood__placing__free_unpacked. */
+ * frees it with message_free. */
 Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child);
 
 /* How well a node suits a name on a ring; the highest has it. */

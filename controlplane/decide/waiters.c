@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-/* Kinds that wait for one name are found by it; the others stand in one list for each kind. */
+/* Waiters for one name are found by that name; the others are in one list per kind. */
 #define KINDS (WAITER_EVENTS + 1)
 
 struct waiters {

@@ -16,8 +16,8 @@ enum waiter_kind {
     WAITER_TIME,        /* for nothing but its deadline */
     WAITER_REVISION,    /* until the state has reached `after` */
     WAITER_CHILD,       /* anything about the child `name`, or what is registered under it */
-    WAITER_NODE,        /* about the node `name`, how many children it has among it */
-    WAITER_SUPERVISOR,  /* about the supervisor `name`, its counts among it */
+    WAITER_NODE,        /* about the node `name`, including its number of children */
+    WAITER_SUPERVISOR,  /* about the supervisor `name`, including its counts */
     WAITER_ASSIGNMENTS, /* what the node `name` is to run */
     WAITER_CHILDREN,    /* a list of children: the filters below */
     WAITER_NODES,       /* the list of nodes */
@@ -36,8 +36,7 @@ struct waiter_interest {
     unsigned topics; /* bit 1 << Brood__Event__Topic */
 };
 
-/* The groups of the child that an event is about; `known` false: they could not be told, so that
- * every group may be concerned. */
+/* The groups of the event's child. If they are not `known`, the event matches every group. */
 struct waiter_groups {
     bool known;
     const char *const *names;

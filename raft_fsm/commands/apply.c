@@ -70,8 +70,7 @@ static void apply_kind(struct state *state, const Brood__Command *command,
 
 /* ------------------------------------------------------------- idempotency */
 
-/* What makes two requests with one key the same: all of the command but when and where it was made.
- * FNV-1a, 64 bits. */
+/* Identifies a request: a hash of the command without when and where it was received. */
 static uint64_t command_digest(const Brood__Command *command)
 {
     Brood__Command bare = *command;
@@ -81,9 +80,9 @@ static uint64_t command_digest(const Brood__Command *command)
     return hash_bytes(HASH_INIT, packed, size);
 }
 
-/* A server that was halted, or a wire that was cut, may bring a request long after its client has
- * repeated it elsewhere, and perhaps undone it again. The client did so after its request had been
- * taken; so if every key that was used since is remembered, a key that is not is new. */
+/* A paused server or a partition can deliver a request long after the client has retried it
+ * elsewhere, and perhaps undone it. That retry came after `taken_revision`. So an unknown key is
+ * certainly new only if no key used since then has been evicted. */
 static bool comes_in_time(const struct state *state, const Brood__Command *command,
                           struct fault *fault)
 {
@@ -94,7 +93,7 @@ static bool comes_in_time(const struct state *state, const Brood__Command *comma
                      "that an earlier one with its Idempotency-Key may have been forgotten");
 }
 
-/* True when the key has been seen, or may have been: the result then says what came of it. */
+/* True if the key was, or may have been, used before. `result` then holds the answer. */
 static bool answer_again(struct state *state, const Brood__Command *command, uint64_t digest,
                          struct apply_result *result)
 {
@@ -138,8 +137,8 @@ static void remember(struct state *state, const Brood__Command *command, uint64_
     state_remember_key(state, record);
 }
 
-/* A new leader's clock may lag, and any clock may be set. What must outlive that ages by a time
- * that passes no faster than a step for each command; it passes more slowly when there are few. */
+/* A new leader's clock may lag, and any clock may jump. Idempotency keys must survive that, so they
+ * age by steady_ms, which advances by at most LIMIT_STEADY_STEP_MS per command. */
 static void pass_time(struct state *state, uint64_t at_ms)
 {
     if (at_ms > state->stamp_ms)
@@ -311,9 +310,9 @@ bool entry_read_header(const uint8_t *entry, size_t size, struct entry_header *h
     return true;
 }
 
-/* Notes that a proposer's command is being applied; false when it was before. Sequences of one
- * proposer only grow in the log, because it has one batch in flight at a time. Of many proposers
- * the one unheard for longest is forgotten. */
+/* Records the entry's sequence number; false for a duplicate. A proposer's numbers only grow in the
+ * log, because it has one batch in flight at a time. A full table evicts the least recent
+ * proposer. */
 static bool proposer_advance(struct state *state, const struct entry_header *header)
 {
     size_t oldest = 0;

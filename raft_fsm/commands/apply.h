@@ -11,20 +11,18 @@ struct apply_result {
     struct fault fault;         /* code FAULT_NONE: done */
     uint64_t revision;          /* of the state after the command */
     bool created, changed;      /* changed false: nothing had to be done */
-    struct child_record *child; /* the child concerned, as it is now (also with FAULT_EXISTS and
-                            FAULT_PRECONDITION); a reference, or NULL */
+    struct child_record *child; /* as it is now, even if refused; a reference, or NULL */
     struct node_record *node;
     struct supervisor_record *supervisor;
     struct name_record *name; /* of something that brood does not run */
-    /* Register node: which of its live (name, epoch) go on, and which die. */
+    /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
     /* Apply manifest: Brood__PlanStep *; freed with the result. */
     GPtrArray *plan;
-    /* Apply manifest: char *, children that go on though it leaves them out,
-     * LIMIT_MANIFEST_CHILDREN at most; freed with the result. */
+    /* Apply manifest: char *, children that it omits but does not prune, LIMIT_MANIFEST_CHILDREN at
+     * most; freed with the result. */
     GPtrArray *left_over;
-    const char *supervisor_action; /* what becomes of the manifest's supervisor: create, update or
-                                      none; a literal */
+    const char *supervisor_action; /* Apply manifest: "create", "update" or "none" */
 };
 void apply_result_clear(struct apply_result *result);
 
@@ -32,8 +30,7 @@ void apply_result_clear(struct apply_result *result);
  * `result` is filled in any case; the caller clears it. */
 void state_apply(struct state *state, const Brood__Command *command, struct apply_result *result);
 
-/* What `state_apply` would say, with nothing changed (?dry_run). The revision in the result is the
- * present one. */
+/* A dry run: the result that state_apply would give, with the current revision. */
 void state_try(const struct state *state, const Brood__Command *command,
                struct apply_result *result);
 
@@ -54,9 +51,9 @@ void entry_pack(const Brood__Command *command, uint64_t proposer, uint64_t seque
 void entry_set_proposer(uint8_t *entry, uint64_t proposer, uint64_t sequence);
 bool entry_read_header(const uint8_t *entry, size_t size, struct entry_header *header);
 
-/* Applies one log entry. False: the bytes are no entry (nothing has changed): the caller's process
- * must stop, because its state would differ from the others'. A repeated entry changes nothing but
- * the revision, and its result has the fault FAULT_CONFLICT. */
+/* Applies one log entry. False: the entry is malformed and nothing has changed; the caller's
+ * process must stop, because its state would differ from the others'. A repeated entry changes
+ * nothing but the revision, and its result has the fault FAULT_CONFLICT. */
 bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
                        struct apply_result *result);
 

@@ -1,3 +1,4 @@
+/* assignments.c — an assignment from start to end: placement, the agent's reports, release. */
 #include "model/json.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
@@ -5,10 +6,10 @@
 
 /* A child whose local restart budget was spent waits before it is tried again, longer each time. */
 #define EXHAUSTED_WAIT_MS 2000
-#define EXHAUSTED_FORGET_MS                                                                        \
-    600000 /* after so long without another one, the next counts as the first */
+/* After so long without another one, the next counts as the first. */
+#define EXHAUSTED_FORGET_MS 600000
 
-/* One that cannot even start is looked after more often: what is missing comes back for all. */
+/* A child that cannot start at all is retried sooner: what is missing may return at any time. */
 #define UNSTARTABLE_WAIT_MAX_MS 30000
 
 static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
@@ -29,7 +30,7 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     g_assert(next->node == NULL);
     next->state = BROOD__CHILD_STATE__FAILED;
     next->ended_at_ms = state->at_ms;
-    /* Others are for once, and their record goes by itself. */
+    /* A temporary child runs once, and its record expires. */
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     g_autofree char *sentence =
         stays ? g_strdup_printf("%s; 'brood restart %s' tries again", reason, next->name)
@@ -46,7 +47,7 @@ struct consequence {
     char *reason;     /* why all of them stop; NULL: they do not */
 };
 
-/* Its local budget is spent; or it has none, because its supervisor answers each of its ends. */
+/* The child used up its local restart budget, or has none because it restarts with its siblings. */
 static void release_to_restart(struct state *state, struct child_record *next, uint32_t ends,
                                struct consequence *consequence)
 {
@@ -112,7 +113,7 @@ static void release_by_status(struct state *state, struct child_record *next,
         }
         if (child_may_start_later(next)) {
             g_clear_pointer(&next->tried_nodes, g_strfreev);
-            if (ends == 0) next->streak += 1; /* no process has ended: none was there */
+            if (ends == 0) next->streak += 1; /* a failed start counts too */
             release_to_restart(state, next, MAX(ends, 1), consequence);
             return;
         }
@@ -124,8 +125,7 @@ static void release_by_status(struct state *state, struct child_record *next,
         child_give_up(state, next, "it was stopped where it ran, and it is temporary");
         return;
     }
-    next->state =
-        BROOD__CHILD_STATE__PENDING; /* it stopped without being asked, as when its agent leaves */
+    next->state = BROOD__CHILD_STATE__PENDING; /* for example, its agent shut down */
     string_set(&next->reason, "");
 }
 
@@ -147,8 +147,8 @@ static void release_with_node(struct state *state, struct child_record *next,
     consequence->restart = next->ordered;
 }
 
-/* Restart, move, update or drain: it is placed anew, at once, or when its back-off is over that a
- * move or a drain has taken it out of. */
+/* After a restart, move, update or drain, the child is placed again at once. If a move or a drain
+ * interrupted its back-off, it waits for the rest of that first. */
 static void release_to_place(const struct state *state, const struct child_record *old,
                              struct child_record *next)
 {
@@ -170,7 +170,7 @@ static void release_to_place(const struct state *state, const struct child_recor
     string_set(&next->reason, old->reported_reason);
 }
 
-/* It was to stop with its siblings, to be started with them. */
+/* The child has stopped during a restart of its siblings. */
 static void release_with_siblings(struct state *state, struct child_record *next,
                                   const Brood__ChildStatus *status, bool was_wanted)
 {
@@ -179,7 +179,7 @@ static void release_with_siblings(struct state *state, struct child_record *next
                      (status->state == BROOD__CHILD_STATE__COMPLETED ||
                       status->state == BROOD__CHILD_STATE__FAILED);
     struct consequence none = {0};
-    if (by_itself) { /* and its policy leaves it so */
+    if (by_itself) { /* and its policy does not restart it */
         release_by_status(state, next, status, 0, &none);
     } else if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         child_give_up(state, next, "it was stopped with its siblings, and it is temporary");
@@ -194,8 +194,8 @@ static void release_with_siblings(struct state *state, struct child_record *next
     }
 }
 
-/* A stop that had to kill is told by itself, whatever follows: the child's own reason may be about
- * its next process by then, or be gone with the child. */
+/* A stop that needed SIGKILL gets its own event, because the child's reason is soon overwritten or
+ * removed. */
 static void note_kill(struct state *state, const struct child_record *child,
                       const Brood__ChildStatus *status)
 {
@@ -218,7 +218,7 @@ static void release_stopped(struct child_record *next, const Brood__ChildStatus 
     string_set(&next->given_up, NULL);
 }
 
-/* The record as it is without its assignment, but for its state. */
+/* A copy of the record without its assignment. The caller sets its state. */
 static struct child_record *without_node(struct state *state, const struct child_record *child,
                                          enum release_reason why, const Brood__ChildStatus *status,
                                          uint32_t *ends, bool *was_wanted)
@@ -303,7 +303,7 @@ void node_release_children(struct state *state, const char *node, enum release_r
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     state_each_assigned(state, node, 0, collect_name, names);
     for (guint i = 0; i < names->len; i++) {
-        /* As it is by now: the end of one may begin a plan, in which the others have a part. */
+        /* Look it up again: releasing one child can begin a restart that changes its siblings. */
         const struct child_record *child = state_child(state, g_ptr_array_index(names, i));
         bool still = child != NULL && g_strcmp0(child->node, node) == 0;
         if (still && (held_too || !child->held)) child_release(state, child, why, NULL);
@@ -312,8 +312,7 @@ void node_release_children(struct state *state, const char *node, enum release_r
 
 /* ------------------------------------------------------------------ reports */
 
-/* What an agent may say of an assignment that it has not ended; the other states are for the
- * servers to decide. */
+/* The states that an agent may report for a live assignment. The servers decide the others. */
 static bool is_state_of_live(Brood__ChildState state)
 {
     return state == BROOD__CHILD_STATE__STARTING || state == BROOD__CHILD_STATE__RUNNING ||
@@ -375,8 +374,8 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
         bool over = status->ended && state_end_stray(state, node, status->name, status->epoch);
         return overlap_take_answer(state, node, status) || over; /* of an assignment that is over */
     }
-    /* The end of an epoch counts also from an agent that has forgotten how often it was started: it
-     * will not say so again. */
+    /* Accept the end even from an agent that has forgotten the incarnation: it reports the end only
+     * once. */
     if (status->ended) {
         child_release(state, child, RELEASE_ENDED, status);
         return true;
@@ -409,7 +408,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
 static void node_leaves(struct state *state, const char *name)
 {
     struct node_record *next = node_copy(state_node(state, name));
-    next->state = BROOD__NODE_STATE__NODE_LEFT; /* a drain is the operator's: it stays */
+    next->state = BROOD__NODE_STATE__NODE_LEFT; /* an operator's drain stays in force */
     string_set(&next->reason, "its agent was stopped");
     state_store_node(state, next, "state");
     rebalance_on_leave(state);
@@ -423,7 +422,7 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     if (!check_report(state, command, result)) return;
     struct node_slot *slot = state_node_slot(state, command->node);
     if (command->report->has_sequence) {
-        /* It was given up by the agent, which has said the same again in the later one. */
+        /* An overtaken report: the agent has repeated its content in a later one. */
         if (command->report->sequence <= slot->report_sequence) return;
         slot->report_sequence = command->report->sequence;
     }
@@ -480,7 +479,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             child->generation != item->generation || child->modify_index != item->decided_at ||
             child->ended_at_ms != 0 || child->turn == TURN_WAITS) {
-            continue; /* decided on old news; the leader looks at the child again */
+            continue; /* decided on stale state; the leader looks at the child again */
         }
         if (item->node != NULL) {
             if (!may_assign(state, item) || !state_may_place(state, child, NULL, 0)) continue;

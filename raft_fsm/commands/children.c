@@ -1,3 +1,5 @@
+/* children.c — what an operator asks of a child: put, start, stop, restart, move, signal, remove.
+ */
 #include "base/message.h"
 #include "model/json.h"
 #include "model/limits.h"
@@ -23,8 +25,7 @@ void child_settle(const struct state *state, struct child_record *next)
         return;
     }
     if (next->want_down) {
-        /* The reason says why it is stopped; where its node's silence has taken its place, that is
-         * over. */
+        /* Keep the reason for the stop, unless the node's silence has overwritten it. */
         if (next->state == BROOD__CHILD_STATE__UNKNOWN)
             string_set(&next->reason, "it was to be stopped while its node was silent");
         next->state = BROOD__CHILD_STATE__STOPPING;
@@ -53,7 +54,7 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     child_settle(state, next);
 }
 
-/* Without an assignment, and with nothing that it waits for. */
+/* Clears every wait and failure of a child that has no assignment. */
 static void child_set_idle(struct child_record *next, Brood__ChildState idle)
 {
     next->state = idle;
@@ -147,7 +148,7 @@ static void child_create(struct state *state, const Brood__ChildSpec *message, s
     if (next->ordered) sibling_restart_admit(state, next);
 }
 
-/* What was said, done or remembered of it as it lived before is over. */
+/* Failures under the old spec say nothing about the new one. */
 static void forget_failures(struct state *state, struct child_record *next, bool restarts)
 {
     uint32_t exhausted = next->exhausted;
@@ -159,7 +160,7 @@ static void forget_failures(struct state *state, struct child_record *next, bool
     penalties_forget(state, next->name);
 }
 
-/* What has no process does not wait any longer for what was to be waited for before. */
+/* A child without a process stops waiting out the old spec's back-off. */
 static void update_idle(struct state *state, struct child_record *next, const Brood__PlanStep *step,
                         bool changes_life)
 {
@@ -170,8 +171,7 @@ static void update_idle(struct state *state, struct child_record *next, const Br
 static void update_assigned(struct state *state, struct child_record *next,
                             const Brood__PlanStep *step, bool restarts)
 {
-    next->wanted_index =
-        state->revision; /* also one that stops: another shutdown_ms holds at once */
+    next->wanted_index = state->revision; /* a new shutdown_ms applies even during a stop */
     if (next->want_down) return;
     if (restarts) {
         string_set(&next->reason, "its spec has changed");
@@ -199,7 +199,7 @@ static void child_update(struct state *state, const struct child_record *old,
     }
     if (old->node != NULL && old->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
-        next->held = true; /* what runs outlives the lease still, and must not live twice now */
+        next->held = true; /* the old process outlives the lease, and may no longer overlap */
     }
     if (changes_life) forget_failures(state, next, restarts);
     if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
@@ -358,7 +358,7 @@ static const char *apply_move(struct state *state, const struct child_record *ol
     if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down)
         return NULL;
     string_set(&next->move_to, node);
-    g_clear_pointer(&next->tried_nodes, g_strfreev); /* who asks knows better */
+    g_clear_pointer(&next->tried_nodes, g_strfreev); /* the operator overrides them */
     string_set(&next->avoid_node, node == NULL ? old->node : NULL);
     if (old->node != NULL && !old->want_down)
         child_move_away(state, next, MOVE_REASON_MOVE, -1, false);
@@ -411,7 +411,7 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
         const struct child_record *child = state_child(state, command->items[i]->name);
         if (child == NULL || child->ended_at_ms == 0 || child->node != NULL ||
             child->modify_index != command->items[i]->modify_index) {
-            continue; /* decided on old news */
+            continue; /* decided on stale state */
         }
         state_remove_child(state, command->items[i]->name);
         result->changed = true;

@@ -3,7 +3,7 @@
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 
-/* Of another one than the server that is to be replaced. */
+/* The server with this address, ignoring the one that is being replaced. */
 static const Brood__ServerRecord *find_by_address(const struct state *state, uint64_t replaces,
                                                   const char *address)
 {
@@ -16,7 +16,7 @@ static const Brood__ServerRecord *find_by_address(const struct state *state, uin
     return NULL;
 }
 
-/* Is it the one that is there already: come again, or come after it was announced? */
+/* Whether the command is a retry by the known server, or the arrival of an announced one. */
 static bool is_same(const Brood__ServerRecord *there, const Brood__AddServer *command)
 {
     if (there->leaving || g_strcmp0(there->raft, command->raft) != 0 ||
@@ -74,7 +74,7 @@ bool check_add_server(const struct state *state, const Brood__AddServer *command
                      command->id, there->http, there->raft);
 }
 
-/* The old one's files are lost, and with them what it has promised: it never comes back. */
+/* The old server has lost its log and its votes, so its id must never return. */
 static void begin_replacement(struct state *state, uint64_t id)
 {
     const Brood__ServerRecord *old = state_find_server(state, id);
@@ -91,7 +91,7 @@ void apply_add_server(struct state *state, const Brood__AddServer *command,
     Brood__ServerRecord next = BROOD__SERVER_RECORD__INIT;
     if (!check_add_server(state, command, result)) return;
     result->created = there == NULL;
-    if (there != NULL && (!there->awaited || command->token == NULL)) return; /* it says it again */
+    if (there != NULL && (!there->awaited || command->token == NULL)) return; /* a retry */
     next.id = command->id;
     next.raft = command->raft;
     next.http = command->http;
@@ -163,8 +163,7 @@ void apply_remove_server(struct state *state, const Brood__RemoveServer *command
 
 /* ---------------------------------------------------------------- settings */
 
-/* There is no way back from a format, and none to one that a server would make something else of.
- */
+/* The format can only rise, and only to one that every server understands. */
 bool check_put_cluster(const struct state *state, const Brood__PutCluster *command,
                        struct apply_result *result)
 {

@@ -1,11 +1,10 @@
-/* handoff.c — a child that is moved hands its state over: it is asked, its answer is kept
- * here, and the next process of its name is given it. Until then the state stays, whatever crashes.
- */
+/* handoff.c — a child that moves hands over its state. Its answer is kept in the replicated state,
+ * safe from any crash, until the next process of that name has received it. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-/* A drain's deadline is for both: half of it, at most, to answer, and what is left to stop. */
+/* At most half of a drain's deadline is for the answer; the rest is for the stop. */
 #define SHARE_OF_DEADLINE 2
 
 static bool may_be_asked(const struct child_record *child, int64_t deadline_ms)
@@ -105,7 +104,7 @@ static void take_answer(struct state *state, struct child_record *next,
     case BROOD__HANDOFF_ANSWER__KIND__RESTART:
         type = "handoff_restart";
         reason = "it has no state to hand over";
-        child_set_handoff_state(next, NULL, 0); /* it was given to the one that says so */
+        child_set_handoff_state(next, NULL, 0); /* any earlier state went to this process */
         break;
     case BROOD__HANDOFF_ANSWER__KIND__IGNORE:
         type = "handoff_ignored";
@@ -117,8 +116,8 @@ static void take_answer(struct state *state, struct child_record *next,
     state_note_child(state, next, type, reason);
 }
 
-/* One that is being moved again has been given it too late to hand it over: the next is given it
- * as well. */
+/* A process that is already moving again got the state too late to pass it on, so the state is kept
+ * for the next one. */
 static void take_delivery(struct state *state, struct child_record *next, uint64_t index)
 {
     bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
@@ -155,8 +154,7 @@ void handoff_take_status(struct state *state, struct child_record *next,
     if (is_answer(next, status)) take_answer(state, next, status->handoff);
 }
 
-/* It ended by itself while it was asked. Where it has answered, that is the stop that was wanted.
- */
+/* The process exited during the request. If it answered first, the exit counts as the stop. */
 void handoff_take_end(struct state *state, struct child_record *next,
                       const Brood__ChildStatus *status)
 {

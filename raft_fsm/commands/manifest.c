@@ -1,3 +1,4 @@
+/* manifest.c — applies a manifest atomically: its supervisor, its children, their order. */
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/spec.h"
@@ -20,8 +21,7 @@ static bool check_room(const struct state *state, const Brood__ApplyManifest *co
     return check_supervisor_room(state, &room, fault);
 }
 
-/* What the manifest leaves out of its supervisor: it goes with `prune`, and otherwise it is said.
- */
+/* The supervisor's children that the manifest omits: deleted with `prune`, otherwise reported. */
 struct prune {
     GHashTable *wanted;
     struct apply_result *result;
@@ -42,7 +42,7 @@ static bool visit_prune(const struct child_record *child, void *data)
     return prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN;
 }
 
-/* "web-" of "web-2", with 2 in `number`; NULL: it is not one of several. For g_free. */
+/* For "web-2", returns "web-" and sets `number` to 2. NULL if there is no number. For g_free. */
 static char *stem_of(const char *name, uint64_t *number)
 {
     const char *dash = strrchr(name, '-');
@@ -51,8 +51,8 @@ static char *stem_of(const char *name, uint64_t *number)
     return g_strndup(name, (gsize)(dash + 1 - name));
 }
 
-/* A manifest that names no supervisor says nothing of others' children; but a lower `count` leaves
- * those over that come after its last one. */
+/* A manifest without a supervisor owns no other children. But a lower `count` leaves the higher
+ * numbers behind, and those are reported. */
 static void find_higher_numbers(const struct state *state, const Brood__ApplyManifest *command,
                                 struct prune *prune)
 {
@@ -101,9 +101,9 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
     return true;
 }
 
-/* A manifest that names its supervisor without settings makes one that is not there, and takes back
- * what a manifest before it has set: `plain` is for these. Settings that somebody has put otherwise
- * stay. NULL: none is to be put. */
+/* The supervisor spec to put, or NULL. A manifest that names a supervisor without settings creates
+ * it, or resets what an earlier manifest set; that spec is built in `plain`. Settings made by a PUT
+ * stay. */
 static const Brood__SupervisorSpec *supervisor_to_put(const struct state *state,
                                                       const Brood__ApplyManifest *command,
                                                       Brood__SupervisorSpec *plain)
@@ -137,9 +137,9 @@ static bool check_its_supervisor(const struct state *state, const Brood__ApplyMa
 
 /* ------------------------------------------------------------------ order */
 
-/* Where a child stands among its siblings, and where the manifest has it. */
+/* A child, and its position in the manifest. */
 struct rank {
-    const struct child_record *child; /* NULL: it is still to be made, after all that are there */
+    const struct child_record *child; /* NULL: not created yet, so it sorts last */
     const char *supervisor;
     size_t position;
 };
@@ -162,7 +162,7 @@ static int compare_positions(const void *a, const void *b)
     return supervisors != 0 ? supervisors : left->position < right->position ? -1 : 1;
 }
 
-/* Its children share the places that they have among their siblings: `given[i]` is to have the
+/* The manifest's children permute their existing places among their siblings: `given[i]` gets the
  * place of `had[i]`. Both are for g_free. */
 static void share_places(const struct state *state, const Brood__ApplyManifest *command,
                          struct rank **had, struct rank **given)
@@ -178,7 +178,7 @@ static void share_places(const struct state *state, const Brood__ApplyManifest *
     qsort(*given, count, sizeof **given, compare_positions);
 }
 
-/* Has it another place now? Who restarts each child alone has no order to keep. */
+/* Whether the child's place changes. Order does not matter under one_for_one. */
 static bool is_out_of_order(const struct state *state, const struct rank *had,
                             const struct rank *given)
 {
@@ -209,7 +209,7 @@ static void set_order(struct state *state, const Brood__ApplyManifest *command)
         next->place = had[i].child->place;
         g_ptr_array_add(changed, next);
     }
-    for (guint i = 0; i < changed->len; i++) /* only now: the places were those of before */
+    for (guint i = 0; i < changed->len; i++) /* last, because storing frees the old records */
         state_store_child(state, g_ptr_array_index(changed, i), NULL);
 }
 

@@ -1,8 +1,7 @@
-/* misplaced.c — running children that may not be where they are: the labels of their node, their
- * own placement, or who else is there has changed since they were placed. They go on, since a label
- * that was mistyped must not stop what runs, and their reason names the command that moves them.
- * (Who changes a child's placement, or restarts it by another spec, moves it by that:
- * spec_change.c.) */
+/* misplaced.c — running children whose placement forbids their node, because its labels or its
+ * other children have changed. They keep running, since a mistyped label must not stop anything,
+ * and their reason names the command that moves them. A change to the child's own spec does move
+ * it: see spec_change.c. */
 #include "raft_fsm/commands/apply_internal.h"
 
 #include "model/arena.h"
@@ -31,7 +30,8 @@ static bool visit_neighbour(const struct child_record *other, void *data)
     return !look->found;
 }
 
-/* Whoever is fewer is looked at: those of the group, or those on the node. */
+/* The entry of apart_from that a child on the same node matches, or NULL. Scans the smaller set:
+ * the group or the node's children. */
 static const char *find_neighbour(const struct state *state, const struct child_record *child,
                                   const Brood__Placement *placement)
 {
@@ -51,7 +51,7 @@ static const char *find_neighbour(const struct state *state, const struct child_
     return NULL;
 }
 
-/* For g_free; NULL: it may be there, or is on its way. */
+/* For g_free. NULL if the node is allowed, or the child is already leaving. */
 static char *misplaced_reason(const struct state *state, const struct child_record *child)
 {
     struct arena arena;
@@ -77,7 +77,8 @@ struct concerned {
     GPtrArray *children;
 };
 
-/* Specs are unpacked to look at them, and neighbours come and go all the time. */
+/* Selects only the children that the change can affect: unpacking specs is costly, and neighbours
+ * change often. */
 static bool collect(const struct child_record *child, void *data)
 {
     const struct concerned *concerned = data;
@@ -105,7 +106,7 @@ static void review_node(struct state *state, const char *node, enum place_change
     }
 }
 
-/* What a review stores moves nobody, and so touches no place. */
+/* A review moves no child, so it does not change the tree that it walks. */
 void places_review(struct state *state)
 {
     if (g_tree_nnodes(state->touched_places) == 0) return;

@@ -54,7 +54,7 @@ static void add_event(struct state *state, const char *type, const char *name, c
 void apply_put_name(struct state *state, const Brood__PutName *command, struct apply_result *result)
 {
     if (!check_put_name(state, command, result)) return;
-    if (!result->changed) { /* a refresh, of which nobody is told */
+    if (!result->changed) { /* a refresh adds no event */
         external_names_refresh(state->external, command->name, state->revision);
         return;
     }

@@ -1,9 +1,9 @@
+/* nodes.c — a node registers, falls silent, is lost, drained, edited or removed. */
 #include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-/* The node's children show what its new state means for them. */
 void node_settle_children(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
@@ -19,14 +19,12 @@ void node_settle_children(struct state *state, const char *node)
 
 /* ------------------------------------------------------------ registration */
 
-/* What the agent that registers is to the one that holds the name. */
+/* How a registering agent relates to the one that holds the node's name. */
 enum kinship {
-    KIN_SUCCESSOR, /* it is the same one, or stands in its place: nothing of it lives unknown to
-                    * this one
-                    */
+    KIN_SUCCESSOR, /* the same agent or its replacement: it knows all that runs */
     KIN_NONE,
-    KIN_COPY,  /* it has the same id, but does not come after it in one data directory */
-    KIN_CLONE, /* it does, but on another machine, or beside it */
+    KIN_COPY,  /* same id, but not a later start from the same data directory */
+    KIN_CLONE, /* a later start, but on another machine or at the same time */
 };
 
 static bool comes_after(const struct node_record *node,
@@ -37,11 +35,11 @@ static bool comes_after(const struct node_record *node,
         return true;
     for (size_t i = 0; i < registration->n_former; i++)
         if (strcmp(node->registration->instance, registration->former[i]) == 0) return true;
-    return false; /* also a message that was sent before that one was started */
+    return false; /* including a delayed message from an earlier start */
 }
 
-/* On one boot a data directory has one warden (its lock), which has emptied what the former one
- * left. On another boot nothing of before lives, provided that it is the same machine. */
+/* Within one boot, a lock allows one warden per data directory, and it has killed what its
+ * predecessor left. After a reboot no process survives, provided that it is the same machine. */
 static enum kinship kinship_of(const struct state *state, const struct node_record *node,
                                const Brood__RegisterNode *command)
 {
@@ -51,7 +49,7 @@ static enum kinship kinship_of(const struct state *state, const struct node_reco
     if (g_strcmp0(node->registration->boot_id, registration->boot_id) == 0) return KIN_SUCCESSOR;
     bool same_machine = node->registration->machine == NULL ||
                         g_strcmp0(node->registration->machine, registration->machine) == 0;
-    /* Nobody is heard in a session that an era has begun with. */
+    /* No agent renews the session that a recovery assigns. */
     bool heard = command->heard_since_boot && !state_node_is_awaited(state, node);
     return same_machine && !heard ? KIN_SUCCESSOR : KIN_CLONE;
 }
@@ -135,8 +133,8 @@ static Brood__AgentRegistered *registration_answer(const struct state *state,
     return answer;
 }
 
-/* Processes that the end of the lease did not kill: promise 1 is broken for these, by the kernel.
- */
+/* Processes that the end of the lease did not kill: promise 1 is broken for these, by the
+ * kernel. */
 static void note_unkillable(struct state *state, const Brood__RegisterNode *command,
                             struct node_record *next)
 {
@@ -252,8 +250,7 @@ static void node_set_state(struct state *state, struct node_record *next, Brood_
     node_settle_children(state, next->name);
 }
 
-/* It moves what the node's lease, or a policy, would hold; so it must be known whose word that was.
- */
+/* This overrides the lease and the policy `hold`, so the event records who confirmed it. */
 static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadRequest *confirmed,
                               struct node_record *next)
 {
@@ -262,7 +259,7 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
     g_autofree char *reason = g_strdup_printf("%s has confirmed that it is dead%s%s", by,
                                               how[0] != '\0' ? ": " : "", how);
     g_autofree char *name = g_strdup(next->name);
-    next->session = state->revision; /* nothing more is awaited of the one before */
+    next->session = state->revision; /* ends the old session */
     node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, reason);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "confirmed_dead", name,
                     BROOD__NODE_STATE__NODE_LOST, -1, reason);
@@ -276,7 +273,7 @@ static void node_patch(struct state *state, const Brood__NodePatch *patch, struc
     if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
     if (patch != NULL && patch->has_eligible) {
         next->eligible = patch->eligible;
-        string_set(&next->aside_reason, NULL); /* somebody has looked at it */
+        string_set(&next->aside_reason, NULL); /* the operator has decided */
         g_ptr_array_set_size(state_node_slot(state, next->name)->penalties, 0);
     }
     state_store_node(state, next, "updated");
@@ -290,7 +287,6 @@ static void node_set_aside(struct state *state, const char *reason, struct node_
                     next->name, (int)next->state, (int)next->state, reason);
 }
 
-/* Nothing is to be done, because the node is already as the command wants it. */
 static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kind kind)
 {
     switch (kind) {

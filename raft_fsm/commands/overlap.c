@@ -1,6 +1,6 @@
-/* overlap.c — the partition policy `overlap`: a child of a lost node is started elsewhere
- * while the older one may run on. When its node is back the older one is told, hands its state
- * over, and goes; the newer one is given the state. */
+/* overlap.c — the partition policy `overlap`: a child of a lost node starts elsewhere while the old
+ * process may still run. When the node returns, the old process hands its state to the new one and
+ * is stopped. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>

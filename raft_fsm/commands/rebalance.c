@@ -1,8 +1,7 @@
-/* rebalance.c — that the nodes are to be evened out, and that they are. The moves themselves
- * are requests like any other. */
+/* rebalance.c — records the start and the end of a rebalance. Its moves are ordinary requests. */
 #include "raft_fsm/commands/apply_internal.h"
 
-#define OUTAGE_MS (60 * 60 * 1000) /* after which a node that comes counts as a new one */
+#define OUTAGE_MS (60 * 60 * 1000) /* how long after a total outage a join rebalances */
 
 static void start(struct state *state, const char *why)
 {

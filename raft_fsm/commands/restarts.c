@@ -1,5 +1,5 @@
 /* restarts.c — how often children were started again: the streak of each, the window of their
- * supervisor, and what comes of too many. Documented in docs/restarts.md. */
+ * supervisor, and what happens at max_restarts. Documented in docs/restarts.md. */
 #include "model/arena.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
@@ -23,7 +23,7 @@ void child_reset_restarts(struct state *state, struct child_record *next)
 
 /* ------------------------------------------------------------------- ends */
 
-/* How many processes of its epoch have failed so that another start follows, or is to. */
+/* How many processes of this epoch have failed in a way that calls for a restart. */
 static uint32_t reported_ends(const Brood__ChildStatus *status)
 {
     if (status->incarnation == 0) return 0;
@@ -32,14 +32,14 @@ static uint32_t reported_ends(const Brood__ChildStatus *status)
     return ends > status->good_ends ? ends - status->good_ends : 0;
 }
 
-/* How long the process had run whose end the status tells as news; 0 when that is not known. */
+/* How long the process ran whose exit is new in `status`; 0 if unknown. */
 static uint64_t ran_ms(const struct child_record *old, const Brood__ChildStatus *status)
 {
     if (status->last_exit == NULL || (old->has_exit && old->exit_at_ms == status->last_exit->at))
         return 0;
     uint64_t ended_at_ms = status->last_exit->at;
     uint64_t started_at_ms = status->has_started_at ? status->started_at : 0;
-    /* It may be that of the next process already. */
+    /* started_at may already belong to the next process. */
     if (started_at_ms > ended_at_ms && old->incarnation > 0) started_at_ms = old->started_at_ms;
     bool known = started_at_ms != 0 && started_at_ms <= ended_at_ms;
     return known ? ended_at_ms - started_at_ms : 0;
@@ -75,7 +75,7 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
     return added;
 }
 
-/* In whole numbers: it is computed alike on every machine. */
+/* Integer arithmetic, so that every server gets the same result. */
 static uint64_t wait_of(const Brood__Backoff *backoff, uint32_t streak)
 {
     uint64_t wait_ms = (uint64_t)MAX(backoff->initial_ms, 0);
@@ -166,7 +166,7 @@ static void stop_one(struct state *state, const struct child_record *child, cons
     } else {
         string_set(&next->given_up, reason);
         if (child->ordered) {
-            next->turn = TURN_WAITS; /* the plan stops it when its turn comes */
+            next->turn = TURN_WAITS; /* it is stopped when its turn comes */
         } else {
             string_set(&next->reason, reason);
             child_want_down(state, next, -1);

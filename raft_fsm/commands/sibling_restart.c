@@ -1,12 +1,10 @@
-/* sibling_restart.c — one_for_all and rest_for_one: a restart of several children as a part of the
- * state.
+/* sibling_restart.c — one_for_all and rest_for_one: restarts several children in order.
  *
- * Whenever a command has changed a child of a supervisor that has a plan, the plan goes as far as
- * it can: it asks the last child that still has a node to stop, and waits until its agent has said
- * that nothing of it lives; then the one before it. Once none is left it lets the first one be
- * placed, and waits until it runs; then the next. So it needs nobody who remembers it: a new leader
- * finds the step in the state, as it finds everything else. What was asked to be stopped, or has
- * ended for good, is left out. */
+ * The restart advances after each command that changes one of the supervisor's children. It asks
+ * the last child that has a node to stop, waits for the agent to confirm, and continues backwards.
+ * Then it lets the first child be placed, waits until it runs, and continues forwards. All progress
+ * is in the replicated state, so a change of leader does not affect it. Children that an operator
+ * stopped, or that have ended for good, are skipped. */
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
@@ -107,7 +105,8 @@ struct scan {
     const struct child_record *start; /* the first that has a turn */
 };
 
-/* Takes those out that have nothing to wait for, and in those that are to be placed meanwhile. */
+/* Gives a turn to children that have become placeable, and takes it from those that will not
+ * run. */
 static void gather(struct state *state, const struct supervisor_record *supervisor)
 {
     g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
@@ -115,7 +114,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         bool placeable = child->node == NULL && wants_to_run(child);
-        /* A change of it, while it waits, has made it pending like any other. */
+        /* An update during the wait has cleared its reason. */
         bool says_nothing = child->turn == TURN_WAITS && child->reason[0] == '\0';
         if (placeable && (child->turn == TURN_NONE || says_nothing))
             wait_for_turn(state, child, reason);
@@ -174,7 +173,7 @@ static void set_step(struct state *state, const struct supervisor_record *superv
     state_store_supervision(state, next, "starting", next->restart_reason);
 }
 
-/* False: it has to wait for somebody, or is done. */
+/* Takes one step. False if the restart has to wait for a child, or is done. */
 static bool advance(struct state *state, const char *name)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, name);

@@ -1,18 +1,18 @@
-/* spec_change.c — what specs that are put do to their children. A plan shows it, and the command
- * does what its plan says: nobody else decides it. */
+/* spec_change.c — decides what a new spec does to its child. A dry run shows this plan and the real
+ * command follows it, so the two cannot differ. */
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-/* How often one command asks whether a node fits, at most: some milliseconds on the thread that
- * everybody waits for. Children beyond that stay where they are, and say so. */
+/* The most node checks in one command: a few milliseconds of the loop thread. Children beyond the
+ * limit stay where they are, and are shown as misplaced. */
 #define LOOKS_MAX 50000
 
 /* A child that is put, and where it is or will be. */
 struct put {
-    const struct child_record *old; /* NULL: it is made */
+    const struct child_record *old; /* NULL: it is new */
     const Brood__ChildSpec *spec;
     const char *node; /* NULL: on none yet */
 };
@@ -36,8 +36,8 @@ static bool has_done_its_work(const struct child_record *child, Brood__RestartPo
             restart == BROOD__RESTART_POLICY__TEMPORARY);
 }
 
-/* A job that is done runs again only for what needs another process; what has failed is tried again
- * when anything has changed that its failure may have been about. */
+/* A finished job runs again only if the change needs a new process. A failed child is retried after
+ * any change that could fix it. */
 static bool runs_again(const struct child_record *child, const Brood__ChildSpec *before,
                        const Brood__ChildSpec *after)
 {
@@ -65,7 +65,7 @@ static bool visit_member(const struct child_record *child, void *data)
     return true;
 }
 
-/* Is it what the entry names, once its spec is put? */
+/* Whether the entry matches the child under its new spec. */
 static bool will_be_named(const char *entry, const struct put *put)
 {
     const char *group = g_str_has_prefix(entry, "group:") ? entry + strlen("group:") : NULL;
@@ -115,7 +115,7 @@ static const char *find_other_node(struct puts *puts, const struct put *put, GHa
     return NULL;
 }
 
-/* Says in the step what a child on a node has to do with a placement that forbids it. */
+/* If the new placement forbids the child's node, records in `step` whether it moves, and why. */
 static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
 {
     const Brood__Placement *placement = put->spec->placement;

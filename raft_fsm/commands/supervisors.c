@@ -1,3 +1,4 @@
+/* supervisors.c — creates, updates and deletes supervisors, and enforces max_children. */
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/spec.h"
@@ -58,7 +59,7 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
     return true;
 }
 
-/* Agents are told who answers the end of a child from now on. */
+/* Tells the agents whether they or the state machine restart these children from now on. */
 static void set_order(struct state *state, const char *supervisor, bool ordered)
 {
     g_autoptr(GPtrArray) children = state_supervised(state, supervisor);
@@ -79,10 +80,10 @@ static void take_spec(struct supervisor_record *record, const Brood__PutSupervis
 {
     const Brood__SupervisorSpec *spec = command->spec;
     record->by_manifest = command->by_manifest;
-    if (has_spec(record, spec)) return; /* what counts against the limit stays */
+    if (has_spec(record, spec)) return; /* the restart count stays */
     message_free(record->spec);
     record->spec = supervisor_canonical_copy(spec);
-    g_clear_pointer(&record->window, restart_window_unref); /* another limit counts anew */
+    g_clear_pointer(&record->window, restart_window_unref); /* a new limit counts from 0 */
     string_set(&record->reason, "");
 }
 
