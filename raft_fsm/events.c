@@ -1,4 +1,5 @@
 #include "raft_fsm/events.h"
+#include "base/message.h"
 #include "model/json.h"
 
 struct events {
@@ -50,12 +51,9 @@ static const char *state_name(const struct event *event, int state)
 void event_to_message(const struct event *event, Brood__Event *message)
 {
     brood__event__init(message);
-    message->has_index = true;
-    message->index = event->index;
-    message->has_at = true;
-    message->at = event->at_ms;
-    message->has_topic = true;
-    message->topic = event->topic;
+    MESSAGE_SET(message, index, event->index);
+    MESSAGE_SET(message, at, event->at_ms);
+    MESSAGE_SET(message, topic, event->topic);
     message->type = (char *)event->type;
     message->name = event->name;
     message->supervisor = event->supervisor;
@@ -65,12 +63,9 @@ void event_to_message(const struct event *event, Brood__Event *message)
     message->reason = event->reason;
     message->state = (char *)state_name(event, event->state);
     message->previous_state = (char *)state_name(event, event->previous_state);
-    message->has_epoch = event->epoch != 0;
-    message->epoch = event->epoch;
-    message->has_incarnation = event->incarnation != 0;
-    message->incarnation = event->incarnation;
-    message->has_pid = event->pid != 0;
-    message->pid = event->pid;
+    if (event->epoch != 0) MESSAGE_SET(message, epoch, event->epoch);
+    if (event->incarnation != 0) MESSAGE_SET(message, incarnation, event->incarnation);
+    if (event->pid != 0) MESSAGE_SET(message, pid, event->pid);
 }
 
 static int state_number(const struct event *event, const char *name)

@@ -10,9 +10,8 @@ static Brood__SnapshotPenalty *penalty_new(const char *child, uint32_t points, u
 {
     Brood__SnapshotPenalty *penalty = message_new(&brood__snapshot_penalty__descriptor);
     penalty->child = g_strdup(child);
-    penalty->has_points = penalty->has_at_ms = true;
-    penalty->points = points;
-    penalty->at_ms = at_ms;
+    MESSAGE_SET(penalty, points, points);
+    MESSAGE_SET(penalty, at_ms, at_ms);
     return penalty;
 }
 

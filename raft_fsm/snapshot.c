@@ -48,11 +48,10 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
         Brood__SnapshotIdempotency *copy = message_new(&brood__snapshot_idempotency__descriptor);
         copy->key = g_strdup(record->key);
         copy->name = g_strdup(record->name);
-        copy->has_at_ms = copy->has_digest = copy->has_created = copy->has_revision = true;
-        copy->at_ms = record->at_ms;
-        copy->digest = record->digest;
-        copy->created = record->created;
-        copy->revision = record->revision;
+        MESSAGE_SET(copy, at_ms, record->at_ms);
+        MESSAGE_SET(copy, digest, record->digest);
+        MESSAGE_SET(copy, created, record->created);
+        MESSAGE_SET(copy, revision, record->revision);
         g_ptr_array_add(snapshot->idempotency, copy);
     }
 }
@@ -64,8 +63,7 @@ static gboolean keep_stray(gpointer key, gpointer value, gpointer data)
     (void)key;
     copy->name = g_strdup(stray->name);
     copy->node = g_strdup(stray->node);
-    copy->has_epoch = true;
-    copy->epoch = stray->epoch;
+    MESSAGE_SET(copy, epoch, stray->epoch);
     g_ptr_array_add(data, copy);
     return FALSE;
 }
@@ -88,11 +86,10 @@ static void keep_era(struct snapshot *snapshot, const struct state *state)
     Brood__SnapshotEra *era = &snapshot->era;
     if (state->era.number == 1) return;
     brood__snapshot_era__init(era);
-    era->has_number = era->has_index = era->has_copied_revision = era->has_settling = true;
-    era->number = state->era.number;
-    era->index = state->era.index;
-    era->copied_revision = state->era.copied_revision;
-    era->settling = state->era.settling;
+    MESSAGE_SET(era, number, state->era.number);
+    MESSAGE_SET(era, index, state->era.index);
+    MESSAGE_SET(era, copied_revision, state->era.copied_revision);
+    MESSAGE_SET(era, settling, state->era.settling);
     g_tree_foreach(state->strays, keep_stray, snapshot->strays);
     era->strays = (Brood__Stray **)snapshot->strays->pdata;
     era->n_strays = snapshot->strays->len;
@@ -103,31 +100,22 @@ static void keep_header(struct snapshot *snapshot, const struct state *state)
 {
     Brood__SnapshotHeader *header = &snapshot->header;
     brood__snapshot_header__init(header);
-    header->has_format = header->has_revision = header->has_at_ms = true;
-    header->format = state->format;
-    header->revision = state->revision;
-    header->at_ms = state->at_ms;
-    header->has_stamp_ms = header->has_steady_ms = true;
-    header->stamp_ms = state->stamp_ms;
-    header->steady_ms = state->steady_ms;
-    header->has_forgotten_revision = true;
-    header->forgotten_revision = state->forgotten_revision;
+    MESSAGE_SET(header, format, state->format);
+    MESSAGE_SET(header, revision, state->revision);
+    MESSAGE_SET(header, at_ms, state->at_ms);
+    MESSAGE_SET(header, stamp_ms, state->stamp_ms);
+    MESSAGE_SET(header, steady_ms, state->steady_ms);
+    MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
     header->cluster_id = g_strdup(state->cluster_id);
-    header->has_lease_ms = header->has_kill_budget_ms = true;
-    header->lease_ms = state->lease_ms;
-    header->kill_budget_ms = state->kill_budget_ms;
-    header->has_rebalance = header->has_rebalance_index = true;
-    header->rebalance = state->rebalance;
-    header->rebalance_index = state->rebalance_index;
-    header->has_outage_ms = state->outage_ms != 0;
-    header->outage_ms = state->outage_ms;
-    header->has_children_index = true;
-    header->has_cluster_index = header->has_specs_index = true;
-    header->children_index = state->children_index;
-    header->cluster_index = state->cluster_index;
-    header->specs_index = state->specs_index;
-    header->has_events_dropped = true;
-    header->events_dropped = events_oldest_index(state->events);
+    MESSAGE_SET(header, lease_ms, state->lease_ms);
+    MESSAGE_SET(header, kill_budget_ms, state->kill_budget_ms);
+    MESSAGE_SET(header, rebalance, state->rebalance);
+    MESSAGE_SET(header, rebalance_index, state->rebalance_index);
+    if (state->outage_ms != 0) MESSAGE_SET(header, outage_ms, state->outage_ms);
+    MESSAGE_SET(header, children_index, state->children_index);
+    MESSAGE_SET(header, cluster_index, state->cluster_index);
+    MESSAGE_SET(header, specs_index, state->specs_index);
+    MESSAGE_SET(header, events_dropped, events_oldest_index(state->events));
     header->servers = (Brood__ServerRecord **)snapshot->servers->pdata;
     header->n_servers = snapshot->servers->len;
     header->n_removed_servers = state->removed_servers->len;
@@ -228,12 +216,10 @@ static void append_supervisor(GByteArray *bytes, const struct supervisor_record 
     message.plan_begun_ms = record->restart_begun_ms;
     message.plan_not_before_ms = record->restart_not_before_ms;
     message.spec = record->spec;
-    message.has_create_index = message.has_modify_index = message.has_removing = true;
-    message.create_index = record->create_index;
-    message.modify_index = record->modify_index;
-    message.removing = record->removing;
-    message.has_by_manifest = true;
-    message.by_manifest = record->by_manifest;
+    MESSAGE_SET(&message, create_index, record->create_index);
+    MESSAGE_SET(&message, modify_index, record->modify_index);
+    MESSAGE_SET(&message, removing, record->removing);
+    MESSAGE_SET(&message, by_manifest, record->by_manifest);
     append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR, &message);
 }
 
@@ -243,18 +229,15 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     Brood__SnapshotNode message = BROOD__SNAPSHOT_NODE__INIT;
     message.name = node->name;
     message.registration = node->registration;
-    message.has_state = message.has_eligible = message.has_draining = message.has_session = true;
-    message.state = node->state;
+    MESSAGE_SET(&message, state, node->state);
     message.reason = node->reason;
-    message.eligible = node->eligible;
-    message.draining = node->draining;
-    message.session = node->session;
-    message.has_create_index = message.has_modify_index = message.has_wanted_index = true;
-    message.create_index = node->create_index;
-    message.modify_index = node->modify_index;
-    message.wanted_index = kept->wanted_index;
-    message.has_report_sequence = true;
-    message.report_sequence = kept->report_sequence;
+    MESSAGE_SET(&message, eligible, node->eligible);
+    MESSAGE_SET(&message, draining, node->draining);
+    MESSAGE_SET(&message, session, node->session);
+    MESSAGE_SET(&message, create_index, node->create_index);
+    MESSAGE_SET(&message, modify_index, node->modify_index);
+    MESSAGE_SET(&message, wanted_index, kept->wanted_index);
+    MESSAGE_SET(&message, report_sequence, kept->report_sequence);
     message.aside_reason = node->aside_reason;
     message.agent_labels = node->agent_labels;
     message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
@@ -266,19 +249,16 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
 static void fill_status(const struct child_record *child, Brood__ChildStatus *status,
                         Brood__LastExit *last_exit)
 {
-    status->has_incarnation = status->has_state = status->has_pid = status->has_ready = true;
-    status->incarnation = child->incarnation;
-    status->state = child->reported_state;
+    MESSAGE_SET(status, incarnation, child->incarnation);
+    MESSAGE_SET(status, state, child->reported_state);
     status->reason = child->reported_reason;
-    status->pid = child->pid;
-    status->ready = child->ready;
+    MESSAGE_SET(status, pid, child->pid);
+    MESSAGE_SET(status, ready, child->ready);
     status->status_text = child->status_text;
-    status->has_unkillable = child->unkillable;
-    status->unkillable = child->unkillable;
-    status->has_failure = status->has_started_at = status->has_restart_at = true;
-    status->failure = child->failure;
-    status->started_at = child->started_at_ms;
-    status->restart_at = child->restart_at_ms;
+    if (child->unkillable) MESSAGE_SET(status, unkillable, child->unkillable);
+    MESSAGE_SET(status, failure, child->failure);
+    MESSAGE_SET(status, started_at, child->started_at_ms);
+    MESSAGE_SET(status, restart_at, child->restart_at_ms);
     status->limits_in_force = child->limits_in_force;
     status->tried_nodes = child->tried_nodes;
     status->n_limits_in_force =
@@ -288,9 +268,8 @@ static void fill_status(const struct child_record *child, Brood__ChildStatus *st
     last_exit->has_code = child->exit_code >= 0;
     last_exit->code = child->exit_code;
     last_exit->signal = child->exit_signal;
-    last_exit->has_oom = last_exit->has_at = true;
-    last_exit->oom = child->exit_oom;
-    last_exit->at = child->exit_at_ms;
+    MESSAGE_SET(last_exit, oom, child->exit_oom);
+    MESSAGE_SET(last_exit, at, child->exit_at_ms);
     status->last_exit = last_exit;
 }
 
@@ -315,44 +294,34 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
 {
     message->spec.data = (uint8_t *)child->spec->packed;
     message->spec.len = child->spec->size;
-    message->has_generation = message->has_desired = message->has_removing = message->has_state =
-        true;
-    message->generation = child->generation;
-    message->desired = child->desired;
-    message->removing = child->removing;
-    message->state = child->state;
+    MESSAGE_SET(message, generation, child->generation);
+    MESSAGE_SET(message, desired, child->desired);
+    MESSAGE_SET(message, removing, child->removing);
+    MESSAGE_SET(message, state, child->state);
     message->reason = child->reason;
-    message->has_create_index = message->has_modify_index = true;
-    message->create_index = child->create_index;
-    message->modify_index = child->modify_index;
+    MESSAGE_SET(message, create_index, child->create_index);
+    MESSAGE_SET(message, modify_index, child->modify_index);
     message->node = child->node;
-    message->has_epoch = message->has_assigned_generation = message->has_want_down = true;
-    message->epoch = child->epoch;
-    message->assigned_generation = child->assigned_generation;
-    message->want_down = child->want_down;
-    message->has_held = child->held;
-    message->held = child->held;
+    MESSAGE_SET(message, epoch, child->epoch);
+    MESSAGE_SET(message, assigned_generation, child->assigned_generation);
+    MESSAGE_SET(message, want_down, child->want_down);
+    if (child->held) MESSAGE_SET(message, held, child->held);
     message->joined = child->joined;
     message->n_joined = child->joined != NULL ? g_strv_length(child->joined) : 0;
-    message->has_wanted_index = message->has_stop_within_ms = message->has_restarts = true;
-    message->wanted_index = child->wanted_index;
-    message->stop_within_ms = child->stop_within_ms;
-    message->restarts = child->restarts;
+    MESSAGE_SET(message, wanted_index, child->wanted_index);
+    MESSAGE_SET(message, stop_within_ms, child->stop_within_ms);
+    MESSAGE_SET(message, restarts, child->restarts);
     message->previous_node = child->previous_node;
     message->move_to = child->move_to;
     message->avoid_node = child->avoid_node;
     message->misplaced = child->misplaced;
-    message->has_order_index = child->order_index != 0;
-    message->order_index = child->order_index;
-    message->has_exhausted = message->has_not_before_ms = message->has_ended_at_ms = true;
-    message->exhausted = child->exhausted;
-    message->not_before_ms = child->not_before_ms;
-    message->ended_at_ms = child->ended_at_ms;
-    message->has_has_run = true;
-    message->has_run = child->has_run;
+    if (child->order_index != 0) MESSAGE_SET(message, order_index, child->order_index);
+    MESSAGE_SET(message, exhausted, child->exhausted);
+    MESSAGE_SET(message, not_before_ms, child->not_before_ms);
+    MESSAGE_SET(message, ended_at_ms, child->ended_at_ms);
+    MESSAGE_SET(message, has_run, child->has_run);
     message->signal = child->signal;
-    message->has_signal_index = true;
-    message->signal_index = child->signal_index;
+    MESSAGE_SET(message, signal_index, child->signal_index);
     fill_handoff(child, message);
 }
 
@@ -362,16 +331,12 @@ static void fill_supervision(const struct child_record *child, Brood__SnapshotSu
     message->n_restarts_ms = child->window != NULL ? child->window->count : 0;
     message->restarts_ms = child->window != NULL ? child->window->at_ms : NULL;
     message->given_up = child->given_up;
-    message->has_ends = child->ends != 0;
-    message->ends = child->ends;
-    message->has_streak = child->streak != 0;
-    message->streak = child->streak;
+    if (child->ends != 0) MESSAGE_SET(message, ends, child->ends);
+    if (child->streak != 0) MESSAGE_SET(message, streak, child->streak);
     message->has_turn = child->turn != TURN_NONE;
     message->turn = (Brood__SnapshotSupervision__Turn)child->turn;
-    message->has_ordered = child->ordered;
-    message->ordered = child->ordered;
-    message->has_place = child->place != 0;
-    message->place = child->place;
+    if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
+    if (child->place != 0) MESSAGE_SET(message, place, child->place);
 }
 
 static void append_child(GByteArray *bytes, const struct child_record *child)
@@ -415,10 +380,9 @@ static void append_name(GByteArray *bytes, const GArray *names, guint i)
     Brood__SnapshotName message = BROOD__SNAPSHOT_NAME__INIT;
     message.name = kept->record->name;
     message.spec = kept->record->spec;
-    message.has_create_index = message.has_modify_index = message.has_refreshed_index = true;
-    message.create_index = kept->record->create_index;
-    message.modify_index = kept->record->modify_index;
-    message.refreshed_index = kept->refreshed_index;
+    MESSAGE_SET(&message, create_index, kept->record->create_index);
+    MESSAGE_SET(&message, modify_index, kept->record->modify_index);
+    MESSAGE_SET(&message, refreshed_index, kept->refreshed_index);
     append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_NAME, &message);
 }
 
@@ -462,10 +426,9 @@ static void append_event(GByteArray *bytes, const struct event *event)
 static void append_proposer(GByteArray *bytes, const struct proposer *proposer)
 {
     Brood__SnapshotProposer message = BROOD__SNAPSHOT_PROPOSER__INIT;
-    message.has_session = message.has_sequence = message.has_revision = true;
-    message.session = proposer->session;
-    message.sequence = proposer->sequence;
-    message.revision = proposer->revision;
+    MESSAGE_SET(&message, session, proposer->session);
+    MESSAGE_SET(&message, sequence, proposer->sequence);
+    MESSAGE_SET(&message, revision, proposer->revision);
     append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_PROPOSER, &message);
 }
 
@@ -546,15 +509,13 @@ void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *
     Brood__SnapshotDescription *saved = &snapshot->description;
     brood__snapshot_description__init(saved);
     saved->version = (char *)origin->version;
-    saved->has_saved_at = saved->has_server_id = saved->has_revision = true;
-    saved->saved_at = origin->at_ms;
-    saved->server_id = origin->server_id;
+    MESSAGE_SET(saved, saved_at, origin->at_ms);
+    MESSAGE_SET(saved, server_id, origin->server_id);
     saved->cluster_id = snapshot->header.cluster_id;
-    saved->revision = snapshot->header.revision;
-    saved->has_children = saved->has_supervisors = saved->has_nodes = saved->has_names = true;
-    saved->children = child_map_count(snapshot->children);
-    saved->supervisors = snapshot->supervisors->len;
-    saved->nodes = snapshot->nodes->len;
-    saved->names = snapshot->names->len;
+    MESSAGE_SET(saved, revision, snapshot->header.revision);
+    MESSAGE_SET(saved, children, child_map_count(snapshot->children));
+    MESSAGE_SET(saved, supervisors, snapshot->supervisors->len);
+    MESSAGE_SET(saved, nodes, snapshot->nodes->len);
+    MESSAGE_SET(saved, names, snapshot->names->len);
     snapshot->header.saved = saved;
 }

@@ -24,18 +24,15 @@ static size_t server_place(const struct state *state, uint64_t id)
 Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server)
 {
     Brood__ServerRecord *copy = message_new(&brood__server_record__descriptor);
-    copy->has_id = true;
-    copy->id = server->id;
+    MESSAGE_SET(copy, id, server->id);
     copy->raft = g_strdup(server->raft);
     copy->http = g_strdup(server->http);
     copy->token = g_strdup(server->token);
     copy->has_awaited = copy->awaited = server->awaited;
     copy->has_leaving = copy->leaving = server->leaving;
-    copy->has_replaces = server->replaces != 0;
-    copy->replaces = server->replaces;
+    if (server->replaces != 0) MESSAGE_SET(copy, replaces, server->replaces);
     copy->version = g_strdup(server->version);
-    copy->has_format = server->format != 0;
-    copy->format = server->format;
+    if (server->format != 0) MESSAGE_SET(copy, format, server->format);
     return copy;
 }
 

@@ -78,8 +78,7 @@ static void take_members(Brood__ServerSelf *self, const GPtrArray *found)
     for (guint i = 0; i < found->len; i++) {
         const Brood__ServerSelf *document = g_ptr_array_index(found, i);
         Brood__Server *member = self->members[i] = message_new(&brood__server__descriptor);
-        member->has_id = true;
-        member->id = document->id;
+        MESSAGE_SET(member, id, document->id);
         member->raft = g_strdup(document->raft);
         member->http = g_strdup(document->http);
     }

@@ -20,7 +20,6 @@ void commands_add_node_change(GPtrArray *commands, const struct node_record *nod
         commands_add(commands, BROOD__COMMAND__KIND_NODE_CHANGE)->node_change;
     change->name = g_strdup(node->name);
     change->kind = kind;
-    change->has_session = true;
-    change->session = node->session;
+    MESSAGE_SET(change, session, node->session);
     change->reason = reason;
 }

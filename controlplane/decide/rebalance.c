@@ -106,8 +106,7 @@ static void begin(struct rebalance *rebalance, const struct child_record *child,
     request->kind = BROOD__CHILD_REQUEST__KIND__MOVE;
     request->node = g_strdup(move->to);
     request->condition = message_new(&brood__condition__descriptor);
-    request->condition->has_modify_index = true;
-    request->condition->modify_index = child->modify_index;
+    MESSAGE_SET(request->condition, modify_index, child->modify_index);
     struct moving *moving = g_new(struct moving, 1);
     *moving = (struct moving){
         .name = g_strdup(move->name), .from = g_strdup(move->from), .since_ms = now_ms};
@@ -161,8 +160,8 @@ void rebalance_look(struct rebalance *rebalance, const struct state *state, uint
         if (!refill_queue(rebalance, state)) {
             Brood__Rebalance *end =
                 commands_add(commands, BROOD__COMMAND__KIND_REBALANCE)->rebalance;
-            end->has_done = end->done = end->has_asked_index = true;
-            end->asked_index = asked_index;
+            MESSAGE_SET(end, done, true);
+            MESSAGE_SET(end, asked_index, asked_index);
             return;
         }
     }

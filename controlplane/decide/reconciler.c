@@ -234,8 +234,7 @@ static void decide_placement(struct round *round, const struct child_record *chi
     item->decided_at = child->modify_index;
     if (node != NULL) {
         item->node = g_strdup(node->name);
-        item->has_session = true;
-        item->session = node->session;
+        MESSAGE_SET(item, session, node->session);
     } else {
         item->reason = g_strdup(reason);
     }

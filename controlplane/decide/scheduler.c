@@ -276,14 +276,12 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
         const struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
         Brood__NodeFit *fit = placing->nodes[i] = message_new(&brood__node_fit__descriptor);
         fit->node = g_strdup(at->node->name);
-        fit->has_fits = fit->has_children = fit->has_preferred = fit->has_chosen = true;
-        fit->fits = at->refusal == NULL;
+        MESSAGE_SET(fit, fits, at->refusal == NULL);
         fit->reason = refusal_text(at);
-        fit->children = (uint32_t)at->children;
-        fit->preferred = at->preferred;
-        fit->chosen = at == best;
-        fit->has_penalty = true;
-        fit->penalty = at->penalty;
+        MESSAGE_SET(fit, children, (uint32_t)at->children);
+        MESSAGE_SET(fit, preferred, at->preferred);
+        MESSAGE_SET(fit, chosen, at == best);
+        MESSAGE_SET(fit, penalty, at->penalty);
     }
     return placing;
 }

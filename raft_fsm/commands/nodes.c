@@ -121,8 +121,7 @@ static Brood__AgentRegistered *registration_answer(const struct state *state,
     for (size_t i = 0; i < registration->n_children; i++) {
         Brood__LiveChild *live = message_new(&brood__live_child__descriptor);
         live->name = g_strdup(registration->children[i]->name);
-        live->has_epoch = true;
-        live->epoch = registration->children[i]->epoch;
+        MESSAGE_SET(live, epoch, registration->children[i]->epoch);
         if (is_adopted(state, command->name, live)) answer->adopt[answer->n_adopt++] = live;
         else if (overlap_conflicts(state, command->name, live))
             answer->conflict[answer->n_conflict++] = live;

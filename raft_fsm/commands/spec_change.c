@@ -158,8 +158,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     const struct child_record *old = put->old;
     if (old == NULL) {
         Brood__PlanStep *step = plan_step_new(put->spec->name, "create");
-        step->has_generation = true;
-        step->generation = 1;
+        MESSAGE_SET(step, generation, 1);
         return step;
     }
     message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
@@ -167,8 +166,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
     step->n_changes = g_strv_length(changes);
     step->changes = changes; /* freed with the step, string by string */
-    step->has_generation = true;
-    step->generation = old->generation + (step->n_changes > 0 ? 1 : 0);
+    MESSAGE_SET(step, generation, old->generation + (step->n_changes > 0 ? 1 : 0));
     if (step->n_changes > 0) {
         step->restarts = runs_again(old, before, put->spec);
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
