@@ -32,7 +32,7 @@ struct attempt {
     bool reads; /* nothing is changed by it */
     void (*on_bytes)(const char *bytes, size_t size, void *data);
     void *data;
-    bool begun;    /* a good answer was, by this or an earlier server */
+    bool begun;    /* a successful answer began, from this or an earlier server */
     bool streamed; /* bytes of it have been passed on */
     GByteArray *problem;
     char *error;
@@ -265,20 +265,20 @@ static bool is_repeatable(const struct question *question)
     bool repeatable = strcmp(question->method, "POST") != 0;
     for (size_t i = 0; question->headers != NULL && question->headers[i] != NULL; i++) {
         if (g_str_has_prefix(question->headers[i], "Idempotency-Key:")) return true;
-        /* What the first one did would refuse the second. */
+        /* If the first try was applied, the condition would fail the second. */
         if (g_str_has_prefix(question->headers[i], "If-")) repeatable = false;
     }
     return repeatable;
 }
 
-/* It may have been done, or not. */
+/* Is the outcome unknown? */
 static bool is_unknown(const struct attempt *attempt, const struct reply *reply)
 {
     if (attempt->outcome != CLIENT_ANSWERED) return attempt->outcome != CLIENT_UNREACHABLE;
     return json_is(reply->json, "code", "unknown_outcome");
 }
 
-/* What is in the way goes by itself. */
+/* A conflict that will clear by itself. */
 static bool is_in_the_way(const struct question *question, const struct reply *reply)
 {
     return question->awaits_room && reply->status == 409 && json_true(reply->json, "retryable");
@@ -309,8 +309,8 @@ static void on_earlier_try(const struct question *question, struct reply *reply)
     }
 }
 
-/* Returns whether a try may have been done though nobody has said so. `refusal` is what a server
- * has answered before the last try, if any has. */
+/* Returns whether some try had an unknown outcome. `refusal` is the latest answer before the last
+ * try, if there was one. */
 static bool try_in_turn(struct api *api, const struct question *question, struct attempt *attempt,
                         struct reply *reply, struct reply *refusal)
 {
@@ -344,7 +344,7 @@ static bool try_in_turn(struct api *api, const struct question *question, struct
     }
 }
 
-/* A server that lives and says why it cannot help says more than one that is not reached. */
+/* Prefers a live server's refusal to a later "cannot reach": it says more. */
 static void api_run(struct api *api, const struct question *question, struct attempt *attempt,
                     struct reply *reply)
 {

@@ -23,14 +23,15 @@ void api_close(struct api *api);
 #define api_autoclose __attribute__((cleanup(api_cleanup)))
 void api_cleanup(struct api **api);
 
-/* From now on all questions together may take so long; then they end as if no server answered. */
+/* Limits all later requests together to `limit_ms`; after that they fail as if no server answered.
+ */
 void api_limit(struct api *api, int64_t limit_ms);
 
 struct reply {
     enum exit_code exit_code; /* EXIT_DONE: an answer below 400 */
     unsigned status;          /* 0: no answer came */
-    bool begun;               /* api_stream: a good answer was, though it may have been cut */
-    uint64_t index;           /* X-Brood-Index */
+    bool begun;     /* api_stream: a successful answer began, though it may have been cut */
+    uint64_t index; /* X-Brood-Index */
     char *body;
     size_t size;
     cJSON *json;             /* of the body, where it is JSON; or NULL */
@@ -48,12 +49,12 @@ struct question {
     size_t body_size;           /* 0: `body` is a string */
     const char *const *headers; /* may be NULL */
     bool once;        /* a POST that may have been heard is not repeated, whatever its answer */
-    bool outlives;    /* it goes on asking while all servers that it knows are away: for 30 s */
-    bool awaits_room; /* a write that something is in the way of which goes by itself (409 with
-                         `retryable`) is tried again for 30 s */
+    bool outlives;    /* keep trying for 30 s, even while no server is reachable */
+    bool awaits_room; /* retry a 409 that is `retryable`, for 30 s */
     uint64_t wait_ms; /* how long the server may take beyond the usual: a blocking query's limit */
 };
-/* Fills `reply`, which the caller clears. True when EXIT_DONE. */
+/* Replaces `reply`, which is zeroed or an earlier one; the caller clears it. True when EXIT_DONE.
+ */
 bool api_ask(struct api *api, const struct question *question, struct reply *reply);
 bool api_get(struct api *api, const char *path, struct reply *reply);
 
@@ -68,8 +69,7 @@ bool api_get_cluster(struct api *api, bool stale, struct reply *reply);
 void api_get_each(struct api *api, const char *const *servers, size_t count, const char *path,
                   struct reply *replies);
 
-/* Asks for the cluster's servers, so that who follows or waits can go on with another one when that
- * which was given is lost. */
+/* Adds the cluster's other servers, so that a long command survives the loss of the given one. */
 void api_learn_servers(struct api *api);
 
 /* What a refusal says: "DETAIL (CODE, field /x)", with `field` as it is given; it may be NULL.
@@ -79,9 +79,9 @@ char *problem_sentence(const struct reply *reply, const char *field);
 /* Prints the error of a reply on stderr; returns its exit code. */
 int reply_fail(const struct reply *reply);
 
-/* Reads what has no end: calls `on_bytes` with what comes, for at most the question's `wait_ms` (0:
- * there is no limit). Returns when the answer has ended (EXIT_DONE), or why not in `reply`, whose
- * body then is the problem document. No second server is asked once bytes have come. */
+/* Streams the body to `on_bytes`, for at most the question's `wait_ms` (0: no limit). Returns when
+ * the answer has ended (EXIT_DONE) or failed; the reply's body is then the problem document. No
+ * other server is tried once bytes have arrived. */
 void api_stream(struct api *api, const struct question *question,
                 void (*on_bytes)(const char *bytes, size_t size, void *data), void *data,
                 struct reply *reply);

@@ -14,7 +14,7 @@ typedef int command_function(int argc, char **argv);
 struct command {
     const char *name; /* "ps"; "server check" is one of two words */
     command_function *run;
-    const char *summary; /* NULL: not for people */
+    const char *summary; /* NULL: hidden */
 };
 extern const struct command commands[];
 /* argv[0…] begins with its name, and `*words` is how many that has; NULL: there is none. */
@@ -62,8 +62,8 @@ struct command_line {
  * was printed, or a sentence about what is wrong. */
 bool command_line_parse(struct command_line *line, int argc, char **argv, int *exit_code);
 
-/* What --help does with a command's line; at first it prints that for people. Who wants to know a
- * command's options puts a function here and runs the command with --help. */
+/* What --help does; by default it prints the help. To learn a command's options, the man pages and
+ * the completion replace it and run the command with --help. */
 typedef void command_help_function(const char *name, const struct command_line *line);
 extern command_help_function *command_help;
 

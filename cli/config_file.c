@@ -46,8 +46,8 @@ static const char *find_path(int argc, char *const *argv)
 
 bool config_file_insert(int *argc, char ***argv, GError **error)
 {
-    /* What is parsed is taken out of the vector, so there are two. volatile: nothing reads them
-     * again, and the compiler would forget who holds what lives as long as the program. */
+    /* The parser removes words from its vector, so it gets a copy. volatile keeps the compiler from
+     * dropping these pointers, whose memory would then be reported as leaked. */
     static char **volatile merged, **volatile parsed;
     const char *path = find_path(*argc, *argv);
     g_autofree char *text = NULL;

@@ -100,8 +100,8 @@ char **dev_unit_arguments(const struct dev_settings *settings, enum dev_kind kin
 
 /* ---------------------------------------------------------------- processes */
 
-/* A signal that comes before the new process has handlers of its own would run ours there, and be
- * taken for one that we got. It stays blocked there until it asks for it. */
+/* Returns in the new process with all signals blocked. Otherwise an early signal would run libuv's
+ * inherited handler there, and reach our loop as if it were ours. */
 static pid_t fork_blocked(void)
 {
     sigset_t all, before;
@@ -167,7 +167,7 @@ pid_t dev_process_adopted(const char *pid_file)
     pid_t pid = read_pid(pid_file);
     if (pid == 0) return 0;
     siginfo_t info = {0};
-    /* Only of a child of ours does this tell anything; an ended one shows its pid. */
+    /* Fails unless it is our child; sets si_pid if it has ended. */
     if (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0) return 0;
     return info.si_pid == 0 ? pid : 0;
 }

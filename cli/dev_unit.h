@@ -28,9 +28,9 @@ char *dev_unit_name(enum dev_kind kind, unsigned number);
 char **dev_unit_arguments(const struct dev_settings *settings, enum dev_kind kind, unsigned number,
                           const char *program);
 
-/* DIR/peer-secret: by what the servers of this cluster know each other. */
+/* DIR/peer-secret, with which the servers authenticate each other. Newly allocated. */
 char *dev_secret_path(const struct dev_settings *settings);
-/* Makes it of random bytes, for its owner alone; one that is there stays. */
+/* Writes a random secret with mode 0600, unless the file exists. */
 bool dev_secret_write(const struct dev_settings *settings, GError **error);
 
 /* Starts a process in a process group of its own (so that a terminal's ctrl-C does not reach it),
@@ -38,19 +38,18 @@ bool dev_secret_write(const struct dev_settings *settings, GError **error);
  */
 pid_t dev_process_start(char *const *arguments, const char *log, GError **error);
 
-/* The live child of ours whose pid stands in the file; 0 when there is none. */
+/* The pid in the file, if it is a live child process of ours; otherwise 0. */
 pid_t dev_process_adopted(const char *pid_file);
 
-/* A process that we have not started ourselves, and that hence gets no signal when we die: a small
- * process of ours waits for one end or the other, and then sends it SIGTERM. */
+/* An adopted process has no parent-death signal. Forks a small guard that sends it SIGTERM when we
+ * die. */
 void dev_process_guard(pid_t pid);
 
-/* The live process whose pid stands in the file, when `word` is on its command line: one that an
- * earlier run has left. 0 when there is none. */
+/* The pid in the file, if that process has `word` on its command line: a leftover of an earlier
+ * run. Otherwise 0. */
 pid_t dev_process_leftover(const char *pid_file, const char *word);
 
-/* Kills whatever is left below us, and theirs, until nothing is; false when something cannot be
- * killed within 5 s. */
+/* Kills all our descendants; false if some are still there after 5 s. */
 bool dev_process_kill_rest(void);
 
 /* Removes a folder with all that is in it; links are not followed. */

@@ -36,16 +36,15 @@ int job_exit_code(const cJSON *child, const char *before)
     if (signal != 0) return 128 + signal;
     int code = (int)json_number(last, "code");
     if (code != 0) return code;
-    /* Somebody stopped it, or a failed check did: what it makes of that is not what became of it.
-     */
+    /* An operator or a failed check stopped it, so its exit code 0 does not mean success. */
     if (json_is(child, "state", "stopped")) return EXIT_CONFLICT;
     return json_is(child, "state", "failed") ? EXIT_FAILED : EXIT_DONE;
 }
 
 /* ---------------------------------------------------------------- its output */
 
-/* Once the epoch is over: from which index on a server that knows of no output is to be believed.
- * 0: it is not over, or nobody says so. */
+/* An index at which the epoch is over: from then on, "no output" is final. 0: it is not over, or no
+ * server answers. */
 static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 {
     reply_autoclear struct reply reply = {0};
@@ -54,9 +53,8 @@ static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
     return index;
 }
 
-/* Until the epoch is over and all of its output has been shown, or the time is. Server and agent
- * may not have heard of an epoch that has just begun: that there is nothing counts once it is over.
- */
+/* Prints the epoch's output to its end, or until the deadline. The server or the agent may not know
+ * a new epoch yet, so "no output" counts only once the epoch is over. */
 static void show_output(struct api *api, const char *path, uint64_t epoch, int64_t deadline_ms)
 {
     g_autofree char *logs =

@@ -1,4 +1,4 @@
-/* job.h — waits for the end of a child that is run for it, and ends as that did. */
+/* job.h — waits for a job to end, and returns its exit code. */
 #ifndef BROOD_CLI_JOB_H
 #define BROOD_CLI_JOB_H
 
@@ -8,7 +8,7 @@ struct job {
     const char *name;
     int64_t timeout_ms; /* INT64_MAX: none */
     bool shows_output;  /* on stdout, as it comes */
-    /* Of what had the name before: nothing of that is this run's. 0 and NULL: there was nothing. */
+    /* Of the previous run under this name, to tell it from this one; 0 and NULL: there was none. */
     uint64_t former_epoch;
     const char *former_end;
 };

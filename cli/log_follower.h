@@ -1,7 +1,6 @@
-/* log_follower.h — shows what is written to a log, each line once, through the loss of servers.
- * Lines come with their position, so that after an answer that was cut it goes on where it was:
- * lines of the last position that it has shown are counted, and passed over when they come again.
- */
+/* log_follower.h — prints each line of a log once, even across the loss of a server.
+ * Lines arrive with their position, and a broken stream resumes at the last one. Several lines may
+ * share a position, so those already printed are counted and skipped. */
 #ifndef BROOD_CLI_LOG_FOLLOWER_H
 #define BROOD_CLI_LOG_FOLLOWER_H
 

@@ -223,7 +223,7 @@ static cJSON *find_manifest(const cJSON *manifests, const char *supervisor, cons
     return NULL;
 }
 
-/* What has been joined must still be taken; but pruning needs all of them at once. */
+/* The joined manifest must stay within the limit, except that pruning needs all children in one. */
 static bool may_join(const cJSON *to, const cJSON *from)
 {
     double count = 0;
@@ -292,7 +292,7 @@ bool manifests_join(cJSON *manifests, GHashTable *files, GError **error)
     return true;
 }
 
-/* ---------------------------------------------------------------- where something stands */
+/* ---------------------------------------------------------------- locating an error */
 
 #define FILES_NAMED 3
 

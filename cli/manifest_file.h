@@ -6,15 +6,14 @@
 #include <glib.h>
 #include <stdbool.h>
 
-/* Sorts one document into `manifests` (a JSON array): manifest objects as they are, and children
- * together into one manifest without settings; alone or in a list, and children also as the API
- * shows them. Takes `document` over. */
+/* Adds a document to the array `manifests`, and takes it over. A manifest is added as it is; loose
+ * children are gathered in one manifest without settings. Lists of either, and children as the API
+ * shows them, are accepted too. */
 bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
 
-/* Reads a file ("-" is standard input), or each .json, .yaml and .yml file of a folder in the order
- * of their names. `files` learns where each manifest was read, and each child without one: from the
- * cJSON object, which it borrows, to the file's name, which is for g_free. A file that holds
- * neither is refused, in whatever format: nothing is never an order to remove something. */
+/* Reads a file ("-" is standard input), or a folder's .json, .yaml and .yml files in name order.
+ * `files` maps each manifest and loose child (a borrowed cJSON) to its file's name (for g_free). An
+ * empty file is refused: it must never act as an order to prune. */
 bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GError **error);
 
 /* Once all is read: manifests of the same supervisor become one, and a child without a manifest
@@ -22,9 +21,9 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
  * other brings, or prune it. False: they contradict each other. */
 bool manifests_join(cJSON *manifests, GHashTable *files, GError **error);
 
-/* Pure. Where that stands which a server refuses: "shop.yaml: child 'web'", or the manifest's files
- * when the `field` that it names (a JSON Pointer, or NULL) is of no child. Of a child's field the
- * part inside of the child is left. Newly allocated. */
+/* Pure. Locates what a server refused: "shop.yaml: child 'web'" if `*field` (a JSON Pointer, or
+ * NULL) points into a child, and `*field` then becomes relative to that child; otherwise the
+ * manifest's files. Newly allocated. */
 char *manifest_place(const cJSON *manifest, GHashTable *files, const char **field);
 
 #endif

@@ -10,7 +10,7 @@
  * that, at most `wait_ms`. */
 bool pages_get(struct api *api, const char *path, uint64_t index, uint64_t wait_ms,
                struct reply *reply);
-/* The same for a list that stands under `key`, from its beginning and without a wait. */
+/* The same for a list under `key`, without blocking. */
 bool pages_get_under(struct api *api, const char *path, const char *key, struct reply *reply);
 /* The items of a list; NULL when it is none. */
 const cJSON *pages_items(const struct reply *reply);

@@ -34,11 +34,11 @@ char *pairs_text(const cJSON *object);
 char *words_text(const cJSON *array);
 /* Pure. "5m10s" since a time of the API at `now_ms`; "" where there is none. Newly allocated. */
 char *age_text(const char *time, int64_t now_ms);
-/* Pure. For how long a child has been running; "" when it is not: since when it is in any other
- * state, nobody has noted. Newly allocated. */
+/* Pure. How long a child has been running; "" in any other state, for which no time is recorded.
+ * Newly allocated. */
 char *running_text(const cJSON *child, int64_t now_ms);
-/* Pure. Of a child's or node's state: an SGR number, and its place when problems stand first
- * (small: a problem). */
+/* Pure. For a child's or node's state: its colour as an SGR number, and its sort rank, problems
+ * first. */
 unsigned state_colour(const char *state);
 unsigned state_rank(const char *state);
 

@@ -123,7 +123,7 @@ static void judge_supervisor(cJSON *status, const cJSON *supervisor)
     add_problem(status, subject, "mend what is named, then start its children", "%s", reason);
 }
 
-/* The line of their node speaks for its children. */
+/* The node's own line covers its children. */
 static bool is_on_lost_node(const cJSON *child, const cJSON *nodes)
 {
     const cJSON *node = NULL;
@@ -135,7 +135,8 @@ static bool is_on_lost_node(const cJSON *child, const cJSON *nodes)
     return false;
 }
 
-/* Its `started_at` may be of the process before, or of none. Events that are not kept are old. */
+/* From the events, because `started_at` may belong to the previous process. 0 if the event is too
+ * old to be kept. */
 static int64_t starting_since_ms(const cJSON *events)
 {
     int64_t since_ms = 0;
@@ -162,7 +163,7 @@ static bool is_troubled(const cJSON *child, const cJSON *nodes, int64_t now_ms)
     return events != NULL && now_ms - starting_since_ms(events) > STARTING_MAX_MS;
 }
 
-/* A job is not begun again by itself: how it ended is known, and stays so. */
+/* A temporary child is never restarted, so its failure is a result, not a problem. */
 static bool is_failed_job(const cJSON *child)
 {
     const cJSON *spec = json_member(child, "spec");

@@ -26,9 +26,8 @@ struct status_known {
     size_t server_count;
     int64_t now_ms;
 };
-/* {"ok":…,"summary":"3 servers, …","problems":[{"subject","detail","advice"}],"notes":["…"]}. Notes
- * are what somebody has ordered, such as a drain: it is well, but may have been forgotten; and jobs
- * that have failed: nothing that shall run is missing. */
+/* {"ok":…,"summary":"3 servers, …","problems":[{"subject","detail","advice"}],"notes":["…"]}, for
+ * cJSON_Delete. Notes need no action: a drain that may have been forgotten, a failed job. */
 cJSON *status_judge(const struct status_known *known);
 /* The same when no server has `answered`, or none that knows a leader: `why` is a sentence. */
 cJSON *status_unknown(const char *why, bool answered);

@@ -23,7 +23,7 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
         return stays_down ? WAIT_ON : WAIT_NEVER;
     }
     if (json_is(child, "state", "running") && !stays_down) {
-        /* One that is asked for its state is about to move: that is not yet where it will be. */
+        /* A child in hand-off is about to move. */
         return json_is(child, "handoff", "asked") ? WAIT_ON : WAIT_REACHED;
     }
     if (json_is(child, "state", "completed")) return WAIT_REACHED;
@@ -93,15 +93,15 @@ bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t 
     return reply->exit_code == EXIT_DONE || reply->status == 404;
 }
 
-enum wait_own wait_own_time(const cJSON *child, uint64_t *readied)
+enum wait_own wait_own_time(const cJSON *child, uint64_t *first_token)
 {
     uint64_t fencing_token = (uint64_t)json_number(child, "fence");
     if (json_is(child, "state", "starting") && json_number(child, "pid") > 0) {
-        if (*readied == 0) *readied = fencing_token;
-        return *readied == fencing_token ? WAIT_OWN_START : WAIT_OWN_NONE;
+        if (*first_token == 0) *first_token = fencing_token;
+        return *first_token == fencing_token ? WAIT_OWN_START : WAIT_OWN_NONE;
     }
     bool stops = json_is(child, "state", "stopping") && !json_true(child, "unkillable");
-    return stops && *readied == 0 ? WAIT_OWN_STOP : WAIT_OWN_NONE;
+    return stops && *first_token == 0 ? WAIT_OWN_STOP : WAIT_OWN_NONE;
 }
 
 static bool give_up(const char *name, struct reply *reply)
@@ -127,9 +127,9 @@ static int64_t age_ms(const cJSON *child)
     return MAX((int64_t)clock_wall_ms() - started_ms, 0);
 }
 
-/* How much longer one that runs is to be looked at: it may be one that ends at once. What ran at
- * the first look has been at it for a while, as when several are waited for in turn. */
-static int64_t unsettled_ms(const cJSON *child, struct wait *wait, bool first)
+/* How much longer a running child must run to count as stable. If it already ran at the first look,
+ * its age counts, so that waiting for several in turn does not add up. */
+static int64_t until_stable_ms(const cJSON *child, struct wait *wait, bool first)
 {
     if (!is_to_run(wait->goal) || !json_is(child, "state", "running") || wait_has_readiness(child))
         return 0;
@@ -178,7 +178,7 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct rep
         }
         switch (wait_judge(child, wait->goal)) {
         case WAIT_REACHED:
-            more_ms = unsettled_ms(child, wait, first);
+            more_ms = until_stable_ms(child, wait, first);
             if (more_ms == 0) {
                 wait->deadline_ms = MAX(wait->deadline_ms, monotonic_ms() + wait->patience_ms);
                 return conclude(reply, EXIT_DONE, NULL);
@@ -189,7 +189,7 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct rep
         }
         first = false;
         int64_t now_ms = monotonic_ms();
-        own = wait->patience_ms > 0 ? wait_own_time(child, &wait->readied) : WAIT_OWN_NONE;
+        own = wait->patience_ms > 0 ? wait_own_time(child, &wait->first_token) : WAIT_OWN_NONE;
         if (own == WAIT_OWN_STOP) deadline_ms = MAX(deadline_ms, now_ms + wait->patience_ms);
         if (own == WAIT_OWN_NONE && now_ms >= deadline_ms) return give_up(name, reply);
         if (wait_is_unplaced(child) && now_ms >= wait->place_deadline_ms)

@@ -8,7 +8,7 @@
 
 enum wait_goal {
     WAIT_RUNNING, /* or completed, which a child reaches that has done its work */
-    WAIT_MOVED,   /* the same of one that is moved: it may wait for the rest of its back-off */
+    WAIT_MOVED,   /* the same after a move, which may wait out a back-off */
     WAIT_STOPPED,
     WAIT_REMOVED,
 };
@@ -30,23 +30,23 @@ bool wait_is_unplaced(const cJSON *child);
 /* Pure. "web is pending: no node fits", with the reason where there is one. Newly allocated. */
 char *wait_describe(const char *name, const cJSON *child);
 
-/* Time that its spec gives it: nobody's patience ends in it. */
+/* Phases that the child's spec bounds; the default timeout does not expire during them. */
 enum wait_own {
     WAIT_OWN_NONE,
     WAIT_OWN_STOP,  /* of what ran before, up to its shutdown_ms */
     WAIT_OWN_START, /* of the new process, until it is ready, or not in time */
 };
-/* Pure. `*readied` is the process that has been given time to become ready, 0 at first: a child
- * that has failed to is tried again, on the time of who waits. */
-enum wait_own wait_own_time(const cJSON *child, uint64_t *readied);
+/* Pure. `*first_token`, initially 0, is the fencing token of the one process that is given time to
+ * get ready. Later attempts count against the timeout. */
+enum wait_own wait_own_time(const cJSON *child, uint64_t *first_token);
 
 /* How long a child that no node can take is waited for: nodes that join take a moment. */
 #define WAIT_PLACE_MS 5000
 
-/* Pure. Does its spec say how it proves itself, beyond having been started? */
+/* Pure. Does its spec have a readiness check? */
 bool wait_has_readiness(const cJSON *child);
 
-/* What ends sooner was not started well. A child whose spec has a readiness proves itself. */
+/* How long a child without a readiness check must run to count as started. */
 #define WAIT_STABLE_MS 1000
 
 /* The process that was seen running, and since when (monotonic_ms). */
@@ -57,21 +57,19 @@ struct wait_seen {
 
 struct wait {
     enum wait_goal goal;
-    int64_t deadline_ms;       /* of monotonic_ms; later for who is waited for next */
-    int64_t place_deadline_ms; /* give up earlier while it is pending with a reason; INT64_MAX: not
-                                  earlier */
-    int64_t patience_ms;   /* a child has its own time, and after a stop so long; 0: the deadline
-                              holds whatever it does */
-    int64_t stable_ms;     /* RUNNING: it has run for so long by then */
-    struct wait_seen seen; /* by a wait before this one */
-    uint64_t readied;      /* see wait_own_time */
-    uint64_t index;        /* 0, or when it was written, and … */
-    uint64_t generation;   /* … what its spec became then: what others make of it is another */
+    int64_t deadline_ms;       /* of monotonic_ms; extended for the next child in turn */
+    int64_t place_deadline_ms; /* applies while no node fits; INT64_MAX: none */
+    int64_t patience_ms;       /* the timeout after a wait_own phase; 0: the deadline is strict */
+    int64_t stable_ms;         /* RUNNING: it has run for so long by then */
+    struct wait_seen seen;     /* by a wait before this one */
+    uint64_t first_token;      /* see wait_own_time */
+    uint64_t index;            /* of our write, or 0 … */
+    uint64_t generation;       /* … and the generation that it made, to detect other writers */
 };
 struct wait wait_for(enum wait_goal goal, int64_t timeout_ms);
 
-/* What is at `path` once it has changed after `index` (0: at once), at `limit_ms`, or after some
- * seconds. True: an answer, or 404. */
+/* A blocking query: returns when `path` has changed after `index` (0: at once), at the time
+ * `limit_ms`, or after some seconds. True for success and for 404. */
 bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t limit_ms,
                      struct reply *reply);
 

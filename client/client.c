@@ -44,8 +44,7 @@ struct client {
     uv_loop_t *loop;
     CURLM *multi;
     uv_timer_t timer; /* libcurl's own */
-    uv_idle_t soon; /* libcurl has more to do, or was asked outside of its turn. A timer of 0 would
-                       leave others on the loop no turn (libuv 1.44) */
+    uv_idle_t soon;   /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
     GQueue calls;
     GQueue work;      /* calls that client_settle has to look at */
     GPtrArray *spare; /* CURL handles */
@@ -65,7 +64,8 @@ struct watch {
 static void client_settle(struct client *client);
 static void on_soon(uv_idle_t *idle);
 
-/* Has client_settle look at it: by whoever is in libcurl now, or from the loop. */
+/* Queues the call for client_settle, which runs when libcurl returns, or on the loop's next turn.
+ */
 static void call_add_work(struct client_call *call)
 {
     struct client *client = call->client;
@@ -121,8 +121,8 @@ static void call_free(struct client_call *call)
 
 /* ---------------------------------------------------------------- callbacks of one transfer */
 
-/* Called when a connection stands and the request is about to be sent. libcurl sends a request
- * again by itself when a kept connection turns out to be dead; that could do a write twice. */
+/* Called when the request is about to be sent on a connection. libcurl resends a request by itself
+ * when a reused connection turns out to be dead, which could apply a write twice. */
 static int on_request(void *data, char *address, char *local_address, int port, int local_port)
 {
     (void)address, (void)local_address, (void)port, (void)local_port;
@@ -142,7 +142,7 @@ static size_t on_header_line(char *bytes, size_t one, size_t count, void *data)
     if (g_str_has_prefix(line, "HTTP/")) {
         const char *space = strchr(line, ' ');
         unsigned long status = space == NULL ? 0 : strtoul(space + 1, NULL, 10);
-        call->status = status < 200 ? 0 : (unsigned)status; /* below: more is to come */
+        call->status = status < 200 ? 0 : (unsigned)status; /* 1xx: more follows */
         return size;
     }
     if (call->status != 0 && call->request.on_header != NULL)
@@ -200,7 +200,7 @@ static void timer_closed(uv_handle_t *handle)
     client_handle_closed(handle->data);
 }
 
-/* Tells of every transfer that has ended. */
+/* Finishes every transfer that has ended. */
 static void client_collect(struct client *client)
 {
     int left = 0;
@@ -455,8 +455,8 @@ struct client_call *client_send(struct client *client, const struct client_reque
     curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* the environment's proxy is not for a cluster */
     curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-    /* Or a request that ends while its host name is looked up (7.88) keeps the loop waiting until
-     * the name service has answered. */
+    /* Otherwise libcurl 7.88 blocks the loop until the resolver answers, when a request ends during
+     * its DNS lookup. */
     curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
     curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L);
     curl_easy_setopt(easy, CURLOPT_USERAGENT, "brood/" PACKAGE_VERSION);

@@ -13,9 +13,8 @@
 struct client;
 struct client_call;
 struct client *client_open(uv_loop_t *loop, GError **error);
-/* Cancels what is under way (their `done` is called with CLIENT_CANCELLED first), and closes its
- * handles; `closed(data)` comes from the loop once none is left; the client is freed then. NULL is
- * taken. */
+/* Cancels all calls (their `done` gets CLIENT_CANCELLED) and closes the handles. Once they are
+ * closed, the loop frees the client and calls `closed(data)`. Takes NULL. */
 void client_close(struct client *client, void (*closed)(void *data), void *data);
 
 enum client_outcome {
@@ -29,7 +28,7 @@ enum client_outcome {
 struct client_answer {
     enum client_outcome outcome;
     unsigned status;
-    const char *body; /* zero-terminated for convenience; NULL never */
+    const char *body; /* zero-terminated; never NULL */
     size_t size;
     const char *error; /* a sentence when outcome is not CLIENT_ANSWERED */
 };

@@ -6,10 +6,10 @@
 #define WAIT_MAX_MS 2000
 
 struct endpoints {
-    GPtrArray *urls;  /* "http://host:port", no one twice; never empty */
-    GPtrArray *given; /* at first: those to come back to when no other answers */
+    GPtrArray *urls;  /* "http://host:port"; no duplicates; never empty */
+    GPtrArray *given; /* the initial list, tried again when no server answers */
     guint current;
-    char *who;           /* who has one of them of its own; NULL: nobody */
+    char *who;           /* the key of endpoints_spread, or NULL */
     guint failed_in_row; /* since the last answer */
     uint64_t wait_ms;    /* before the next round; 0: no round has failed */
 };
@@ -98,7 +98,7 @@ void endpoints_add(struct endpoints *endpoints, const char *address)
     if (url != NULL) add_url(endpoints->urls, url);
 }
 
-/* ---------------------------------------------------------------- one of its own */
+/* ---------------------------------------------------------------- spreading */
 
 /* FNV-1a, with the finaliser of splitmix64. */
 static uint64_t hash_pair(const char *who, const char *url)

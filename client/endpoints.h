@@ -1,8 +1,7 @@
 /* endpoints.h — which server to ask next, and when. Pure.
- * A list of HTTP addresses, one of them current: it stays current while it answers; a failure moves
- * on to the next, and after a whole round without an answer waits grow from 100 ms to 2 s, and
- * those that were given at first are asked again too: all servers may have been replaced at once.
- */
+ * One address is current for as long as it answers; a failure moves on to the next. After a whole
+ * round of failures the back-off grows from 100 ms to 2 s, and the initial addresses are tried
+ * again too, because all servers may have been replaced at once. */
 #ifndef BROOD_CLIENT_ENDPOINTS_H
 #define BROOD_CLIENT_ENDPOINTS_H
 
@@ -24,17 +23,15 @@ const char *endpoints_second(const struct endpoints *endpoints);
  * to wait before asking it. */
 uint64_t endpoints_failed(struct endpoints *endpoints);
 void endpoints_answered(struct endpoints *endpoints);
-/* Another request has found `url` (of endpoints_current) to answer: it is current, if it is known.
- */
+/* Makes `url` (from endpoints_current) current, if it is in the list. */
 void endpoints_select(struct endpoints *endpoints, const char *url);
-/* Knows one more, which is asked after the others. A malformed one, or one that is known, changes
- * nothing. */
+/* Appends an address, unless it is malformed or already there. */
 void endpoints_add(struct endpoints *endpoints, const char *address);
-/* From now on `who` has one of its own that is current at first and whenever another list is taken
- * over: so many who know the same servers share them, and one more server takes its share alone. */
+/* Picks the current address by hashing `who`, now and whenever the list changes. Many clients then
+ * spread over the servers, and a new server takes over only its share. */
 void endpoints_spread(struct endpoints *endpoints, const char *who);
-/* Takes a new list over, keeping the current one current where it is still in it, and nobody has
- * one of its own. Malformed ones and an empty list change nothing. */
+/* Replaces the list. The current address stays if it is in the new one, unless endpoints_spread
+ * picks another. Malformed addresses and an empty list are ignored. */
 void endpoints_update(struct endpoints *endpoints, const char *const *addresses, size_t count);
 
 #endif

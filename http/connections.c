@@ -21,8 +21,8 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
         *context = connection;
         return;
     }
-    /* libmicrohttpd tells that a request is completed only when it has called request_access for
-     * it; a connection may break, or its headers be refused, before that. */
+    /* libmicrohttpd reports a request as completed only if it has called request_access for it. The
+     * connection may break, or the headers be refused, before that. */
     if (connection->request != NULL) {
         void *state = connection->request;
         request_completed(thread, handle, &state, MHD_REQUEST_TERMINATED_READ_ERROR);
@@ -65,7 +65,7 @@ void connections_sweep(struct http_thread *thread)
         if (request != NULL && request->begun) {
             request_client_gone(request);
         } else {
-            /* An edge, at which libmicrohttpd closes it. */
+            /* Causes an epoll event, on which libmicrohttpd closes it. */
             shutdown(descriptor_of(connection->handle), SHUT_RDWR);
         }
     }

@@ -1,8 +1,8 @@
-/* connections.h — the open connections of an HTTP thread, so that those whose client has gone are
- * found. HTTP thread only.
+/* connections.h — the open connections of an HTTP thread, to find those whose client has gone. HTTP
+ * thread only.
  *
- * libmicrohttpd 0.9.75 watches for edges: a client that closes together with its last bytes makes
- * none later, and its connection would be held until the idle limit. */
+ * libmicrohttpd 0.9.75 uses edge-triggered epoll. If a client's close arrives with its last bytes,
+ * no further event follows, and the connection would stay until the idle timeout. */
 #ifndef BROOD_HTTP_CONNECTIONS_H
 #define BROOD_HTTP_CONNECTIONS_H
 
@@ -17,7 +17,7 @@ struct connection {
     struct request *request; /* the one that is being read or answered; NULL: none */
 };
 
-/* The list is the thread's `connections`. */
+/* libmicrohttpd's callback; `cls` is the thread, whose list of connections it keeps. */
 void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
                         enum MHD_ConnectionNotificationCode code);
 struct connection *connections_find(struct MHD_Connection *handle);
@@ -26,7 +26,7 @@ struct connection *connections_find(struct MHD_Connection *handle);
 bool connections_is_closed(struct MHD_Connection *handle);
 
 struct http_thread;
-/* Lets go of all whose client has; to be called now and then. */
+/* Closes the connections whose client has gone. Called periodically. */
 void connections_sweep(struct http_thread *thread);
 
 #endif

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#define TERM_HEADER "X-Brood-Term" /* in which the server that is sent to was the leader */
+#define TERM_HEADER "X-Brood-Term" /* in which the receiver was known to lead */
 #define LEADER_MS 1500             /* an election is over by then, unless there is no quorum */
 #define LEADER_LOOK_MS 20
 #define FORWARD_MS 15000 /* besides what the request itself may wait for */
@@ -69,7 +69,7 @@ static void free_forwarded(void *data)
     g_free(forwarded);
 }
 
-/* The leader was only asked how far it is; what it has by then is shown here. */
+/* For HERE_CAUGHT_UP: the leader was only asked for its revision. */
 static void show_here(struct request *request)
 {
     static const char name[] = "X-Brood-Index:";
@@ -87,13 +87,12 @@ static void show_here(struct request *request)
 
 static void look_for_leader(struct request *request, enum wake_reason reason)
 {
-    (void)reason; /* it looks again and again */
+    (void)reason; /* it polls */
     request_dispatch(request);
 }
 
-/* Nothing of the request has been sent yet, or it may be sent twice: an election's moment is waited
- * for, rather than passed on to everybody who asks. Not by agents, which have little time and ask
- * another server. */
+/* Waits out an election instead of failing the request. Only for a request that has not been sent,
+ * or is safe to repeat. Agents do not wait: their time is short, and they try another server. */
 static bool wait_for_leader(struct request *request)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread);
@@ -108,7 +107,7 @@ static bool wait_for_leader(struct request *request)
     return true;
 }
 
-/* It did not lead any more, or not yet: nothing has happened there. */
+/* The receiver was not the leader, so nothing has happened. */
 static bool is_no_leader(const struct client_answer *answer)
 {
     return answer->status == MHD_HTTP_SERVICE_UNAVAILABLE &&

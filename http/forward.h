@@ -1,5 +1,4 @@
-/* forward.h — a follower hands a request over to the leader, and its answer back. HTTP thread only.
- */
+/* forward.h — a follower proxies a request to the leader. HTTP thread only. */
 #ifndef BROOD_HTTP_FORWARD_H
 #define BROOD_HTTP_FORWARD_H
 

@@ -116,8 +116,8 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     g_autofree int *fds = g_new(int, count);
     unsigned port = 0;
 
-    /* Neither libcurl nor libuv asks send() for it: who writes to a peer that has gone wants EPIPE,
-     * not the end of the process. */
+    /* Neither libcurl nor libuv passes MSG_NOSIGNAL. A write to a closed connection must fail with
+     * EPIPE, not end the process. */
     signal(SIGPIPE, SIG_IGN);
     if (!bind_all(options->listen, fds, count, &port, error)) return NULL;
     struct http_server *server = g_new0(struct http_server, 1);

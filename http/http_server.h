@@ -22,24 +22,23 @@ struct http_options {
      * route is not there. */
     char *(*self_json)(void *data);
     void *self_data;
-    /* Hands leadership to another server; called in an HTTP thread, must only hand over. NULL: the
-     * route is not there. */
+    /* Starts a leadership transfer. Called in an HTTP thread, so it must only signal the loop.
+     * NULL: the request is refused. */
     void (*transfer)(void *data);
     void *transfer_data;
 };
 
-/* Binds and starts the threads, and has the process ignore SIGPIPE; strings are copied. Subscribes
- * to `plane`, which must outlive http_server_close. NULL with an error that says which address
- * could not be had, and why. */
+/* Binds, starts the threads, and makes the process ignore SIGPIPE. Strings are copied. The control
+ * plane must outlive http_server_close. NULL with an error that names the address. */
 struct http_server *http_server_open(const struct http_options *options, struct controlplane *plane,
                                      GError **error);
 /* The port that is listened on. */
 unsigned http_server_port(const struct http_server *server);
 /* Ends every request (503 for those that wait) and joins the threads. Operations that are under way
- * are left alone: their outcome goes nowhere. Not from an HTTP thread. NULL is taken. */
+ * are left alone: their outcome goes nowhere. Not from an HTTP thread. Takes NULL. */
 void http_server_close(struct http_server *server);
 /* After http_server_close, once no operation is under way and the loop calls no more subscribers.
- * NULL is taken. */
+ * Takes NULL. */
 void http_server_free(struct http_server *server);
 
 #endif

@@ -8,7 +8,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#define TURNS_MAX 8 /* of libmicrohttpd a wake-up, so that others on the loop get theirs */
+#define TURNS_MAX 8 /* runs of libmicrohttpd per wake-up, so that it does not starve the loop */
 #define CONNECTIONS_MAX 4096u /* each may hold CONNECTION_BYTES */
 #define CONNECTIONS_MIN 16u
 #define DESCRIPTORS_KEPT 256u                /* for the log, snapshots and other servers */
@@ -70,7 +70,7 @@ void http_thread_want_turn(struct http_thread *thread)
     }
 }
 
-/* ------------------------------------------------------------------ those who wait */
+/* ------------------------------------------------------------------ waiting requests */
 
 static void on_wait_timer(uv_timer_t *timer);
 
@@ -131,7 +131,7 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
     return groups;
 }
 
-/* What a look at the state brought for those who wait. */
+/* What has changed since the waiters were last told. */
 struct news {
     GPtrArray *events;
     uint64_t revision, cluster_index;
@@ -193,8 +193,8 @@ static void tell_waiters(struct http_thread *thread)
     http_thread_arm_waiters(thread);
 }
 
-/* Suspended connections are not read from, so that a client that has gone would go unnoticed for as
- * long as it waits. */
+/* libmicrohttpd does not read suspended connections, so it would not notice that a client has gone.
+ */
 static void on_sweep_timer(uv_timer_t *timer)
 {
     struct http_thread *thread = timer->data;
@@ -285,7 +285,7 @@ static void log_daemon(void *data, const char *format, va_list arguments)
                      g_strchomp(text));
 }
 
-/* Of one thread. A request that is forwarded takes two descriptors; the log must never lack one. */
+/* Per thread. A forwarded request takes two descriptors, and the Raft log must never lack one. */
 static unsigned connections_max(unsigned thread_count)
 {
     struct rlimit limit;
@@ -357,8 +357,8 @@ static void client_closed(void *data)
     uv_close((uv_handle_t *)&thread->sweep_timer, NULL);
 }
 
-/* In the thread: answers all that waits, lets the answers go out, and takes the loop's handles from
- * it, so that it ends. */
+/* In the thread: answers all waiting requests, flushes the answers, and closes the handles so that
+ * the loop ends. */
 static void close_thread(struct http_thread *thread)
 {
     int listen_fd = MHD_quiesce_daemon(thread->daemon);

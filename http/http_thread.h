@@ -1,5 +1,5 @@
-/* http_thread.h — one HTTP thread: its loop, its libmicrohttpd daemon, its libcurl client, and
- * those who wait. Everything is the thread's own but what the mutex guards. */
+/* http_thread.h — one HTTP thread: its loop, its libmicrohttpd daemon, its libcurl client, and its
+ * waiting requests. Other threads touch only what the mutex guards, and read the metrics. */
 #ifndef BROOD_HTTP_HTTP_THREAD_H
 #define BROOD_HTTP_HTTP_THREAD_H
 
@@ -28,10 +28,9 @@ struct http_thread {
     uv_thread_t thread;
     bool started;
     uv_loop_t loop;
-    uv_poll_t poll;        /* libmicrohttpd's epoll descriptor */
-    uv_timer_t turn_timer; /* its time limits */
-    uv_idle_t
-        next_turn; /* it has more to do. A timer of 0 would leave others no turn (libuv 1.44) */
+    uv_poll_t poll;         /* libmicrohttpd's epoll descriptor */
+    uv_timer_t turn_timer;  /* its time limits */
+    uv_idle_t next_turn;    /* not a timer of 0, which starves the loop in libuv 1.44 */
     uv_timer_t wait_timer;  /* the next waiter that is due */
     uv_timer_t sweep_timer; /* looks for clients that have gone while their request waited */
     uv_async_t async;
@@ -40,7 +39,7 @@ struct http_thread {
 
     struct waiters *waiters;
     uint64_t events_position;         /* in the ring: what waiters have been told */
-    const struct events *events_ring; /* compared only */
+    const struct events *events_ring; /* never dereferenced */
     uint64_t told_cluster_index, told_leader;
     struct connection *connections; /* all that are open */
     struct request *requests;       /* all that exist */

@@ -158,7 +158,7 @@ static void append_servers(GString *out, struct request *request)
     }
 }
 
-/* Those hazards are left out that are closed without anything to count (raft_guard.h). */
+/* Leaves out the hazards whose guard has nothing to count (raft_guard.h). */
 static void append_interventions(GString *out, const struct server_status *status)
 {
 #define HAZARD_NAME(name) [RAFT_GUARD_##name] = #name,
@@ -292,11 +292,11 @@ static void append_durations(GString *out, const struct http_server *server)
 
 /* ------------------------------------------------------------------ ?children */
 
-/* So many children at most are written in one hold of the lock. */
+/* Children per hold of the read lock. */
 #define WRITTEN_AT_ONCE 1000
 
 struct child_metrics {
-    GString *up, *restarts; /* all lines of a metric stand together */
+    GString *up, *restarts; /* a metric's lines must be contiguous */
     char *after;
     size_t written;
 };

@@ -27,8 +27,7 @@ bool reading_refuses_lost(struct request *request, uint64_t index, const char *f
 
 /* ------------------------------------------------------------------ blocking queries */
 
-/* So that many clients that asked at once do not all ask again at once: up to 1/16 more, by the
- * request. */
+/* Adds up to 1/16, so that clients that asked together do not all ask again together. */
 static uint64_t with_jitter(const struct request *request, uint64_t wait_ms)
 {
     return wait_ms + wait_ms / 16 * (g_str_hash(request->id) % 256) / 256;
@@ -36,12 +35,11 @@ static uint64_t with_jitter(const struct request *request, uint64_t wait_ms)
 
 static void show(struct request *request, enum wake_reason reason)
 {
-    (void)reason; /* at the time limit too, what there is is shown */
+    (void)reason; /* a timeout also shows the current state */
     request->route->handle(request);
 }
 
-/* Has something happened after `index` that the interest shows? When the ring no longer tells,
- * something has. */
+/* Did an event after `index` match the interest? Assumes so if the ring no longer reaches back. */
 static bool has_changed(const struct state *state, const struct waiter_interest *interest,
                         uint64_t index)
 {
@@ -67,7 +65,7 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
     return false;
 }
 
-/* ------------------------------------------------------------------ an index from elsewhere */
+/* ------------------------------------------------------------------ an index ahead of ours */
 
 #define BEHIND_MS 5000 /* for a follower to catch up; longer than an election */
 
@@ -77,7 +75,7 @@ struct index_check {
     void (*then)(struct request *request);
 };
 
-/* Only a leader knows that nothing is there yet: others may be behind. */
+/* Only the leader can say that an index does not exist: a follower may be behind. */
 static void settle_index(struct request *request)
 {
     struct index_check check = *(struct index_check *)request->data;
@@ -106,7 +104,7 @@ static void index_applied(struct request *request, struct operation *operation)
     else response_fault(request, &operation->result.fault);
 }
 
-/* Woken early, too: when events were missed, everybody is. */
+/* The wake-up may be spurious: when events were missed, all waiters are woken. */
 static void index_heard(struct request *request, enum wake_reason reason)
 {
     const struct index_check *check = request->data;
@@ -138,8 +136,7 @@ void reading_check_index(struct request *request, uint64_t index, const char *fi
     request_wait(request, index_heard);
 }
 
-/* ------------------------------------------------------------------ blocking queries, to their end
- */
+/* ------------------------------------------------------------------ blocking */
 
 static void block_after_index(struct request *request)
 {
@@ -166,7 +163,7 @@ static void block_after_index(struct request *request)
     request_wait(request, show);
 }
 
-/* An agent's index is settled by its session. */
+/* An agent's index is validated by its session instead. */
 static void block(struct request *request)
 {
     if (request->has_index && request->route->where != HERE)
@@ -178,7 +175,7 @@ static void block(struct request *request)
 
 static void look_for_revision(struct request *request);
 
-/* Woken early, too: when events were missed, everybody is. */
+/* The wake-up may be spurious here too. */
 static void look_again(struct request *request, enum wake_reason reason)
 {
     if (reason == WAKE_TIME) {
@@ -202,7 +199,7 @@ static void look_for_revision(struct request *request)
     request_wait(request, look_again);
 }
 
-/* An agent learns it from its session. */
+/* An agent learns of a recovery from its session instead. */
 static bool refuses_lost(struct request *request)
 {
     return request->route->where != HERE &&
@@ -225,7 +222,7 @@ static void barrier_passed(struct request *request, struct operation *operation)
     else response_fault(request, &operation->result.fault);
 }
 
-/* Here, and where it was forwarded from: who asks another leader for it does not begin anew. */
+/* Includes the time before forwarding, so that a change of leader does not restart the wait. */
 static uint64_t waited_ms(const struct request *request)
 {
     const char *before = request->forwarded ? request_header(request, FORWARD_WAITED_HEADER) : NULL;

@@ -1,19 +1,19 @@
-/* reading.h — how reads become as current as they ask to be: through the leader, stale, consistent,
- * at a revision, or blocking until something has changed. HTTP thread only. */
+/* reading.h — the consistency of reads (from the leader, ?stale, ?consistent, ?min_index), blocking
+ * queries (?index), and lists in pages. HTTP thread only. */
 #ifndef BROOD_HTTP_READING_H
 #define BROOD_HTTP_READING_H
 
 #include "http/request.h"
 #include "raft_fsm/state.h"
 
-/* Takes the read through what it asks for, then calls its route's handler; or forwards it; or
- * answers what is wrong. */
+/* Waits as the parameters ask, then calls the route's handler; or forwards the read; or answers
+ * with a problem. */
 void reading_begin(struct request *request);
 /* Calls its handler once this server has reached a revision, which the leader has named. */
 void reading_reach(struct request *request, uint64_t revision);
 
-/* What stood at this index may have been lost in a recovery (raft_fsm/era.h). Then the request is
- * answered with 409 `conflict`: who asks must begin anew. `field` is the parameter's. */
+/* Was this index lost in a recovery (raft_fsm/era.h)? If so, answers 409 `conflict`: the client
+ * must start over. `field` names the parameter. */
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field);
 
 /* ---- lists */
@@ -26,9 +26,9 @@ struct list {
     size_t limit, count;
     bool more;
 };
-/* Reads ?limit and ?cursor; false after the problem has been answered. */
+/* Reads ?limit and ?cursor; false after answering with a problem. */
 bool list_open(struct list *list, struct request *request);
-/* The list stands under `key`, beside the name of what it belongs to, in place of "items". */
+/* Puts the items under `key` instead of "items", after a member "name". Before the first item. */
 void list_set_key(struct list *list, const char *key, const char *name);
 /* Is there room for one more? False also notes that there is more to come. */
 bool list_has_room(struct list *list);
@@ -38,9 +38,9 @@ void list_add(struct list *list, const char *name, const char *text, size_t size
 void list_answer(struct list *list);
 void list_clear(struct list *list);
 
-/* Calls `then` once it is settled that `index` is none that this cluster has yet to reach, or
- * answers 409 `ahead`: nothing would ever come after it. A leader settles it at once; a follower
- * may only be behind, and waits a little. `field` is the parameter's. */
+/* Calls `then` if the cluster has reached `index`; otherwise answers 409 `ahead`, because the
+ * client would wait for ever. A leader decides after a barrier; a follower may just be behind, so
+ * it waits a little. `field` names the parameter. */
 void reading_check_index(struct request *request, uint64_t index, const char *field,
                          void (*then)(struct request *request));
 

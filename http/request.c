@@ -66,8 +66,7 @@ static void set_id(struct request *request)
     *out = '\0';
 }
 
-/* A page of another site may send a simple write from its visitor's browser; the browser then says
- * where from. */
+/* Against cross-site request forgery: a browser names the page's site in Origin. */
 static bool check_origin(struct request *request, struct fault *fault)
 {
     if (request->method == HTTP_GET) return true;
@@ -80,8 +79,8 @@ static bool check_origin(struct request *request, struct fault *fault)
                      origin);
 }
 
-/* What curl -d says of any body. It is taken for JSON, so that a line typed at night works; a page
- * of another site cannot make use of it, for its Origin is refused. */
+/* The default type of curl -d, taken as JSON for convenience. A cross-site form cannot exploit
+ * that: its Origin is refused. */
 #define CURL_DEFAULT_TYPE "application/x-www-form-urlencoded"
 
 static bool is_type(const char *header, const char *type)
@@ -547,7 +546,7 @@ void request_cancel_call(struct request *request)
     if (request->call != NULL) client_cancel(g_steal_pointer(&request->call));
 }
 
-/* Lets go of everything that would call back. */
+/* Cancels everything that would call back. */
 static void stop_waiting(struct request *request)
 {
     waiters_remove(request->thread->waiters, &request->waiter);
@@ -566,7 +565,7 @@ static void stop_waiting(struct request *request)
 
 void request_abort(struct request *request)
 {
-    /* A write that is under way may be carried out, and one that only waits has been. */
+    /* A pending write may yet be applied, and one that waits for its child already was. */
     bool begun = request->pending != NULL || request->call != NULL || request->woken != NULL ||
                  request->cancel != NULL;
     bool unknown = begun && request->method != HTTP_GET;
@@ -584,8 +583,8 @@ void request_abort(struct request *request)
 void request_client_gone(struct request *request)
 {
     if (!request->suspended) return;
-    /* A stream ends, or is no longer waited for; who blocks gets what there is, for the client may
-     * have closed one direction alone; an operation comes back by itself. */
+    /* A stream or a proxied request ends. A blocking query gets the current state, because the
+     * client may only have half-closed. A pending operation finishes by itself. */
     request->client_gone = true;
     if (request->answered_with_stream) {
         request_resume(request);

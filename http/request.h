@@ -34,19 +34,20 @@ struct request {
     bool head;
     const struct route *route; /* NULL: none was found */
     struct target target;
-    const char *arguments[TARGET_ARGUMENTS]; /* what stood at the pattern's braces */
+    const char *arguments[TARGET_ARGUMENTS]; /* the path segments at the pattern's braces */
     GString *body;                           /* NULL: none */
     size_t body_max, body_dropped;
     char id[72]; /* X-Request-Id */
     uint64_t started_ns;
 
-    /* Asked for by every route of a kind. */
+    /* The common parameters. */
     bool pretty, dry_run, stale, consistent, redirect, forwarded;
     bool has_index;
     uint64_t min_index, index, wait_ms;
     uint64_t leader_by_ms;       /* until when it waits for a leader; 0: it has not had to */
     const char *idempotency_key; /* of a POST; NULL: none */
-    uint64_t taken_revision;     /* with a key: what was applied where it came in, when it did */
+    uint64_t
+        taken_revision; /* with a key: the revision of the first server when it read the request */
 
     /* What the answer says. */
     uint64_t shown_index; /* X-Brood-Index; 0: as the thread knows it */
@@ -55,7 +56,7 @@ struct request {
     unsigned status;
     bool answered_with_stream;
 
-    /* Where it stands. */
+    /* Progress. */
     bool refused;   /* the answer is a refusal that waits for the rest of the body */
     bool begun;     /* the body is complete, the handler has been called */
     bool suspended; /* libmicrohttpd leaves the connection alone */
@@ -69,7 +70,7 @@ struct request {
     struct client_call *call;                /* a forwarded request, or a proxied stream */
     void (*cancel)(struct request *request); /* ends any other wait, without answering */
 
-    /* Its handler's own. */
+    /* For the handler. */
     uint64_t number;
     void *data; /* see request_set_data */
     GDestroyNotify data_free;
@@ -87,7 +88,7 @@ enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, con
 void request_completed(void *cls, struct MHD_Connection *connection, void **state,
                        enum MHD_RequestTerminationCode why);
 
-/* Gives it to its route, once its body is complete; once more after it has waited for a leader. */
+/* Routes the request once its body is complete, and again after it has waited for a leader. */
 void request_dispatch(struct request *request);
 
 /* The value of a header; NULL: not given. */
@@ -105,8 +106,8 @@ void request_clear_data(struct request *request);
 /* Replaces arguments[0] with a copy of `name`, for a request whose body names its subject. Once. */
 void request_set_name(struct request *request, const char *name);
 
-/* Reads the body as a message of `type`; no body is taken as {}. NULL after the problem has been
- * answered. The caller frees it with message_free. */
+/* Reads the body as a message of `type`; no body is taken as {}. NULL after answering with a
+ * problem. The caller frees it with message_free. */
 void *request_decode(struct request *request, const ProtobufCMessageDescriptor *type);
 
 /* The same for what another part of brood sends: see json_decode_tolerant. */
@@ -121,7 +122,7 @@ bool request_check_json(struct request *request);
 /* Since its first line was read. */
 uint64_t request_age_ms(const struct request *request);
 
-/* For what takes no body: nothing, or {}. False after the problem has been answered. */
+/* For what takes no body: nothing, or {}. False after answering with a problem. */
 bool request_check_empty(struct request *request);
 
 /* The state for reading; notes its revision as what the answer shows. */
@@ -156,9 +157,10 @@ void request_write(struct request *request, Brood__Command *command, write_done 
 
 /* Gives the answer (response.h makes it): takes `response` over. */
 void request_answer(struct request *request, unsigned status, struct MHD_Response *response);
-/* A stream has nothing to send for now: called from its content reader, which then returns 0. */
+/* Parks the connection. A stream's content reader calls it when it has nothing to send, and then
+ * returns 0. */
 void request_suspend(struct request *request);
-/* Lets a suspended stream's content reader be called again. */
+/* Lets libmicrohttpd serve the connection again, if it was suspended. */
 void request_resume(struct request *request);
 
 /* Cancels request->call, if any. Its `done` callback then finds request->call NULL. */

@@ -254,6 +254,6 @@ void response_refusal(struct request *request, const struct apply_result *result
         member = "name";
         request->etag = result->name->modify_index;
     }
-    request->shown_index = result->revision; /* what was looked at besides is newer */
+    request->shown_index = result->revision; /* the reads above saw a newer one */
     response_fault_with(request, &result->fault, member, text);
 }

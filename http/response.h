@@ -43,12 +43,11 @@ void response_fault_with(struct request *request, const struct fault *fault, con
 bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...) __attribute__((format(printf, 4, 5)));
 
-/* A response that `request_answer` takes, with the headers that all have; for those who make their
- * own. */
+/* Adds the headers that every answer has; for callers of request_answer. */
 void response_add_headers(struct request *request, struct MHD_Response *response);
 
-/* Makes the answer to HEAD of what would be a stream: libmicrohttpd 0.9.75 ends that with a last
- * chunk, which the client takes for the beginning of its next answer. */
+/* Replaces a stream by an empty body, for HEAD. libmicrohttpd 0.9.75 would send a final chunk,
+ * which the client takes for the start of its next answer. */
 void response_leave_stream_out(struct request *request);
 
 #endif

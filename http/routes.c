@@ -162,11 +162,11 @@ enum route_answer routes_find(enum http_method method, const struct target *targ
         if (!target_matches(target, routes[i].pattern, found)) continue;
         if (routes[i].method != method) {
             if (strcmp(routes[i].pattern, FILES) == 0)
-                continue; /* any name fits, so that it says nothing about what is there */
+                continue; /* it matches any name, so a match proves nothing */
             allow_method(allow, routes[i].method);
             continue;
         }
-        allow[0] = '\0'; /* the methods that stand before it are of no use to anybody now */
+        allow[0] = '\0';
         memcpy(arguments, found, sizeof found);
         *route = &routes[i];
         return ROUTE_FOUND;

@@ -43,8 +43,8 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
 bool target_check_known(const struct target *target, const char *const *common,
                         const char *const *own, struct fault *fault);
 
-/* Does the path fit a pattern such as "/v1/children/{name}/logs"? Sets the segments that stand at
- * braces, in order. */
+/* Does the path match a pattern such as "/v1/children/{name}/logs"? Sets `arguments` to the
+ * segments at the braces, in order. */
 #define TARGET_ARGUMENTS 2
 bool target_matches(const struct target *target, const char *pattern,
                     const char *arguments[TARGET_ARGUMENTS]);

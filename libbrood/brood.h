@@ -1,10 +1,9 @@
-/* brood.h — for a program that brood runs: messages and calls by its name, hand-off of its state
- * when it is moved, readiness. One page of code over a socket with a line of JSON for each message;
- * with pkg-config: cc worker.c $(pkg-config --cflags --libs brood).
+/* brood.h — for a program that brood runs: messages and calls to its name, hand-off of its state
+ * when it is moved, readiness. A thin layer over a socket that carries one line of JSON per
+ * message. Build with: cc worker.c $(pkg-config --cflags --libs brood)
  *
- * The child's spec says "channel": true. One thread at a time may use a `struct brood`. JSON values
- * are those of cJSON: what a function returns or takes over is freed with cJSON_Delete; what is
- * handed in by const pointer is borrowed. */
+ * The child's spec must say "channel": true. One thread at a time may use a `struct brood`. JSON
+ * values are cJSON's: a const pointer is borrowed; any other passes ownership. */
 #ifndef BROOD_H
 #define BROOD_H
 
@@ -22,21 +21,21 @@ struct brood;
 /* Opens the channel that BROOD_CHANNEL_FD names; programs that are started by this one do not
  * inherit it. NULL with errno: ENOENT when brood has not given this process a channel. */
 struct brood *brood_open(void);
-/* NULL is taken. */
+/* Takes NULL. */
 void brood_close(struct brood *brood);
 /* For poll() and the like: readable when there is something to receive. */
 int brood_fd(const struct brood *brood);
 
-/* ---- one thing after the other */
+/* ---- one event at a time */
 
 enum brood_kind {
-    BROOD_MESSAGE,          /* value: its body */
-    BROOD_CALL,             /* value: its body; answer it with brood_reply */
-    BROOD_BEGIN_HANDOFF,    /* this process is about to be moved, or gives way to a newer one of its
-                               name: answer it with one of the three */
-    BROOD_END_HANDOFF,      /* value: the state that the former process of this name handed over */
+    BROOD_MESSAGE,       /* value: its body */
+    BROOD_CALL,          /* value: its body; answer it with brood_reply */
+    BROOD_BEGIN_HANDOFF, /* this process is about to be moved or replaced; answer with brood_resume,
+                            brood_restart or brood_ignore */
+    BROOD_END_HANDOFF,   /* value: the state that the former process of this name handed over */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
-    BROOD_OTHER,            /* of a later version: to be left alone */
+    BROOD_OTHER,            /* from a later release; ignore it */
 };
 struct brood_event {
     enum brood_kind kind;
@@ -61,8 +60,8 @@ struct brood_callbacks {
     void *data;
     void (*message)(const cJSON *body, void *data);
     cJSON *(*call)(const cJSON *body, void *data); /* the reply, which is taken over */
-    /* The state to go on with elsewhere, which is taken over; NULL, and without this callback:
-     * start anew there. */
+    /* Returns the state for the next process, which is taken over. With NULL, or without this
+     * callback, the next process starts fresh. */
     cJSON *(*begin_handoff)(void *data);
     void (*end_handoff)(const cJSON *state, void *data);
     void (*resolve_conflict)(const cJSON *state, void *data);
@@ -73,8 +72,8 @@ int brood_step(struct brood *brood, const struct brood_callbacks *callbacks, int
 
 /* ---- readiness, systemd's way */
 
-/* Tells "READY=1", "STATUS=half way", "WATCHDOG=1" …. True: told; false with errno 0: nobody wants
- * to know (NOTIFY_SOCKET is not set), or with what went wrong. Waits a second at most. */
+/* Sends "READY=1", "STATUS=half way", "WATCHDOG=1" …, as sd_notify does. False with errno, which is
+ * 0 if NOTIFY_SOCKET is not set. Blocks for a second at most. */
 bool brood_notify(const char *state);
 
 #ifdef __cplusplus

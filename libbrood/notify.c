@@ -22,7 +22,7 @@ bool brood_notify(const char *state)
         return false;
     }
     memcpy(address.sun_path, path, size);
-    if (address.sun_path[0] == '@') address.sun_path[0] = '\0'; /* without a file */
+    if (address.sun_path[0] == '@') address.sun_path[0] = '\0'; /* abstract namespace */
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return false;
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);

@@ -26,7 +26,7 @@ export async function errorOf(response) {
   return new ApiError(words, {status: response.status, code: problem?.code ?? '', problem});
 }
 
-// Answers {body, index, leader}; body is null where there is none.
+// Returns {body, index, leader}; body is null where there is none.
 export async function request(method, path, {body, timeoutMs = 10000, headers = {}} = {}) {
   const options = {
     method,
@@ -83,7 +83,7 @@ export async function read(path, options = {}) {
   }
 }
 
-// Every page of a list; `each(items, index)` is called as they come. Answers the first page's
+// Every page of a list; `each(items, index)` is called as they come. Returns the first page's
 // index.
 export async function readPages(path, each) {
   let cursor = null;

@@ -81,7 +81,7 @@ function decode(text) {
   }
 }
 
-// ---- actions: a question where it can hurt, then the server's word
+// ---- actions: confirm the dangerous ones, then show the server's answer
 
 async function perform(request, done) {
   try {
@@ -408,7 +408,7 @@ setInterval(() => {
   drawConnection();
 }, 1000);
 
-// What sticks below the header follows its height, which depends on how its line breaks.
+// Sticky elements sit below the header, whose height depends on how it wraps.
 const header = document.querySelector('.top');
 new ResizeObserver(
     () => document.documentElement.style.setProperty('--top', `${header.offsetHeight}px`))

@@ -308,7 +308,7 @@ function describeRestart(spec) {
   return `${restarts}; after ${max} times in ${formatDuration(within)} on another node`;
 }
 
-// Each with what puts it in force, while the child lives.
+// Each limit, and while the child runs, the mechanism that enforces it.
 function describeLimits(limits, inForce) {
   const by = Object.fromEntries(inForce.map((word) => word.split(':')));
   const parts = {

@@ -143,7 +143,7 @@ export class ChildrenTable {
     return found;
   }
 
-  // Filters, sorts and draws anew.
+  // Filters, sorts and redraws.
   refresh() {
     const matching = this.#matches();
     const counts = new Map();
@@ -323,7 +323,7 @@ export class ChildrenTable {
 
   // ---- the keyboard
 
-  // Moves the selection by `step` and answers the child under it.
+  // Moves the selection by `step` and returns the child under it.
   select(step) {
     if (this.view.length === 0) return null;
     const from = this.selected < 0 ? (step > 0 ? -1 : this.view.length) : this.selected;

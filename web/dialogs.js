@@ -1,8 +1,8 @@
-// dialogs.js — questions before an action, and the short word after it.
+// dialogs.js — confirmations before an action, and toasts after it.
 
 import {element} from './format.js';
 
-// Asks; answers false, or true, or the chosen value when `choices` [{value, label}] are offered.
+// Resolves to false, true, or the chosen value when `choices` [{value, label}] are offered.
 export function confirmAction(
     {title, text, confirm, danger = false, choices = null, choiceLabel = ''}) {
   const dialog = document.getElementById('dialog');

@@ -87,7 +87,7 @@ export function tickTimes(root = document) {
   }
 }
 
-// What each state says to the eye: good, busy (on its way), quiet (as asked), warn, bad.
+// The visual class of each state: good, busy (on its way), quiet (as asked), warn, bad.
 const levels = {
   running: 'good',
   starting: 'busy',

@@ -6,10 +6,10 @@ import {describeExit, formatDuration, plural} from './format.js';
 const patience_ms = 3000; // a child that is about to be placed is no problem yet
 const starting_max_ms = 60000;
 const told_elsewhere =
-    new Set(['no_leader', 'nodes_lost', 'nodes_set_aside']); // alarms that stand here in more words
+    new Set(['no_leader', 'nodes_lost', 'nodes_set_aside']); // alarms shown here in more detail
 const group_min = 4; // so many children with the same trouble become one line
 
-// Answers [{key, level: 'bad'|'warn', subject, title, reason, action}]; `action` is {label, kind,
+// Returns [{key, level: 'bad'|'warn', subject, title, reason, action}]; `action` is {label, kind,
 // …} or null. `seen` maps a key to when it was first seen, and is kept between calls by the caller.
 export function findProblems(store, seen, now) {
   if (!store.loaded) return [];
@@ -39,7 +39,7 @@ function clusterProblems(store, now) {
         sentence(store.connection.why) + ' What is shown is from before. The cluster itself may ' +
             'be well: any other server shows the same page.',
         {kind: 'reconnect', label: 'Try again now'}));
-    return found; // the rest would be old news
+    return found; // the rest would be stale
   }
   const servers = store.cluster?.servers ?? [];
   const voters = servers.filter((server) => server.role !== 'spare' && server.role !== 'standby');
@@ -138,7 +138,7 @@ function supervisorProblems(store) {
 const sentence = (words) =>
     words.charAt(0).toUpperCase() + words.slice(1) + (/[.!?]$/.test(words) ? '' : '.');
 
-// What is wrong with a child in such a state: of one, of many; worst first.
+// The title for each troubled state, singular and plural; worst first.
 const troubles = {
   failed: {one: 'has failed', many: 'have failed', level: 'bad', weight: 70},
   lost: {one: 'was on a lost node', many: 'were on a lost node', level: 'bad', weight: 65},
@@ -167,7 +167,7 @@ function childProblems(children, nodes, now) {
   const found = [];
   for (const child of children.values()) {
     if (!isTroubled(child, now)) continue;
-    // The line of their node speaks for these.
+    // The node's own line covers these.
     if ((child.state === 'unknown' || child.state === 'lost') && away.has(child.node)) continue;
     const {one, level, weight} = troubles[child.state];
     const name = child.spec.name;
@@ -240,8 +240,7 @@ export function healthOf(store, problems) {
   return {level: 'good', word: 'Healthy'};
 }
 
-// Nodes that somebody has taken away are no problem, and are not missing among those that are
-// ready.
+// Nodes that an operator took out of service do not count as missing.
 export function nodesFact(nodes) {
   const count = (state) => nodes.filter((node) => node.state === state).length;
   const away = ['draining', 'drained', 'left'].filter((state) => count(state) > 0);

@@ -9,7 +9,7 @@ const history_span = 200; // revisions before the first load whose events are as
 const poll_ms = 2000;
 const poll_soon_ms = 400;
 const poll_hidden_ms = 15000;
-const hidden_ms = 5 * 60000; // a tab out of sight for so long gives its connection back
+const hidden_ms = 5 * 60000; // a tab hidden for this long closes its connection
 const batch_max = 64; // more changed children than this are read as a list
 const retry_min_ms = 1000;
 const retry_max_ms = 10000;
@@ -85,7 +85,7 @@ export class Store extends EventTarget {
 
   // ---- loading
 
-  // Everything anew: at the start, and when the stream cannot be resumed. One at a time.
+  // A full reload: at the start, and when the stream cannot be resumed. One at a time.
   #reload() {
     this.#loading ??= this.#load().finally(() => {
       this.#loading = null;
@@ -231,7 +231,7 @@ export class Store extends EventTarget {
       this.#index = this.#loadedIndex; // the history is gone; what comes now is not
       this.#openStream();
     } else if ((status === 410 || status === 409) && !this.#gone) { // 409: recovered from a copy
-      this.#gone = true; // read all anew, once; when that does not help either, at a distance
+      this.#gone = true; // reload once; if that does not help, back off
       this.#reload();
     } else {
       this.#failed(status === 0 ? 'this server cannot be reached' : 'the event stream ended');
@@ -311,7 +311,7 @@ export class Store extends EventTarget {
       this.#dirty.clear();
       await this.#fetchChildren(names);
       this.#timers.flush = null;
-      // A storm of changes is followed at a distance that grows with it.
+      // The more children change, the longer the pause between fetches.
       if (this.#dirty.size > 0) this.#flushLater(Math.min(2000, 120 + 8 * names.length));
     }, delayMs);
   }
@@ -345,7 +345,7 @@ export class Store extends EventTarget {
     }
   }
 
-  // ---- tabs out of sight
+  // ---- hidden tabs
 
   #visibilityChanged() {
     clearTimeout(this.#timers.hidden);

@@ -91,7 +91,7 @@ static bool check_options(void)
     return true;
 }
 
-/* Paths must mean the same to the warden, which stands in "/". */
+/* Paths must mean the same to the warden, whose working directory is "/". */
 static void make_absolute(char **path)
 {
     if (*path == NULL) return;
@@ -130,8 +130,8 @@ static bool parse(int argc, char **argv, int *exit_code)
     return true;
 }
 
-/* The first of these that is there: BROOD_WARDEN, beside this program (installed so, or built),
- * where an installation has it, also one that was moved as a whole. */
+/* Tries BROOD_WARDEN, this program's directory, the build tree, a relocated installation, and the
+ * configured one, in this order. */
 static char *find_warden(const char *program, GError **error)
 {
     const char *given = g_getenv("BROOD_WARDEN");

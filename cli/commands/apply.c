@@ -49,7 +49,7 @@ static void print_reasons(const cJSON *plan)
     }
 }
 
-/* What goes on although the manifest leaves it out. */
+/* The children that keep running although the manifest leaves them out. */
 static void print_left_over(const cJSON *left_over)
 {
     int count = cJSON_GetArraySize(left_over);
@@ -178,7 +178,7 @@ static GArray *steps_of(GPtrArray *plans, GArray *indexes, int64_t timeout_ms)
     return steps;
 }
 
-/* How much "as they should be" says: of who has no readiness, and of jobs, which go on. */
+/* The summary, with its caveats: children without a readiness check, and jobs that still run. */
 static void print_end(const GArray *steps)
 {
     unsigned bare = 0, jobs = 0;
@@ -250,8 +250,7 @@ static int refuse(const struct given *given, const cJSON *manifest, const struct
     return command_fail(reply->exit_code, "%s: %s", place, sentence);
 }
 
-/* Each manifest is one entry of the log, but several are several: so all of them are tried before
- * the first one happens. */
+/* One manifest is atomic, several are not. So all get a dry run before the first is applied. */
 static int try_manifests(struct api *api, const struct given *given)
 {
     const cJSON *manifest = NULL;

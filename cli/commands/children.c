@@ -23,7 +23,7 @@ static const GOptionEntry options[] = {
      "Wait so long (30s, beside its own time to stop and to become ready)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL}};
 
-/* One of the requests that are alike but for these words. */
+/* What differs between start, stop, restart, move and rm. */
 struct action {
     const char *method;
     const char *suffix; /* of the path, after the name */
@@ -65,7 +65,8 @@ static int ask_child(struct api *api, const char *name, const struct action *act
     return exit_code;
 }
 
-/* What is done is done, but a script should not take a killed database for a saved one. */
+/* EXIT_KILLED if the stop needed SIGKILL: a script must not take a killed database for a saved one.
+ */
 static int judge_stop(struct api *api, const char *name, uint64_t since)
 {
     g_autofree char *events = api_path("/v1/children/", name, "/events");
@@ -108,7 +109,7 @@ static int ask_and_await(struct api *api, const struct command_line *line,
     if (option_timeout == NULL) wait.patience_ms = timeout_ms;
     for (int i = 0; i < line->count && !option_no_wait; i++) {
         if (asked[i] != EXIT_DONE) continue;
-        wait.readied = 0;
+        wait.first_token = 0;
         int exit_code = await_child(api, line->arguments[i], action, &wait);
         if (exit_code == EXIT_DONE) exit_code = judge_stop(api, line->arguments[i], since[i]);
         if (worst == EXIT_DONE) worst = exit_code;

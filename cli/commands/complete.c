@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define SERVER_LIMIT_S 3 /* who waits for names at a prompt does not wait for long */
+#define SERVER_LIMIT_S 3 /* a user at a prompt will not wait longer */
 
 static char *const *words; /* after the command, without the last one */
 static int word_count;

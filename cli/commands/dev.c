@@ -210,8 +210,8 @@ static struct unit *dev_find_unit(struct dev *dev, pid_t pid)
     return NULL;
 }
 
-/* All that have ended are reaped first: of a warden and a worker killed together neither is taken
- * for alive then. */
+/* Reaps all before handling any: if a warden and its worker were killed together, the worker must
+ * not be adopted as alive. */
 static void on_child_signal(uv_signal_t *signal, int number)
 {
     (void)number;

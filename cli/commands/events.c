@@ -79,7 +79,7 @@ static char *events_path(const struct events *events)
  * indexes. */
 static int read_events(struct api *api, struct events *events)
 {
-    int64_t heard_ms = INT64_MIN / 2; /* never yet: then it is the first question that fails */
+    int64_t heard_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     if (option_follow) api_learn_servers(api);
     for (;;) {
         g_autofree char *path = events_path(events);

@@ -27,7 +27,7 @@ static const GOptionEntry logs_options[] = {
 static int follow(struct api *api, const char *name, const char *path)
 {
     struct log_follower follower = {.out = stdout};
-    int64_t heard_ms = INT64_MIN / 2; /* never yet: then it is the first question that fails */
+    int64_t heard_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     uint64_t index = 0;               /* the newest that a server has had */
     api_learn_servers(api);
     for (;;) {

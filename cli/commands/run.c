@@ -67,7 +67,7 @@ struct former {
     char *end; /* when it had ended last; NULL: it had not */
 };
 
-/* Has it ended by itself? One that somebody has stopped stays so until he starts it. */
+/* Has it ended by itself? A child that was stopped stays down until `brood start`. */
 static bool is_over(const cJSON *child)
 {
     const char *state = json_text(child, "state");
@@ -89,9 +89,8 @@ static struct former look_up(struct api *api, const char *name)
     return former;
 }
 
-/* To run something is an order, not a wish for how things should be: what has ended before, and was
- * not begun anew by the write, is started. Exactly that record, so that a write that was repeated
- * on its way runs a job once. */
+/* `run` is imperative: it starts a child that had ended and that the write did not restart.
+ * If-Match makes sure that a retried request runs a job only once. */
 static bool start_again(struct api *api, const char *name, struct reply *reply)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/start");
@@ -102,8 +101,8 @@ static bool start_again(struct api *api, const char *name, struct reply *reply)
     return api_ask(api, &question, reply);
 }
 
-/* A job that is still at it cannot be run a second time under the same name. Another command is no
- * second run: it takes the place of the first. */
+/* A running job cannot run a second time under the same name. A changed spec is not a second run:
+ * it replaces the first. */
 static bool refuse_second_run(const char *name, const struct former *former, struct reply *reply)
 {
     const cJSON *spec = json_member(reply->json, "spec");

@@ -38,7 +38,7 @@ static void print_description(const Brood__SnapshotDescription *description)
     }
 }
 
-/* NULL: it is none, or not whole. */
+/* NULL: not a snapshot, or a damaged one. */
 static Brood__SnapshotDescription *describe(GMappedFile *file, GError **error)
 {
     struct snapshot_file_contents contents;
@@ -82,8 +82,7 @@ static void on_bytes(const char *bytes, size_t size, void *data)
     if (saving->error == NULL) new_file_write(saving->file, bytes, size, &saving->error);
 }
 
-/* What has come is looked at before it takes the place of an older file, and told of once it has.
- */
+/* Verifies the download before it replaces an older file, then describes it. */
 static bool check_and_keep(struct saving *saving)
 {
     g_autoptr(GMappedFile) map = new_file_map(saving->file, &saving->error);

@@ -1,4 +1,4 @@
-/* status: is all well? One screen for people, and an exit code for what watches. */
+/* status: is all well? One screen for people, and an exit code for monitoring. */
 #include "cli/status.h"
 #include "base/clock.h"
 #include "cli/command.h"
@@ -7,7 +7,7 @@
 #include "cli/table.h"
 #include <stdio.h>
 
-#define TIMEOUT_DEFAULT_MS 10000 /* what watches gives up after 10 s, mostly */
+#define TIMEOUT_DEFAULT_MS 10000 /* the usual timeout of a monitoring check */
 #define CHILDREN_MAX 1000        /* of each state, a page: more say nothing more */
 #define SHOWN_MAX 12
 
@@ -21,7 +21,7 @@ static const GOptionEntry options[] = {
 
 /* ---------------------------------------------------------------- asking */
 
-/* Since when a child is being started stands there alone. */
+/* Only the events say since when a child has been starting. */
 static void add_events(struct api *api, cJSON *child)
 {
     const char *name = name_of(child);
@@ -97,7 +97,7 @@ static cJSON *get_status(struct api *api, int *exit_code)
     return status;
 }
 
-/* ---------------------------------------------------------------- telling */
+/* ---------------------------------------------------------------- printing */
 
 static void print_problems(const cJSON *problems)
 {

@@ -86,7 +86,7 @@ static bool count_bad_node(const struct node_record *node, void *data)
     return true;
 }
 
-/* Its agent gets on, but a part of it waits: a start, or what is to be written. */
+/* The agent's loop runs, but a start or a disk write is blocked. */
 static bool of_waiting_agent(const struct node_record *node, void *data)
 {
     const struct alarms *alarms = data;

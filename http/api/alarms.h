@@ -6,10 +6,9 @@
 #include "raft_fsm/state.h"
 
 struct http_thread;
-/* `code` is one of those in docs/openapi.yaml, and stays; `text` is a sentence that does not. */
+/* `code` is a literal, listed in docs/openapi.yaml; `text` is valid only during the call. */
 typedef void alarm_function(const char *code, const char *text, void *data);
-/* Calls `each` for every alarm there is. With the state's read lock held, and the thread's status
- * read anew. */
+/* Calls `each` for every alarm. With the read lock held, after http_thread_status. */
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
                  void *data);
 

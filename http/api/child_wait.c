@@ -11,10 +11,9 @@
 #include <string.h>
 
 #define TIMEOUT_DEFAULT_MS 30000
-/* One that no node has is as a rule about to be placed: the leader says within this that it cannot
- * be. */
+/* A child without a node is usually about to be placed. After this long, it cannot be. */
 #define PLACING_MS 1000
-/* What ends sooner was not started well: a setting is wrong, or a file is missing. */
+/* A process that ends sooner did not start well: a wrong setting, a missing file. */
 #define STABLE_DEFAULT_MS 1000
 
 enum child_wait_until { CHILD_WAIT_RUNNING, CHILD_WAIT_STOPPED, CHILD_WAIT_GONE };
@@ -30,12 +29,12 @@ struct waiting {
     uint64_t generation;    /* of its spec as this request wrote it; 0: it wrote nothing */
     uint64_t over_epoch;    /* in which it had ended before this was asked; 0: it had not */
     uint64_t fencing_token; /* of the process that was seen running last … */
-    uint64_t running_ms;    /* … since when; so by the clock of its node at the first look */
+    uint64_t running_ms;    /* … and since when */
     bool looked;
-    uint64_t readied; /* the process that was given time to become ready */
+    uint64_t first_token; /* the process that was given time to become ready */
     uint64_t began_ms, deadline_ms;
-    uint64_t limit_ms;    /* the deadline, or later while the child has its own time */
-    uint64_t unplaced_ms; /* since when it has no node, with a reason; 0: it has, or had none */
+    uint64_t limit_ms;    /* the deadline, or later while the child is getting ready */
+    uint64_t unplaced_ms; /* since when no node fits; 0: it does not apply */
     unsigned status;
     void (*reached)(struct request *request, unsigned status);
 };
@@ -80,7 +79,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
     switch (until) {
     case CHILD_WAIT_RUNNING:
         if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&
-            child->handoff_index == 0) { /* one that is asked for its state is about to move */
+            child->handoff_index == 0) { /* a child in hand-off is about to move */
             return VERDICT_REACHED;
         }
         if (child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED)
@@ -88,8 +87,8 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
         if (child->node != NULL || child->turn != TURN_NONE) return VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__COMPLETED && child->epoch != waiting->over_epoch)
             return VERDICT_REACHED; /* it ran, and is done already */
-        /* What was written here has spent its restart_limit, or can start nowhere. One that is
-         * moved during its back-off has not: it waits for the rest of it. */
+        /* The child that this request wrote has used up its restart_limit, or can start nowhere. A
+         * child that is moved during its back-off only waits for the rest of it. */
         if (over || (child->state == BROOD__CHILD_STATE__BACKOFF && child->exhausted > 0 &&
                      waiting->generation != 0)) {
             return VERDICT_NEVER;
@@ -99,7 +98,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
                    : VERDICT_NOT_YET;
     case CHILD_WAIT_STOPPED:
         if (child->node == NULL && over) return VERDICT_REACHED;
-        /* One that is not restarted for ever may end by itself. */
+        /* A child that is not permanent may end by itself. */
         return child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                        child->spec->restart == BROOD__RESTART_POLICY__PERMANENT &&
                        child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down
@@ -118,7 +117,7 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
     g_autofree char *text = render_child_text(child, node, &size);
     const char *reason = child->reason[0] != '\0' ? child->reason : "it gives no reason";
 
-    if (!never && judge(waiting, child) == VERDICT_REACHED) { /* but see settle */
+    if (!never && judge(waiting, child) == VERDICT_REACHED) { /* but see judge_stability */
         g_snprintf(fault.detail, sizeof fault.detail,
                    "'%s' is running, but had not done so for %" G_GUINT64_FORMAT
                    " ms (stable_ms) after %" G_GUINT64_FORMAT " ms",
@@ -141,8 +140,9 @@ static void answer_gone(struct request *request, const struct waiting *waiting)
     else children_answer_none(request, waiting->name);
 }
 
-/* Settles whether one without a node stays so, and when to look again at the latest. */
-static enum verdict weigh(struct request *request, struct waiting *waiting, enum verdict verdict)
+/* Decides whether an unplaced child will stay so, and sets when to look again. */
+static enum verdict judge_placement(struct request *request, struct waiting *waiting,
+                                    enum verdict verdict)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread);
     if (verdict != VERDICT_UNPLACED) {
@@ -155,10 +155,11 @@ static enum verdict weigh(struct request *request, struct waiting *waiting, enum
     return now_ms >= request->waiter.deadline_ms ? VERDICT_NEVER : VERDICT_NOT_YET;
 }
 
-/* How long a stop takes is for the child's shutdown_ms to say, how long a start for its readiness.
- * One that was not ready in time is tried again on the time of who waits. */
-static void be_patient(const struct request *request, struct waiting *waiting,
-                       const struct child_record *child)
+/* Extends the default timeout while the child stops (its shutdown_ms bounds that) and while its
+ * first process gets ready (its readiness check bounds that). Later attempts count against the
+ * timeout. */
+static void extend_timeout(const struct request *request, struct waiting *waiting,
+                           const struct child_record *child)
 {
     uint64_t fencing_token = child_fencing_token(child),
              last_ms = waiting->began_ms + LIMIT_WAIT_MS;
@@ -166,16 +167,17 @@ static void be_patient(const struct request *request, struct waiting *waiting,
     bool starts = child->state == BROOD__CHILD_STATE__STARTING && child->pid > 0;
     bool stops = child->state == BROOD__CHILD_STATE__STOPPING && !child->unkillable;
 
-    if (starts && waiting->readied == 0) waiting->readied = fencing_token;
-    if (waiting->patient && stops && waiting->readied == 0)
+    if (starts && waiting->first_token == 0) waiting->first_token = fencing_token;
+    if (waiting->patient && stops && waiting->first_token == 0)
         waiting->deadline_ms = MIN(until_ms, last_ms);
-    bool is_own = waiting->patient && starts && fencing_token == waiting->readied;
+    bool is_own = waiting->patient && starts && fencing_token == waiting->first_token;
     waiting->limit_ms = is_own ? last_ms : waiting->deadline_ms;
 }
 
-/* One that runs may still be one that ends at once. A readiness of its spec's own says more. */
-static enum verdict settle(struct request *request, struct waiting *waiting,
-                           const struct child_record *child)
+/* A running child may yet crash at once, so it must run for stable_ms, unless its spec has a
+ * readiness check. */
+static enum verdict judge_stability(struct request *request, struct waiting *waiting,
+                                    const struct child_record *child)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread), stable_ms = waiting->stable_ms;
     if (waiting->until != CHILD_WAIT_RUNNING || child->spec->has_readiness ||
@@ -223,11 +225,11 @@ static void look(struct request *request, enum wake_reason reason)
         answer_gone(request, waiting);
         return;
     }
-    be_patient(request, waiting, child);
+    extend_timeout(request, waiting, child);
     enum verdict verdict = judge(waiting, child);
     if (held && verdict == VERDICT_UNPLACED) verdict = VERDICT_NOT_YET;
-    verdict = weigh(request, waiting, verdict);
-    if (verdict == VERDICT_REACHED) verdict = settle(request, waiting, child);
+    verdict = judge_placement(request, waiting, verdict);
+    if (verdict == VERDICT_REACHED) verdict = judge_stability(request, waiting, child);
     waiting->looked = true;
     if (waiting->generation != 0 && child->generation != waiting->generation) {
         answer_changed(request, waiting);

@@ -1,5 +1,5 @@
-/* child_wait.h — ?wait=running|stopped&timeout_ms=N&stable_ms=N: waits until a child is there, and
- * stays, or says why it cannot be. HTTP thread only. */
+/* child_wait.h — ?wait=running|stopped&timeout_ms=N&stable_ms=N: holds the answer until a child has
+ * reached that state, or says why it cannot. HTTP thread only. */
 #ifndef BROOD_HTTP_API_CHILD_WAIT_H
 #define BROOD_HTTP_API_CHILD_WAIT_H
 

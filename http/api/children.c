@@ -68,7 +68,7 @@ void children_get(struct request *request)
 
 /* ------------------------------------------------------------------ all */
 
-/* So many records at most are looked at in one hold of the lock. */
+/* Records per hold of the read lock. */
 #define LOOK_AT_ONCE 1000
 
 struct scan {
@@ -192,8 +192,8 @@ static void put_done(struct request *request, struct apply_result *result)
     else answer_written(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
-/* Before it is brought into its form, which leaves out a supervisor that is named and the default:
- * it would be taken for none. */
+/* Must come before spec_canonicalise, after which an explicit "default" looks like no supervisor.
+ */
 static bool check_supervisor(const Brood__ChildSpec *spec, const char *supervisor,
                              struct fault *fault)
 {

@@ -1,4 +1,4 @@
-/* cluster.c — the servers: who leads, who is there, how the settings stand. */
+/* cluster.c — the cluster: its leader, settings and alarms; adding and removing servers. */
 #include "base/address.h"
 #include "base/message.h"
 #include "config.h"
@@ -189,7 +189,8 @@ static void add_done(struct request *request, struct apply_result *result)
     else server_answer(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, request->number);
 }
 
-/* A server that joins says its token, and may be of a later release than this one. */
+/* A joining server sends its token and may run a later release, so its request is decoded
+ * tolerantly; an operator's is decoded strictly. */
 static Brood__ServerRequest *decode_server_request(struct request *request)
 {
     const ProtobufCMessageDescriptor *type = &brood__server_request__descriptor;
@@ -274,7 +275,7 @@ void cluster_remove_server(struct request *request)
     request_write(request, COMMAND(REMOVE_SERVER, .remove_server = &remove), remove_done);
 }
 
-/* Another voter that would be heard: only the leader knows, and it is the one that is asked. */
+/* Is another voter reachable? Only the leader knows. */
 static bool has_other_voter(struct http_thread *thread)
 {
     struct server_peer peers[PEERS_MAX];

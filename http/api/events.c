@@ -98,7 +98,7 @@ static void wait_for_events(struct request *request, struct stream *stream)
     request->waiter.interest =
         (struct waiter_interest){WAITER_EVENTS, .name = stream->name, .topics = stream->topics};
     request->waiter.after = stream->index;
-    /* Also without a word: what does not concern this reader goes by, and out of the ring. */
+    /* Wakes even without a match, to move past other events before they leave the ring. */
     request->waiter.deadline_ms = http_thread_now_ms(request->thread) + HEARTBEAT_MS;
     request_wait(request, stream_woken);
     request_suspend(request);
@@ -127,7 +127,7 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
 
 static bool parse_topics(const char *text, unsigned *topics, struct fault *fault)
 {
-    /* In the order of Event.Topic; of deployments nothing is told yet. */
+    /* In the order of Event.Topic. No event has the topic "deployment" yet. */
     static const char *const names[] = {"child",      "node",       "cluster",
                                         "supervisor", "deployment", "name"};
 
@@ -191,7 +191,7 @@ static void answer_stream(struct request *request, const struct stream *asked)
                     BLOCK_BYTES, read_stream);
 }
 
-/* `after` is none that is still to come. */
+/* Called once the cluster is known to have reached `after`. */
 static void open_stream(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
@@ -199,7 +199,7 @@ static void open_stream(struct request *request)
     uint64_t after = 0;
     bool has_after = false;
 
-    parse(request, &stream, &after, &has_after, &fault); /* it was good before */
+    parse(request, &stream, &after, &has_after, &fault); /* events_get has validated it */
     const struct events *ring = state_events(request_read_lock(request));
     uint64_t oldest = events_oldest_index(ring);
     if (has_after && !events_reach_back_to(ring, after)) {

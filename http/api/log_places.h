@@ -15,7 +15,7 @@ const char *log_place_of(const struct state *state, const struct child_record *c
 enum log_turn {
     LOG_TURN_NONE,    /* there is no later epoch yet */
     LOG_TURN_EPOCH,   /* one has been started: its place is set */
-    LOG_TURN_REMOVED, /* the child is no more; another of its name does not count */
+    LOG_TURN_REMOVED, /* the child is gone; a new one of its name does not count */
 };
 struct log_place {
     uint64_t epoch;

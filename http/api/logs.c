@@ -1,7 +1,7 @@
-/* logs.c — a child's output, passed on from its node's agent, at the pace of whoever reads it.
+/* logs.c — a child's output, proxied from its node's agent at the reader's pace.
  *
- * A follower goes with the child: an agent ends its answer once an epoch is over and all of it has
- * been told; then the next epoch is asked for, where it runs, from its first line on. */
+ * ?follow goes with the child from node to node. An agent ends its answer when an epoch is over and
+ * all of its output is sent; the server then asks the next epoch's node, from the first line on. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/log_places.h"
@@ -21,7 +21,7 @@
 
 struct log_stream {
     bool sse, started, over, paused;
-    bool broken;      /* what has come is not all */
+    bool broken;      /* the output is incomplete */
     GString *out;     /* to send */
     size_t sent;      /* of `out` */
     GString *line;    /* the beginning of a line whose end has not come; SSE only */
@@ -30,10 +30,10 @@ struct log_stream {
     char *node, *path;    /* whose agent is asked, and for what */
     uint64_t asked_epoch; /* 0: none was asked for */
     bool may_be_empty;    /* its answer begins before anything has come */
-    bool goes_on;         /* follows from epoch to epoch */
+    bool follows_epochs;  /* follows from epoch to epoch */
     bool timestamps, positions;
     uint64_t created, epoch; /* which child, and what has been asked for of it */
-    bool told;               /* something has come from this agent */
+    bool received;           /* something has come from this agent */
     bool in_line;            /* … that ended within a line */
     bool lost;               /* its connection broke: it comes back, or the child runs elsewhere */
     uint64_t retry_ms;       /* … and is asked for again at this time */
@@ -80,7 +80,7 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
         log->sent += size;
         if (log->paused && log->out->len - log->sent < BUFFER_BYTES / 2 && request->call != NULL) {
             log->paused = false;
-            log->heard_ms = http_thread_now_ms(request->thread); /* its silence was ours */
+            log->heard_ms = http_thread_now_ms(request->thread); /* we had paused it */
             client_resume(request->call);
         }
         return (ssize_t)size;
@@ -92,7 +92,7 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
     return 0;
 }
 
-static void go_on(struct request *request, enum wake_reason reason);
+static void follow_child(struct request *request, enum wake_reason reason);
 
 static void start_answer(struct request *request, struct log_stream *log)
 {
@@ -100,7 +100,7 @@ static void start_answer(struct request *request, struct log_stream *log)
     response_stream(request, log->sse ? "text/event-stream" : "text/plain; charset=utf-8",
                     BLOCK_BYTES, read_log);
     MHD_add_response_header(request->response, "X-Content-Type-Options", "nosniff");
-    if (log->goes_on) go_on(request, WAKE_EVENT);
+    if (log->follows_epochs) follow_child(request, WAKE_EVENT);
 }
 
 /* ------------------------------------------------------------------ from the agent */
@@ -111,7 +111,7 @@ static void on_header(struct client_call *call, const char *line, void *data)
     struct log_stream *log = request->data;
     (void)line;
     if (request->call == NULL || client_call_status(call) != MHD_HTTP_OK) return;
-    if (log->lost && log->told) { /* it is back, and does not know what we have of it */
+    if (log->lost && log->received) { /* the agent is back, and would repeat lines */
         log->broken = true;
         request_resume(request);
     }
@@ -135,7 +135,7 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
         log->paused = true;
         return false;
     }
-    log->told = true;
+    log->received = true;
     log->in_line = bytes[size - 1] != '\n';
     log->heard_ms = http_thread_now_ms(request->thread);
     append(log, bytes, size);
@@ -157,7 +157,7 @@ static void answer_without_output(struct request *request, struct log_stream *lo
         response_problem(request, FAULT_NOT_FOUND, "/epoch",
                          "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'",
                          log->node, log->asked_epoch, request->arguments[0]);
-    } else if (log->goes_on) { /* it is about to be started there */
+    } else if (log->follows_epochs) { /* it is about to be started there */
         start_answer(request, log);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "the agent has no output of '%s'",
@@ -183,10 +183,10 @@ static void log_done(const struct client_answer *answer, void *data)
     }
     log->lost = answer->outcome != CLIENT_ANSWERED;
     if (log->line->len > 0) append_line(log);
-    if (log->goes_on) {
+    if (log->follows_epochs) {
         log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
         request_resume(request);
-        go_on(request, WAKE_EVENT);
+        follow_child(request, WAKE_EVENT);
         return;
     }
     log->over = true;
@@ -229,7 +229,7 @@ static const char *parameter_stream(const struct request *request)
 
 /* What comes after the epoch that was asked for last. Nodes that are no longer known are passed
  * over. */
-static enum log_turn take_turn(struct request *request, struct log_stream *log)
+static enum log_turn find_next_epoch(struct request *request, struct log_stream *log)
 {
     const char *name = request->arguments[0];
     const struct state *state = shared_state_read(request->thread->plane->state);
@@ -259,7 +259,7 @@ static void begin_epoch(struct request *request, struct log_stream *log)
 {
     if (log->line->len > 0) append_line(log);
     if (log->in_line && !log->sse) append(log, "\n", 1);
-    log->told = log->in_line = log->moved = log->paused = false;
+    log->received = log->in_line = log->moved = log->paused = false;
     log->lost = !ask_agent(request, log);
     log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
 }
@@ -274,11 +274,11 @@ static bool is_silent(struct log_stream *log, uint64_t now_ms)
 
 /* Something has happened to the child, its agent's answer has ended, or it is time to look again.
  */
-static void go_on(struct request *request, enum wake_reason reason)
+static void follow_child(struct request *request, enum wake_reason reason)
 {
     struct log_stream *log = request->data;
     uint64_t now_ms = http_thread_now_ms(request->thread);
-    enum log_turn turn = take_turn(request, log);
+    enum log_turn turn = find_next_epoch(request, log);
     (void)reason;
 
     waiters_remove(request->thread->waiters, &request->waiter);
@@ -286,7 +286,7 @@ static void go_on(struct request *request, enum wake_reason reason)
     if (turn != LOG_TURN_NONE && request->call != NULL) {
         if (is_silent(log, now_ms)) {
             request_cancel_call(request);
-            turn = take_turn(request, log);
+            turn = find_next_epoch(request, log);
         } else {
             request->waiter.deadline_ms = log->heard_ms + SILENCE_MS;
         }
@@ -307,7 +307,7 @@ static void go_on(struct request *request, enum wake_reason reason)
     }
     request->waiter.interest =
         (struct waiter_interest){WAITER_CHILD, .name = request->arguments[0], .state = -1};
-    request_wait(request, go_on);
+    request_wait(request, follow_child);
 }
 
 static void free_log(void *data)
@@ -326,7 +326,7 @@ static void free_log(void *data)
 struct log_question {
     uint64_t tail, epoch;
     bool follow, timestamps, positions;
-    uint64_t from_epoch, from_ms; /* goes on with what was written there and then; 0: it does not */
+    uint64_t from_epoch, from_ms; /* the position to resume at; 0: none */
 };
 
 /* "812.1732304929123", as `positions` has it before a line. */
@@ -343,7 +343,7 @@ static bool parse_position(const char *text, struct log_question *question, stru
                      "812.1732304929123");
 }
 
-/* Checked here, so that it says the same everywhere. */
+/* Validated here, so that the errors do not depend on the agent. */
 static bool parse(const struct request *request, struct log_question *question, struct fault *fault)
 {
     const char *stream = parameter_stream(request);
@@ -374,7 +374,7 @@ static char *first_path(const struct request *request, const struct log_question
                                question->from_epoch, question->from_ms);
     } else if (question->epoch > 0) {
         g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, question->epoch);
-    } else { /* what another child of this name wrote, which was removed, is not this one's */
+    } else { /* leaves out the output of a removed child of the same name */
         g_string_append_printf(path, "&since=%" G_GUINT64_FORMAT, log->created);
         if (question->follow) g_string_append_printf(path, "&until=%" G_GUINT64_FORMAT, log->epoch);
     }
@@ -391,7 +391,7 @@ static void ask_first(struct request *request, const struct log_question *questi
     const char *name = request->arguments[0];
     const struct state *state = request_read_lock(request);
     const struct child_record *child = state_child(state, name);
-    /* What is gone on with may be of another child, which had the name before. */
+    /* ?from may point into the output of an earlier child of the same name. */
     bool known =
         child != NULL && (question->from_epoch == 0 || question->from_epoch > child->create_index);
     uint64_t epoch = question->from_epoch > 0 ? question->from_epoch : question->epoch;
@@ -402,7 +402,7 @@ static void ask_first(struct request *request, const struct log_question *questi
         log->created = child->create_index;
         log->epoch = started ? child->epoch : child->epoch - 1;
         if (question->from_epoch > 0) log->epoch = question->from_epoch;
-        /* Of an epoch that is over, nothing means that it is not known here. */
+        /* For a past epoch, no output means that the node does not know it. */
         log->may_be_empty = question->epoch == 0 || (question->follow && child->node != NULL &&
                                                      question->epoch == child->epoch);
         log->node = g_strdup(node_name);
@@ -434,7 +434,7 @@ void logs_get(struct request *request)
     log->line = g_string_new(NULL);
     log->problem = g_string_new(NULL);
     log->asked_epoch = question.epoch;
-    log->goes_on = question.follow && question.epoch == 0;
+    log->follows_epochs = question.follow && question.epoch == 0;
     log->timestamps = question.timestamps;
     log->positions = question.positions;
     request_set_data(request, log, free_log);

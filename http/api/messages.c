@@ -14,8 +14,8 @@
 #include <string.h>
 
 #define CONNECT_MS 2000
-#define GRACE_MS 250        /* for an agent to tell of its children's time limits */
-#define ENVELOPE_DEPTH 4    /* what stands around a body in an agent's answer */
+#define GRACE_MS 250        /* for an agent to report its children's timeouts */
+#define ENVELOPE_DEPTH 4    /* the nesting around a body in an agent's answer */
 #define DELIVERIES_MAX 1024 /* under way in one thread; each holds a message and its replies */
 #define ANSWER_BYTES ((size_t)LIMIT_REPLIES_BYTES + LIMIT_CALL_MEMBERS * (size_t)1024)
 
@@ -167,7 +167,7 @@ static void delivery_add(struct delivery *delivery, const struct state *state,
     g_array_append_val(delivery->recipients, recipient);
 }
 
-/* Takes the reply that stands in an agent's answer. */
+/* Copies one reply out of an agent's answer. */
 static void take_reply(struct delivery *delivery, struct recipient *recipient,
                        struct json_text reply)
 {

@@ -1,4 +1,4 @@
-/* names.c — where is it, and may the holder of this fence write? */
+/* names.c — look a name up, check a fencing token, register a name for what brood does not run. */
 #include "base/message.h"
 #include "http/api/child_wait.h"
 #include "http/api/handlers.h"

@@ -26,9 +26,8 @@ GArray *child_views_new(void)
     return views;
 }
 
-/* What a record keeps of its rendering, in one piece of memory that g_free takes back with it. A
- * child shows its node's address and containment, which may change without it: `place` tells
- * whether they are still the same. */
+/* The JSON cached in a record, in one allocation that is freed with it. It includes the node's
+ * address and containment, which can change without the child: `place` detects that. */
 struct kept {
     size_t size;
     uint64_t place;
@@ -50,7 +49,7 @@ static const char *render_kept(char *const *slot, const struct child_record *chi
                                const struct node_record *node, renderer render, size_t *size,
                                bool *kept)
 {
-    char **place = (char **)slot; /* the record is constant but for what it keeps */
+    char **place = (char **)slot; /* the record is immutable except for this cache */
     const struct kept *known = (const void *)g_atomic_pointer_get(place);
     struct kept *next = NULL;
 
