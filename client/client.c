@@ -438,6 +438,7 @@ static void call_set_limits(struct client_call *call)
 struct client_call *client_send(struct client *client, const struct client_request *request)
 {
     g_assert(!client->closing);
+    g_assert(request->method != NULL && request->url != NULL && request->done != NULL);
     struct client_call *call = g_new0(struct client_call, 1);
     call->client = client;
     call->link.data = call->work_link.data = call;

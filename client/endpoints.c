@@ -1,4 +1,5 @@
 #include "client/endpoints.h"
+#include "base/hash.h"
 #include <glib.h>
 #include <string.h>
 
@@ -14,21 +15,12 @@ struct endpoints {
     uint64_t wait_ms;    /* before the next round; 0: no round has failed */
 };
 
-static bool port_is_valid(const char *text)
-{
-    size_t length = strlen(text);
-    if (length == 0 || length > 5 || strspn(text, "0123456789") != length) return false;
-    guint64 port = g_ascii_strtoull(text, NULL, 10);
-    return port >= 1 && port <= 65535;
-}
-
 static bool host_is_valid(const char *host, size_t length)
 {
     if (length == 0 || length > 255) return false;
     bool bracketed = host[0] == '[' && host[length - 1] == ']';
-    const char *allowed = bracketed
-                              ? "abcdefABCDEF0123456789:.%"
-                              : "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    const char *allowed =
+        bracketed ? "abcdefABCDEF0123456789:.%" : G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "._-";
     if (bracketed) {
         host += 1;
         length -= 2;
@@ -48,7 +40,9 @@ static char *url_of(const char *address)
     size_t length = strlen(place);
     if (length > 0 && place[length - 1] == '/') place[length - 1] = '\0';
     const char *colon = strrchr(place, ':');
-    if (colon == NULL || !port_is_valid(colon + 1)) return NULL;
+    if (colon == NULL || strlen(colon) > strlen(":65535") ||
+        !g_ascii_string_to_unsigned(colon + 1, 10, 1, 65535, NULL, NULL))
+        return NULL;
     if (!host_is_valid(place, (size_t)(colon - place))) return NULL;
     return g_strconcat("http://", place, NULL);
 }
@@ -103,11 +97,7 @@ void endpoints_add(struct endpoints *endpoints, const char *address)
 /* FNV-1a, with the finaliser of splitmix64. */
 static uint64_t hash_pair(const char *who, const char *url)
 {
-    uint64_t hash = 14695981039346656037u;
-    for (const char *at = who; *at != '\0'; at++)
-        hash = (hash ^ (uint8_t)*at) * 1099511628211u;
-    for (const char *at = url; *at != '\0'; at++)
-        hash = (hash ^ (uint8_t)*at) * 1099511628211u;
+    uint64_t hash = hash_string(hash_string(HASH_INIT, who), url);
     hash = (hash ^ (hash >> 30)) * 0xbf58476d1ce4e5b9u;
     hash = (hash ^ (hash >> 27)) * 0x94d049bb133111ebu;
     return hash ^ (hash >> 31);

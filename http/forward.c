@@ -157,8 +157,8 @@ static uint64_t longest_ms(const struct request *request)
     target_number(&request->target, "wait_ms", 0, UINT64_MAX / 4, &wait_ms, NULL);
     target_number(&request->target, "timeout_ms", 0, UINT64_MAX / 4, &timeout_ms, NULL);
     if (wait_ms == 0) wait_ms = 30000; /* the default of both */
-    wait_ms = MIN(wait_ms, 600000);
-    timeout_ms = MIN(timeout_ms, 600000);
+    wait_ms = MIN(wait_ms, LIMIT_WAIT_MS);
+    timeout_ms = MIN(timeout_ms, LIMIT_WAIT_MS);
     return FORWARD_MS + MAX(wait_ms + wait_ms / 16, timeout_ms);
 }
 
@@ -175,8 +175,6 @@ static void send_on(struct request *request, const char *leader)
         if (value == NULL) continue;
         g_ptr_array_add(headers, g_strdup_printf("%s: %s", request_headers[i], value));
     }
-    if (request->body != NULL && request_header(request, "Content-Type") == NULL)
-        g_ptr_array_add(headers, g_strdup("Content-Type: application/json"));
     g_ptr_array_add(headers, g_strdup_printf("X-Request-Id: %s", request->id));
     g_ptr_array_add(headers, g_strdup_printf("X-Brood-Forwarded: %" G_GUINT64_FORMAT,
                                              request->thread->server->options.server_id));
@@ -188,7 +186,6 @@ static void send_on(struct request *request, const char *leader)
         g_ptr_array_add(headers, g_strdup_printf(FORWARD_TAKEN_HEADER ": %" G_GUINT64_FORMAT,
                                                  request->taken_revision));
     }
-    g_ptr_array_add(headers, g_strdup("Expect:")); /* no round trip for the body's sake */
     g_ptr_array_add(headers, NULL);
 
     forwarded->headers = g_ptr_array_new_with_free_func(g_free);

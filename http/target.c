@@ -2,14 +2,8 @@
 
 #include "model/nearest.h"
 
-#include <errno.h>
 #include <glib.h>
 #include <string.h>
-
-static int hex_digit(char c)
-{
-    return g_ascii_isxdigit(c) ? g_ascii_xdigit_value(c) : -1;
-}
 
 /* Decodes in place; the result is never longer. False: a bad escape, a NUL, or no UTF-8. */
 static bool decode(char *text, bool plus_is_space)
@@ -23,8 +17,8 @@ static bool decode(char *text, bool plus_is_space)
             ascii = ascii && (unsigned char)*in < 0x80;
             *out++ = *in;
         } else {
-            int high = hex_digit(in[1]);
-            int low = high < 0 ? -1 : hex_digit(in[2]);
+            int high = g_ascii_xdigit_value(in[1]);
+            int low = high < 0 ? -1 : g_ascii_xdigit_value(in[2]);
             if (low < 0 || (high == 0 && low == 0)) return false;
             *out = (char)(high * 16 + low);
             ascii = ascii && high < 8;
@@ -127,12 +121,7 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
                    uint64_t *value, struct fault *fault)
 {
     const char *text = target_parameter(target, name);
-    char *end = NULL;
-
-    if (text == NULL) return true;
-    errno = 0;
-    guint64 number = g_ascii_isdigit(*text) ? g_ascii_strtoull(text, &end, 10) : 0;
-    if (end == NULL || *end != '\0' || errno != 0 || number < min || number > max) {
+    if (text != NULL && !g_ascii_string_to_unsigned(text, 10, min, max, value, NULL)) {
         g_autofree char *what =
             max == UINT64_MAX ? g_strdup("must be a whole number")
                               : g_strdup_printf("must be a whole number from %" G_GUINT64_FORMAT
@@ -140,7 +129,6 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
                                                 min, max);
         return parameter_fault(fault, name, what);
     }
-    *value = number;
     return true;
 }
 
@@ -148,9 +136,7 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
 
 static bool is_in(const char *const *list, const char *name)
 {
-    for (; list != NULL && *list != NULL; list++)
-        if (strcmp(*list, name) == 0) return true;
-    return false;
+    return list != NULL && g_strv_contains(list, name);
 }
 
 static void consider_all(struct nearest *nearest, const char *const *list)
@@ -208,17 +194,8 @@ bool target_matches(const struct target *target, const char *pattern,
 char *cursor_encode(const char *name)
 {
     char *text = g_base64_encode((const guchar *)name, strlen(name));
-    for (char *c = text; *c != '\0'; c++) {
-        if (*c == '+') {
-            *c = '-';
-        } else if (*c == '/') {
-            *c = '_';
-        } else if (*c == '=') {
-            *c = '\0';
-            break;
-        }
-    }
-    return text;
+    text[strcspn(text, "=")] = '\0';
+    return g_strdelimit(g_strdelimit(text, "+", '-'), "/", '_');
 }
 
 char *cursor_decode(const char *cursor)

@@ -32,8 +32,7 @@ static void register_done(struct request *request, struct apply_result *result)
     struct cluster_settings settings = state_settings(state);
     g_auto(GStrv) servers = state_server_addresses(state);
     shared_state_done(request->thread->plane->state);
-    answer.has_index = true;
-    answer.index = result->revision;
+    MESSAGE_SET(&answer, index, result->revision);
     answer.has_lease_ms = answer.has_kill_budget_ms = true;
     answer.lease_ms = settings.lease_ms;
     answer.kill_budget_ms = settings.kill_budget_ms;
@@ -83,9 +82,8 @@ void agents_register(struct request *request)
         response_fault(request, &fault);
     } else {
         registration.name = (char *)request->arguments[0];
-        registration.has_heard_since_boot = true;
-        registration.heard_since_boot =
-            heard_since_boot(request, registration.registration->uptime_ms);
+        MESSAGE_SET(&registration, heard_since_boot,
+                    heard_since_boot(request, registration.registration->uptime_ms));
         request_write(request, COMMAND(REGISTER_NODE, .register_node = &registration),
                       register_done);
     }

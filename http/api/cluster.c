@@ -152,8 +152,7 @@ static void server_answer(struct request *request, unsigned status, uint64_t id)
     g_autofree char *http = server == NULL ? NULL : g_strdup(server->http);
     request_read_unlock(request);
 
-    answer.has_id = true;
-    answer.id = id;
+    MESSAGE_SET(&answer, id, id);
     answer.raft = raft;
     answer.http = http;
     answer.role = (char *)(peer == NULL ? "spare" : peer->role);

@@ -1,4 +1,5 @@
 /* manifests.c — POST /v1/apply: a manifest of many children as one command, all or nothing. */
+#include "base/message.h"
 #include "http/api/handlers.h"
 #include "http/response.h"
 #include "model/json.h"
@@ -51,10 +52,8 @@ void manifests_apply(struct request *request)
     apply.supervisor_spec = manifest.supervisor_spec;
     apply.children = manifest.children;
     apply.n_children = manifest.count;
-    apply.has_prune = true;
-    apply.prune = manifest.prune;
-    apply.has_adopt = true;
-    apply.adopt = manifest.adopt;
+    MESSAGE_SET(&apply, prune, manifest.prune);
+    MESSAGE_SET(&apply, adopt, manifest.adopt);
     apply.has_if_index = request_parameter(request, "if_index") != NULL;
     apply.if_index = if_index;
     request_write(request, COMMAND(APPLY_MANIFEST, .apply_manifest = &apply), apply_done);

@@ -289,7 +289,6 @@ static void make_batches(struct delivery *delivery)
 
 static void start_batch(struct batch *batch)
 {
-    static const char *const headers[] = {"Content-Type: application/json", "Expect:", NULL};
     struct delivery *delivery = batch->delivery;
     g_autofree char *url = g_strdup_printf("http://%s/v1/messages", batch->agent);
     GString *text = g_string_sized_new(delivery->body_size + 256);
@@ -309,7 +308,6 @@ static void start_batch(struct batch *batch)
                     &(struct client_request){
                         .method = "POST",
                         .url = url,
-                        .headers = headers,
                         .body = text->str,
                         .body_size = text->len,
                         .connect_timeout_ms = MIN((uint64_t)CONNECT_MS, delivery->timeout_ms),

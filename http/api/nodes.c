@@ -183,8 +183,7 @@ static void answer_moves(struct request *request, struct apply_result *result)
     request_read_unlock(request);
     message.n_moves = found->moves->len;
     message.moves = (Brood__Move **)found->moves->pdata;
-    message.has_complete = true;
-    message.complete = found->after == NULL && !found->cut_short;
+    MESSAGE_SET(&message, complete, found->after == NULL && !found->cut_short);
     response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, &message.base);
     rebalance_moves_free(found);
 }
