@@ -51,7 +51,7 @@ static const struct {
     {"nodes_lost", NULL},
     {"server_unreachable",
      "start it again as it was; if it is lost for good: brood cluster replace OLD NEW"},
-    {"server_failed", "look at its disk; once that works, the server starts anew"},
+    {"server_failed", "look at its disk; once that works, the server restarts"},
     {"disk_low", "make room on the disk of its data directory"},
     {"certificate_expires", "put a new certificate in its place: the server reads it by itself"},
     {"credentials_refused", "mend the files that are named: the server reads them by itself"},
@@ -245,7 +245,8 @@ cJSON *status_judge(const struct status_known *known)
     for (size_t i = 0; i < known->cluster->n_alarms; i++)
         judge_alarm(status, known->cluster->alarms[i], "cluster");
     for (size_t i = 0; i < known->server_count; i++)
-        judge_server(status, &known->servers[i]);
+        if (known->servers[i].id != known->cluster->answered_by)
+            judge_server(status, &known->servers[i]);
     cJSON_ArrayForEach(item, known->nodes) judge_node(status, item);
     cJSON_ArrayForEach(item, known->supervisors) judge_supervisor(status, item);
     cJSON_ArrayForEach(item, known->children) judge_child(status, item, known);

@@ -141,6 +141,17 @@ START_TEST(what_another_server_says_of_itself_counts)
 }
 END_TEST
 
+START_TEST(the_leader_s_alarms_are_not_repeated_as_its_own)
+{
+    message_autofree Brood__Cluster *cluster =
+        parse_cluster("{'answered_by':2,'alarms':[{'code':'server_unreachable','detail':'3'}]}");
+    struct status_server leader = {2, cluster, NULL};
+    g_autoptr(cJSON) status = status_judge(
+        &(struct status_known){.cluster = cluster, .servers = &leader, .server_count = 1});
+    ck_assert_int_eq(cJSON_GetArraySize(json_member(status, "problems")), 1);
+}
+END_TEST
+
 /* What is advised for an alarm; NULL: another line tells of it. */
 static char *advice_for(const char *code)
 {
@@ -178,6 +189,7 @@ Suite *status_suite(void)
     tcase_add_test(tests, an_alarm_is_told_once);
     tcase_add_test(tests, the_answers_of_other_releases_are_understood);
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
+    tcase_add_test(tests, the_leader_s_alarms_are_not_repeated_as_its_own);
     tcase_add_test(tests, each_alarm_of_a_server_has_its_own_advice);
     suite_add_tcase(suite, tests);
     return suite;
