@@ -2,37 +2,37 @@
 noinst_LIBRARIES += cli/libcli.a
 cli_libcli_a_SOURCES = \
 	cli/api.c cli/api.h \
+	cli/command.c cli/command.h \
+	cli/config_file.c cli/config_file.h \
+	cli/dev_unit.c cli/dev_unit.h \
+	cli/exit_code.c cli/exit_code.h \
+	cli/human.c cli/human.h \
+	cli/job.c cli/job.h \
+	cli/log_follower.c cli/log_follower.h \
+	cli/manifest_file.c cli/manifest_file.h \
+	cli/pages.c cli/pages.h \
+	cli/show.c cli/show.h \
+	cli/spec_options.c cli/spec_options.h \
+	cli/status.c cli/status.h \
+	cli/table.c cli/table.h \
+	cli/wait.c cli/wait.h \
+	cli/yaml.c cli/yaml.h \
 	cli/commands/api.c \
 	cli/commands/apply.c \
 	cli/commands/children.c \
 	cli/commands/cluster.c \
-	cli/command.c cli/command.h \
-	cli/config_file.c cli/config_file.h \
-	cli/dev_unit.c cli/dev_unit.h \
-	cli/commands/nodes.c \
-	cli/commands/supervisors.c \
 	cli/commands/events.c \
-	cli/exit_code.c cli/exit_code.h \
 	cli/commands/export.c \
 	cli/commands/groups.c \
-	cli/human.c cli/human.h \
-	cli/job.c cli/job.h \
 	cli/commands/list.c \
-	cli/log_follower.c cli/log_follower.h \
 	cli/commands/logs.c \
-	cli/manifest_file.c cli/manifest_file.h \
 	cli/commands/message.c \
 	cli/commands/names.c \
-	cli/pages.c cli/pages.h \
+	cli/commands/nodes.c \
 	cli/commands/rebalance.c \
 	cli/commands/run.c \
-	cli/show.c cli/show.h \
-	cli/spec_options.c cli/spec_options.h \
-	cli/status.c cli/status.h \
 	cli/commands/status.c \
-	cli/table.c cli/table.h \
-	cli/wait.c cli/wait.h \
-	cli/yaml.c cli/yaml.h
+	cli/commands/supervisors.c
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
 
 bin_PROGRAMS += brood
@@ -41,11 +41,10 @@ brood_SOURCES = cli/main.c \
 	cli/commands/complete.c \
 	cli/commands/dev.c \
 	cli/commands/manual.c \
-	cli/server_check_command.c \
-	cli/server_command.c \
-	cli/server_recover_command.c \
-	cli/commands/snapshot.c \
-	cli/commands/snapshot_restore.c
+	cli/commands/server_check.c \
+	cli/commands/server.c \
+	cli/commands/server_recover.c \
+	cli/commands/snapshot.c
 brood_LDADD = $(CLI_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
 # The program says itself what its man pages have, and what a shell may complete.

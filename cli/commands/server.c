@@ -1,4 +1,4 @@
-/* server_command.c — `brood server`: its flags. The program is server/main.c. */
+/* server.c — `brood server`: its flags. The program is server/main.c. */
 #include "cli/command.h"
 #include "cli/config_file.h"
 #include "server/main.h"

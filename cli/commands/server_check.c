@@ -1,4 +1,4 @@
-/* server_check_command.c — `brood server check`: what a stopped server's directory holds. */
+/* server_check.c — `brood server check`: what a stopped server's directory holds. */
 #include "cli/command.h"
 #include "controlplane/consensus/raft_inspect.h"
 #include <inttypes.h>

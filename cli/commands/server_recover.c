@@ -1,4 +1,4 @@
-/* server_recover_command.c — `brood server recover`: when most servers of a cluster are lost for
+/* server_recover.c — `brood server recover`: when most servers of a cluster are lost for
  * good. Works on the files of a server that does not run. */
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
