@@ -7,8 +7,12 @@ Suite *api_suite(void);
 Suite *human_suite(void);
 Suite *status_suite(void);
 Suite *table_suite(void);
-Suite *manifest_suite(void);
-Suite *answers_suite(void);
+Suite *yaml_suite(void);
+Suite *manifest_file_suite(void);
+Suite *spec_options_suite(void);
+Suite *exit_code_suite(void);
+Suite *wait_suite(void);
+Suite *job_suite(void);
 Suite *dev_suite(void);
 Suite *config_file_suite(void);
 

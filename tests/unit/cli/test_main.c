@@ -6,9 +6,13 @@ int main(void)
     SRunner *runner = srunner_create(human_suite());
     srunner_add_suite(runner, api_suite());
     srunner_add_suite(runner, table_suite());
-    srunner_add_suite(runner, manifest_suite());
+    srunner_add_suite(runner, yaml_suite());
+    srunner_add_suite(runner, manifest_file_suite());
+    srunner_add_suite(runner, spec_options_suite());
     srunner_add_suite(runner, status_suite());
-    srunner_add_suite(runner, answers_suite());
+    srunner_add_suite(runner, exit_code_suite());
+    srunner_add_suite(runner, wait_suite());
+    srunner_add_suite(runner, job_suite());
     srunner_add_suite(runner, dev_suite());
     srunner_add_suite(runner, config_file_suite());
     srunner_run_all(runner, CK_ENV);

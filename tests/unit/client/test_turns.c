@@ -10,7 +10,7 @@ static curl_multi_timer_callback timer_function;
 static void *timer_data;
 static bool busy; /* libcurl, until the other one has been heard */
 
-/* These two stand before libcurl's own. */
+/* These two interpose libcurl's own. */
 #undef curl_multi_setopt
 CURLMcode curl_multi_setopt(CURLM *multi, CURLMoption option, ...)
 {

@@ -1,4 +1,4 @@
-/* The description says what is there: every route stands in it, and every operation in it is asked
+/* The description says what is there: every route is in it, and every operation in it is asked
  * of a real server, with its example, and answers as it says. */
 #include "docs/openapi.h"
 #include "http/routes.h"

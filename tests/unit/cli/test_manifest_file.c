@@ -1,116 +1,8 @@
-/* YAML, manifests from files, and the options that describe a child. */
+/* Manifests from files and folders. */
 #include "cli/manifest_file.h"
-#include "cli/spec_options.h"
-#include "cli/yaml.h"
 #include "tests/unit/cli/suites.h"
 #include <glib/gstdio.h>
 #include <string.h>
-
-static void expect_yaml(const char *yaml, const char *json)
-{
-    g_autoptr(GError) error = NULL;
-    cJSON *documents = yaml_parse(yaml, strlen(yaml), &error);
-    ck_assert_msg(documents != NULL, "%s: %s", yaml, error == NULL ? "" : error->message);
-    char *text = cJSON_PrintUnformatted(documents);
-    ck_assert_str_eq(text, json);
-    g_free(text);
-    cJSON_Delete(documents);
-}
-
-static void expect_refused(const char *yaml, const char *sentence)
-{
-    g_autoptr(GError) error = NULL;
-    cJSON *documents = yaml_parse(yaml, strlen(yaml), &error);
-    ck_assert_msg(documents == NULL, "'%s' was taken", yaml);
-    ck_assert_msg(strstr(error->message, sentence) != NULL, "%s: %s", yaml, error->message);
-}
-
-START_TEST(plain_scalars_are_read_as_yaml_1_2_does)
-{
-    expect_yaml("[null, ~, Null, true, False, TRUE]", "[[null,null,null,true,false,true]]");
-    expect_yaml("[0, -1, +5, 012, 0o17, 0xff]", "[[0,-1,5,12,15,255]]");
-    expect_yaml("[1.5, -.5, 1e3, 2., 1.5e-1]", "[[1.5,-0.5,1000,2,0.15]]");
-    expect_yaml("[yes, no, on, off, y, n]", "[[\"yes\",\"no\",\"on\",\"off\",\"y\",\"n\"]]");
-    expect_yaml(
-        "[1:30, 1_000, .inf, .nan, 0x, 1e, '-', 1.2.3, 2026-01-01]",
-        "[[\"1:30\",\"1_000\",\".inf\",\".nan\",\"0x\",\"1e\",\"-\",\"1.2.3\",\"2026-01-01\"]]");
-    expect_yaml("a:", "[{\"a\":null}]");
-}
-END_TEST
-
-START_TEST(what_is_written_as_yaml_reads_as_the_same)
-{
-    static const char text[] = "{\"name\":\"web\",\"command\":[\"/bin/sh\",\"-c\",\"a: b # "
-                               "c\\nd\",\"5\",\"yes\",\"\",\" x\"],"
-                               "\"env\":{\"on\":\"null\",\"E\":\"\\u00e9\\t\"},\"umask\":\"0022\","
-                               "\"factor\":1.5,\"none\":null,"
-                               "\"list\":[{\"a\":true},[]],\"empty\":{}}";
-    cJSON *value = cJSON_Parse(text);
-    g_autofree char *yaml = yaml_write(value);
-    cJSON *documents = yaml_parse(yaml, strlen(yaml), NULL);
-    ck_assert_msg(cJSON_Compare(cJSON_GetArrayItem(documents, 0), value, true), "%s", yaml);
-    cJSON_Delete(documents);
-    cJSON_Delete(value);
-}
-END_TEST
-
-START_TEST(quoted_scalars_are_texts)
-{
-    expect_yaml("['5', \"true\", 'null', \"\"]", "[[\"5\",\"true\",\"null\",\"\"]]");
-    expect_yaml("a: |\n  x\n  y\n", "[{\"a\":\"x\\ny\\n\"}]");
-    expect_yaml("a: >\n  1\n", "[{\"a\":\"1\\n\"}]");
-    expect_yaml("umask: \"0022\"", "[{\"umask\":\"0022\"}]");
-}
-END_TEST
-
-START_TEST(documents_are_kept_apart_and_empty_ones_left_out)
-{
-    expect_yaml("", "[]");
-    expect_yaml("# nothing\n", "[]");
-    expect_yaml("a: 1\n---\nb: 2\n---\n", "[{\"a\":1},{\"b\":2}]");
-    expect_yaml("---\nname: web\nenv: &e {A: x}\nmeta: *e\n",
-                "[{\"name\":\"web\",\"env\":{\"A\":\"x\"},\"meta\":{\"A\":\"x\"}}]");
-}
-END_TEST
-
-START_TEST(what_is_not_understood_is_refused_with_its_line)
-{
-    expect_refused("a: 1\na: 2\n", "line 2: a key is there twice");
-    expect_refused("a: !!int \"5\"", "line 1: tags");
-    expect_refused("a: !mine {}", "tags");
-    expect_refused("base: &b {x: 1}\na:\n  <<: *b\n", "line 3: merge keys");
-    expect_refused("[a, b", "line");
-    expect_refused("? [a]\n: 1\n", "a key is not a text");
-    expect_refused("a: \"\\0\"", "zero byte");
-    expect_refused("a: \t- b\n\t- c", "line");
-    expect_refused("\x01", "line");
-    expect_refused("a: *unknown", "line");
-}
-END_TEST
-
-START_TEST(deep_nesting_and_aliases_of_aliases_are_bounded)
-{
-    g_autofree char *deep = g_strnfill(64, '[');
-    expect_refused(deep, "line");
-    GString *nested = g_string_new(NULL);
-    for (int i = 0; i < 40; i++)
-        g_string_append_c(nested, '[');
-    for (int i = 0; i < 40; i++)
-        g_string_append_c(nested, ']');
-    expect_refused(nested->str, "nested too deeply");
-    g_string_assign(nested, "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
-    for (int i = 1; i < 10; i++) {
-        g_string_append_printf(nested, "a%d: &a%d [", i, i);
-        for (int j = 0; j < 10; j++)
-            g_string_append_printf(nested, "%s*a%d", j == 0 ? "" : ", ", i - 1);
-        g_string_append(nested, "]\n");
-    }
-    expect_refused(nested->str, "too large");
-    g_string_free(nested, TRUE);
-}
-END_TEST
-
-/* ---------------------------------------------------------------- manifests */
 
 static char *folder;
 
@@ -269,39 +161,11 @@ START_TEST(a_file_that_holds_nothing_is_refused_in_every_format)
 }
 END_TEST
 
-START_TEST(pairs_and_ports_of_options_are_read)
+Suite *manifest_file_suite(void)
 {
-    cJSON *object = cJSON_CreateObject();
-    ck_assert(spec_add_pair(object, "A=x=y"));
-    ck_assert(spec_add_pair(object, "B="));
-    ck_assert(spec_add_pair(object, "A=z"));
-    ck_assert(!spec_add_pair(object, "=x"));
-    ck_assert(!spec_add_pair(object, "A"));
-    ck_assert(spec_add_port(object, "http"));
-    ck_assert(spec_add_port(object, "admin=8080"));
-    ck_assert(!spec_add_port(object, "admin=65536"));
-    ck_assert(!spec_add_port(object, "admin=-1"));
-    ck_assert(!spec_add_port(object, "admin=x"));
-    ck_assert(!spec_add_port(object, "=1"));
-    ck_assert(!spec_add_port(object, ""));
-    char *text = cJSON_PrintUnformatted(object);
-    ck_assert_str_eq(text, "{\"B\":\"\",\"A\":\"z\",\"http\":0,\"admin\":8080}");
-    g_free(text);
-    cJSON_Delete(object);
-}
-END_TEST
-
-Suite *manifest_suite(void)
-{
-    Suite *suite = suite_create("manifest");
+    Suite *suite = suite_create("manifest_file");
     TCase *all = tcase_create("all");
     tcase_add_checked_fixture(all, make_folder, remove_folder);
-    tcase_add_test(all, plain_scalars_are_read_as_yaml_1_2_does);
-    tcase_add_test(all, quoted_scalars_are_texts);
-    tcase_add_test(all, what_is_written_as_yaml_reads_as_the_same);
-    tcase_add_test(all, documents_are_kept_apart_and_empty_ones_left_out);
-    tcase_add_test(all, what_is_not_understood_is_refused_with_its_line);
-    tcase_add_test(all, deep_nesting_and_aliases_of_aliases_are_bounded);
     tcase_add_test(all, a_child_a_list_and_a_manifest_are_taken);
     tcase_add_test(all, a_folder_is_read_in_the_order_of_its_names);
     tcase_add_test(all, a_child_joins_the_manifest_of_its_supervisor);
@@ -309,7 +173,6 @@ Suite *manifest_suite(void)
     tcase_add_test(all, what_is_refused_is_found_in_its_file);
     tcase_add_test(all, unreadable_manifests_are_refused_with_their_file);
     tcase_add_test(all, a_file_that_holds_nothing_is_refused_in_every_format);
-    tcase_add_test(all, pairs_and_ports_of_options_are_read);
     suite_add_tcase(suite, all);
     return suite;
 }

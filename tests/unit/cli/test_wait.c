@@ -1,56 +1,6 @@
-/* What answers of the API mean: exit codes, and whether a wait is over. */
-#include "cli/exit_code.h"
-#include "cli/job.h"
+/* When a wait for a child is over. */
 #include "cli/wait.h"
 #include "tests/unit/cli/suites.h"
-
-START_TEST(exit_codes_follow_the_problem_s_code)
-{
-    static const struct {
-        const char *code;
-        unsigned status;
-        enum exit_code exit_code;
-    } cases[] = {
-        {NULL, 200, EXIT_DONE},
-        {NULL, 201, EXIT_DONE},
-        {"invalid", 400, EXIT_FAILED},
-        {"unauthorized", 401, EXIT_DENIED},
-        {"forbidden", 403, EXIT_DENIED},
-        {"not_found", 404, EXIT_NOT_FOUND},
-        {"not_allowed", 405, EXIT_FAILED},
-        {"exists", 409, EXIT_CONFLICT},
-        {"conflict", 409, EXIT_CONFLICT},
-        {"limit", 409, EXIT_CONFLICT},
-        {"gone", 410, EXIT_FAILED},
-        {"precondition", 412, EXIT_CONFLICT},
-        {"too_large", 413, EXIT_FAILED},
-        {"throttled", 429, EXIT_FAILED},
-        {"internal", 500, EXIT_FAILED},
-        {"no_leader", 503, EXIT_NO_SERVER},
-        {"unavailable", 503, EXIT_NO_SERVER},
-        {"unknown_outcome", 504, EXIT_FAILED},
-        {"timeout", 504, EXIT_TIMED_OUT},
-        {"a_later_code", 409, EXIT_CONFLICT},
-        {NULL, 404, EXIT_NOT_FOUND},
-        {NULL, 502, EXIT_FAILED},
-    };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        enum exit_code exit_code = exit_code_of_problem(cases[i].code, cases[i].status);
-        ck_assert_msg(exit_code == cases[i].exit_code, "%s %u: %d",
-                      cases[i].code == NULL ? "-" : cases[i].code, cases[i].status, (int)exit_code);
-    }
-}
-END_TEST
-
-START_TEST(only_the_lack_of_a_leader_is_asked_of_another_server)
-{
-    ck_assert(problem_is_of_server("no_leader", 503));
-    ck_assert(problem_is_of_server("unavailable", 503));
-    ck_assert(problem_is_of_server(NULL, 503));
-    ck_assert(!problem_is_of_server("conflict", 409));
-    ck_assert(!problem_is_of_server(NULL, 404));
-}
-END_TEST
 
 static enum wait_verdict judge(const char *state, const char *desired, enum wait_goal goal)
 {
@@ -134,45 +84,14 @@ START_TEST(a_stop_and_the_first_start_after_it_are_on_the_child_s_own_time)
 }
 END_TEST
 
-static int exit_code_of(const char *state, const char *last_exit, const char *before)
+Suite *wait_suite(void)
 {
-    g_autofree char *text =
-        g_strdup_printf("{\"state\":\"%s\",\"last_exit\":%s}", state, last_exit);
-    cJSON *child = cJSON_Parse(text);
-    int code = job_exit_code(child, before);
-    cJSON_Delete(child);
-    return code;
-}
-
-START_TEST(a_job_s_exit_code_is_that_of_its_last_run)
-{
-    static const char exited[] = "{\"code\":7,\"signal\":null,\"at\":\"2026-12-21T08:00:00.000Z\"}";
-    static const char killed[] =
-        "{\"code\":null,\"signal\":\"SIGKILL\",\"at\":\"2026-12-21T08:00:00.000Z\"}";
-    static const char well[] = "{\"code\":0,\"signal\":null,\"at\":\"2026-12-21T08:00:00.000Z\"}";
-    ck_assert_int_eq(exit_code_of("failed", exited, NULL), 7);
-    ck_assert_int_eq(exit_code_of("completed", exited, "2026-12-20T08:00:00.000Z"), 7);
-    ck_assert_int_eq(exit_code_of("failed", exited, "2026-12-21T08:00:00.000Z"), -1);
-    ck_assert_int_eq(exit_code_of("failed", "null", NULL), -1);
-    ck_assert_int_eq(exit_code_of("failed", killed, NULL), 128 + 9);
-    ck_assert_int_eq(exit_code_of("completed", well, NULL), 0);
-    ck_assert_int_eq(exit_code_of("failed", well, NULL), EXIT_FAILED);
-    ck_assert_int_eq(exit_code_of("stopped", well, NULL), EXIT_CONFLICT);
-    ck_assert_int_eq(exit_code_of("stopped", exited, NULL), 7);
-}
-END_TEST
-
-Suite *answers_suite(void)
-{
-    Suite *suite = suite_create("answers");
+    Suite *suite = suite_create("wait");
     TCase *all = tcase_create("all");
-    tcase_add_test(all, exit_codes_follow_the_problem_s_code);
-    tcase_add_test(all, only_the_lack_of_a_leader_is_asked_of_another_server);
     tcase_add_test(all, running_is_waited_for_until_it_is_out_of_reach);
     tcase_add_test(all, one_that_is_asked_for_its_state_is_not_yet_where_it_will_be);
     tcase_add_test(all, stopped_is_waited_for_while_it_is_wanted);
     tcase_add_test(all, a_stop_and_the_first_start_after_it_are_on_the_child_s_own_time);
-    tcase_add_test(all, a_job_s_exit_code_is_that_of_its_last_run);
     tcase_add_test(all, removed_is_when_there_is_none);
     suite_add_tcase(suite, all);
     return suite;
