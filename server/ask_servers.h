@@ -1,5 +1,5 @@
 /* ask_servers.h — asks other servers over HTTP, in rounds, on a loop of its own. For a server that
- * cannot learn through Raft what it needs: before it is a member, or after. One thread at a time.
+ * cannot ask through Raft: before it is a member, or after. One thread at a time.
  */
 #ifndef BROOD_SERVER_ASK_SERVERS_H
 #define BROOD_SERVER_ASK_SERVERS_H

@@ -95,7 +95,7 @@ static bool tidy_join(struct config *config, int *count, GError **error)
         if (!check_address("join", address, error)) return false;
         for (int i = 0; i < *count; i++)
             if (strcmp(addresses[i], address) == 0)
-                return refuse_address(error, "join", address, "stands there twice");
+                return refuse_address(error, "join", address, "is given twice");
     }
     if (*count == 0) return refuse(error, "join", "names no server");
     g_free(config->join);

@@ -62,7 +62,7 @@ static void guard_on_taken_back(struct raft_guard *guard)
     if (!guard->members_taken_back) return;
     raft_guard_count(guard, RAFT_GUARD_H10);
     raft_guard_freeze(guard, "a change of the cluster's members was taken back",
-                      "this server begins anew with those that are left");
+                      "this server restarts with those that are left");
 }
 
 /* H19: libraft adopts new members only if it is still a follower when their write completes. A
@@ -72,7 +72,7 @@ static void guard_on_members(struct raft_guard *guard, const struct guarded_appe
     if (!append->changes_members || guard->raft->state == RAFT_FOLLOWER) return;
     if (!raft_guard_intervene(guard, RAFT_GUARD_H19)) return;
     raft_guard_freeze(guard, "a change of the cluster's members was stored during an election",
-                      "this server begins anew with those in its log");
+                      "this server restarts with those in its log");
 }
 
 static void guard_append_done(struct raft_io_append *request, int status)

@@ -226,7 +226,7 @@ static void trial_done(uv_work_t *work, int status)
         raft_node_maybe_closed(node);
     } else if (status == 0 && node->disk_works && !node->recovery_reported) {
         node->recovery_reported = true;
-        g_warning("the disk takes writes again: this process ends, to be started anew");
+        g_warning("the disk takes writes again: this process ends, to be restarted");
         uv_timer_stop(&node->trial_timer);
         if (node->hooks.recovered) node->hooks.recovered(node->hooks.data);
     }

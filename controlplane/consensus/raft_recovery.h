@@ -13,9 +13,9 @@ struct raft_uv_transport raft_alone_transport(void);
 /* Makes the server of this directory the only member of its cluster: all that its log holds counts
  * as committed from now on, and what other servers had committed beyond that is lost. Then it
  * begins a new era of the state (raft_fsm/era.h), in which there is no other server. `raft` and
- * `http` are its addresses from now on; NULL: as before. Whatever moment it is interrupted at, the
- * directory cannot be started before it has been done to its end. The caller holds
- * raft_directory_lock; the former members must never run with their directories again. Blocks. */
+ * `http` are its addresses from now on; NULL: as before. If it is interrupted, the server does not
+ * start until it has been repeated. The caller holds raft_directory_lock; the former members must
+ * never run with their directories again. Blocks. */
 bool raft_node_recover(const char *data_dir, const char *raft, const char *http, GError **error);
 
 struct raft_node_restore {
@@ -24,9 +24,8 @@ struct raft_node_restore {
     const uint8_t *records;  /* of a snapshot that snapshot_restore takes */
     size_t size;
 };
-/* The state begins a new era (raft_fsm/era.h). Until it is done to its end the directory cannot be
- * started. The caller holds raft_directory_lock, and has seen that nothing else is there. Blocks.
- */
+/* The state begins a new era (raft_fsm/era.h). The server does not start unless this completes. The
+ * caller holds raft_directory_lock on an empty directory. Blocks. */
 bool raft_node_restore(const char *data_dir, const struct raft_node_restore *restore,
                        GError **error);
 

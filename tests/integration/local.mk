@@ -60,9 +60,9 @@ tests_integration_test_fixture_SOURCES = tests/integration/test_fixture.c
 tests_integration_test_fixture_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
 # A whole control plane of one server in one process, called by many threads.
-check_PROGRAMS += tests/integration/test_operations
-tests_integration_test_operations_SOURCES = tests/integration/test_operations.c tests/integration/test_operations_ends.c \
-	tests/integration/operations_rig.c tests/integration/operations_rig.h tests/unit/ports.c tests/unit/ports.h \
+check_PROGRAMS += tests/integration/test_controlplane
+tests_integration_test_controlplane_SOURCES = tests/integration/test_controlplane.c tests/integration/test_controlplane_ends.c \
+	tests/integration/controlplane_rig.c tests/integration/controlplane_rig.h tests/unit/ports.c tests/unit/ports.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_integration_test_operations_LDADD = $(SERVER_LIBS) $(CHECK_LIBS) -lpthread
+tests_integration_test_controlplane_LDADD = $(SERVER_LIBS) $(CHECK_LIBS) -lpthread
 endif

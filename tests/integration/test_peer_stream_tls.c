@@ -28,7 +28,7 @@ START_TEST(a_certificate_serves_one_id)
 }
 END_TEST
 
-START_TEST(who_is_dialled_must_have_the_certificate_of_its_id)
+START_TEST(the_dialled_server_must_have_the_certificate_of_its_id)
 {
     certify(&one, "server-3.brood", "server-1.brood");
     certify(&two, "server-2.brood", "two");
@@ -192,7 +192,7 @@ TCase *peer_tls_tests(void)
     tcase_add_checked_fixture(tls, peer_set_up, peer_tear_down_tls);
     tcase_add_loop_test(tls, two_servers_with_certificates_meet, 0, 2);
     tcase_add_loop_test(tls, a_certificate_serves_one_id, 0, 2);
-    tcase_add_test(tls, who_is_dialled_must_have_the_certificate_of_its_id);
+    tcase_add_test(tls, the_dialled_server_must_have_the_certificate_of_its_id);
     tcase_add_test(tls, another_authority_is_refused);
     tcase_add_loop_test(tls, tls_and_plain_do_not_meet, 0, 2);
     tcase_add_test(tls, each_side_is_told_what_is_wrong_with_a_certificate);

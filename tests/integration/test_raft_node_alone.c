@@ -185,7 +185,7 @@ START_TEST(a_directory_belongs_to_one_server)
 }
 END_TEST
 
-START_TEST(an_interrupted_first_start_is_begun_anew)
+START_TEST(an_interrupted_first_start_begins_again)
 {
     uv_loop_t loop;
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
@@ -427,7 +427,7 @@ int main(void)
     tcase_add_test(alone, what_a_stopped_server_holds_is_told_and_not_changed);
     tcase_add_test(alone, one_batch_at_a_time_and_each_is_ended_once);
     tcase_add_test(alone, a_directory_belongs_to_one_server);
-    tcase_add_test(alone, an_interrupted_first_start_is_begun_anew);
+    tcase_add_test(alone, an_interrupted_first_start_begins_again);
     tcase_add_test(alone, a_taken_port_is_an_error_that_says_so);
     suite_add_tcase(suite, alone);
     SRunner *runner = srunner_create(suite);

@@ -25,7 +25,7 @@ struct machine {
     bool fail_apply, fail_restore;
 };
 
-/* What stands below the guard: the fixture's disk and network, which the test makes fail, and
+/* What lies below the guard: the fixture's disk and network, which the test makes fail, and
  * listens to. */
 struct wire {
     int (*append)(struct raft_io *io, struct raft_io_append *request,
@@ -65,7 +65,8 @@ void open_cluster(unsigned count);
 void open_cluster_of(unsigned voters, unsigned count);
 void close_cluster(void);
 void note_frozen(void *data, const char *why);
-/* Closes server `i`, which must be dead and idle, and lets it begin anew with what its disk has. */
+/* Closes server `i`, which must be dead and idle, and lets it begin again with what its disk has.
+ */
 void restart(unsigned i);
 
 void pass(unsigned ms);

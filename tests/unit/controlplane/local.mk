@@ -16,7 +16,7 @@ tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_lease
 tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_raft_guard
-# The guard as a test may take it out: built anew, instead of what is in the archive.
+# The guard as a test may take it out: built again, instead of what is in the archive.
 GUARD_REMOVABLE = controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard_disk.c \
 	tests/unit/controlplane/guard_switch.c
 PEER_REMOVABLE = controlplane/peers/peer_connection.c controlplane/peers/peer_handshake.c controlplane/peers/peer_pump.c

@@ -193,8 +193,8 @@ START_TEST(a_leader_whose_disk_is_slow_leads_on)
 }
 END_TEST
 
-/* ---- H11: a barrier of libraft's disk that comes while another one stands is forgotten, and the
- * log on the disk keeps what was to be deleted: the server cannot start again */
+/* ---- H11: a barrier of libraft's disk that comes while another one is pending is forgotten, and
+ * the log on the disk keeps what was to be deleted: the server cannot start again */
 
 START_TEST(nothing_is_deleted_while_a_snapshot_is_written)
 {
@@ -235,7 +235,7 @@ END_TEST
 
 /* ---- H22 */
 
-START_TEST(who_makes_a_snapshot_takes_the_leaders_right_after)
+START_TEST(a_server_that_makes_a_snapshot_takes_the_leaders_right_after)
 {
     open_cluster(3);
     for (unsigned i = 0; i < 3; i++) {
@@ -271,7 +271,7 @@ void add_disk_tests(Suite *suite)
     TCase *h2 = tcase_create("H2"), *h5 = tcase_create("H5");
     TCase *h16 = tcase_create("H16"), *slow = tcase_create("slow disk");
     TCase *h11 = tcase_create("H11"), *h22 = tcase_create("H22");
-    tcase_add_test(h22, who_makes_a_snapshot_takes_the_leaders_right_after);
+    tcase_add_test(h22, a_server_that_makes_a_snapshot_takes_the_leaders_right_after);
     suite_add_tcase(suite, h22);
     tcase_add_test(h11, nothing_is_deleted_while_a_snapshot_is_written);
     suite_add_tcase(suite, h11);

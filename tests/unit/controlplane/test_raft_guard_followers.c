@@ -83,7 +83,7 @@ START_TEST(a_follower_with_a_short_log_is_brought_up_to_date)
         ck_assert_int_eq(write_value(0, value, NULL), 0);
         pass(200);
     }
-    raft_fixture_disconnect(&fixture, 0, 2); /* … and the leader begins anew with it */
+    raft_fixture_disconnect(&fixture, 0, 2); /* … and the leader begins again with it */
     ck_assert_int_eq(write_value(0, 12, NULL), 0);
     pass(300);
     raft_fixture_reconnect(&fixture, 0, 2);
@@ -184,7 +184,7 @@ START_TEST(an_entry_that_comes_back_while_it_is_written_is_counted_once)
 }
 END_TEST
 
-/* ---- H18: a leader without a snapshot begins anew with a follower that has one */
+/* ---- H18: a leader without a snapshot begins again with a follower that has one */
 
 START_TEST(a_follower_with_a_snapshot_takes_no_whole_log_behind_it)
 {

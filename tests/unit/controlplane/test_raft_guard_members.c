@@ -64,7 +64,7 @@ static void lose_an_addition(bool restarts)
     raft_fixture_revive(&fixture, 0);
     pass(5000);
     ck_assert_uint_eq(raft_of(1)->configuration.n, 3);
-    /* Going back to the old members is as good as beginning anew. */
+    /* Going back to the old members is as good as beginning again. */
     ck_assert(raft_of(0)->configuration.n == 3 || raft_guard_is_frozen(guards[0]));
 }
 
@@ -144,7 +144,7 @@ START_TEST(members_are_not_taken_back_with_those_that_came_after_them)
 }
 END_TEST
 
-START_TEST(members_that_are_stored_during_an_election_are_heeded)
+START_TEST(members_that_are_stored_during_an_election_are_adopted)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -199,7 +199,7 @@ static void open_with_snapshots(unsigned voters, unsigned count)
     raft_fixture_kill(&fixture, 2);
 }
 
-START_TEST(who_installs_a_snapshot_votes)
+START_TEST(a_server_that_installs_a_snapshot_votes)
 {
     open_with_snapshots(3, 3);
     write_until_a_snapshot();
@@ -214,7 +214,7 @@ END_TEST
 /* Servers 0, 1 and 2 vote. While 2 is away, 3 and 4 become voters too; a write is acknowledged by
  * 0, 3 and 4. Server 2 installs a snapshot from before that write when the leader dies. By the
  * members that it knows, 1 and 2 are enough; neither of them has the write. */
-START_TEST(who_installs_a_snapshot_is_not_elected_by_the_members_before_it)
+START_TEST(a_server_that_installs_a_snapshot_is_not_elected_by_the_members_before_it)
 {
     int acknowledged = 0;
     open_with_snapshots(3, 5);
@@ -245,14 +245,14 @@ void add_member_tests(Suite *suite)
 {
     TCase *h10 = tcase_create("H10"), *members = tcase_create("members");
     TCase *h19 = tcase_create("H19"), *h20 = tcase_create("H20");
-    tcase_add_test(h20, who_installs_a_snapshot_is_not_elected_by_the_members_before_it);
-    tcase_add_test(h19, members_that_are_stored_during_an_election_are_heeded);
+    tcase_add_test(h20, a_server_that_installs_a_snapshot_is_not_elected_by_the_members_before_it);
+    tcase_add_test(h19, members_that_are_stored_during_an_election_are_adopted);
     tcase_add_test(h10, members_are_not_taken_back_with_those_that_came_after_them);
     tcase_add_test(h10, a_snapshot_names_committed_members_only);
     tcase_add_test(h10, members_that_are_taken_back_are_forgotten_after_a_restart);
     tcase_add_test(h10, members_that_are_taken_back_after_a_snapshot_crash_nobody);
     tcase_add_test(members, members_that_are_taken_back_are_forgotten);
-    tcase_add_test(members, who_installs_a_snapshot_votes);
+    tcase_add_test(members, a_server_that_installs_a_snapshot_votes);
     suite_add_tcase(suite, h10);
     suite_add_tcase(suite, members);
     suite_add_tcase(suite, h19);

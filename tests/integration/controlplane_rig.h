@@ -1,7 +1,7 @@
-/* operations_rig.h — a whole control plane of one server in a thread of the test, with real files;
- * and calls of it from others. */
-#ifndef BROOD_TESTS_OPERATIONS_RIG_H
-#define BROOD_TESTS_OPERATIONS_RIG_H
+/* controlplane_rig.h — a whole control plane of one server in a thread of the test, with real
+ * files; and calls of it from others. */
+#ifndef BROOD_TESTS_CONTROLPLANE_RIG_H
+#define BROOD_TESTS_CONTROLPLANE_RIG_H
 
 #include "controlplane/controlplane.h"
 #include "server/server.h"
@@ -80,7 +80,7 @@ void join_writers(struct writer *writers);
 /* Everything that was acknowledged is in the state. */
 void check_remembered(const struct writer *writers);
 
-/* Of test_operations_ends.c. */
+/* Of test_controlplane_ends.c. */
 void add_ends(Suite *suite);
 
 #endif

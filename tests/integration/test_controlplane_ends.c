@@ -1,7 +1,7 @@
 /* The ends and starts of a control plane: stopped under load, killed, started twice, without a
  * quorum, never run. */
 #include "base/clock.h"
-#include "tests/integration/operations_rig.h"
+#include "tests/integration/controlplane_rig.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <signal.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "tests/integration/operations_rig.h"
+#include "tests/integration/controlplane_rig.h"
 #include "tests/patience.h"
 #include "tests/unit/ports.h"
 #include "tests/unit/raft_fsm/build.h"

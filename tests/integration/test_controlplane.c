@@ -2,7 +2,7 @@
  * started again. */
 #include "base/clock.h"
 #include "model/limits.h"
-#include "tests/integration/operations_rig.h"
+#include "tests/integration/controlplane_rig.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <check.h>
 #include <stdlib.h>
@@ -374,7 +374,7 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("operations");
+    Suite *suite = suite_create("controlplane");
     TCase *running = tcase_create("running");
     SRunner *runner = srunner_create(suite);
     tcase_add_checked_fixture(running, set_up, tear_down);
