@@ -28,9 +28,18 @@ bool json_file_write(const char *folder, const char *name, const ProtobufCMessag
                      GError **error)
 {
     size_t size;
+    g_autofree char *whole = json_encode_text(message, &size);
+    /* An older release may refuse a field that it does not know, even if it is null. */
+    cJSON *object = cJSON_ParseWithLength(whole, size);
+    g_assert(object != NULL);
+    for (cJSON *field = object->child, *next; field != NULL; field = next) {
+        next = field->next;
+        if (cJSON_IsNull(field)) cJSON_Delete(cJSON_DetachItemViaPointer(object, field));
+    }
+    g_autofree char *text = cJSON_PrintUnformatted(object);
+    cJSON_Delete(object);
     g_autofree char *path = g_build_filename(folder, name, NULL);
-    g_autofree char *text = json_encode_text(message, &size);
-    return new_file_replace(path, text, size, error);
+    return new_file_replace(path, text, strlen(text), error);
 }
 
 /* NULL leaves it as it is. */
@@ -43,7 +52,9 @@ static void replace(char **text, const char *with)
 
 static void take_options(Brood__ServerSelf *self, const struct server_identity_options *options)
 {
-    self->has_id = self->has_tls = self->has_peer_secret = true;
+    self->has_id = true;
+    self->has_tls = self->has_peer_secret =
+        false; /* not stored: the next start has its own flags */
     self->id = options->id;
     self->tls = options->tls;
     self->peer_secret = options->peer_secret;
@@ -95,6 +106,7 @@ static char *find_contradiction(const Brood__ServerSelf *kept,
 static void show(struct server_identity *identity)
 {
     Brood__ServerSelf shown = *identity->self;
+    shown.has_tls = shown.has_peer_secret = true;
     if (!identity->stored) shown.phase = NULL; /* the others must not rely on it yet */
     size_t size;
     char *text = json_encode_text(&shown.base, &size);
@@ -144,9 +156,8 @@ void server_identity_close(struct server_identity *identity)
 
 bool server_identity_store(struct server_identity *identity, GError **error)
 {
-    Brood__ServerSelf kept = *identity->self;
-    kept.has_tls = kept.has_peer_secret = false; /* the next start may have other flags */
-    if (!json_file_write(identity->data_dir, IDENTITY_FILE, &kept.base, error)) return false;
+    if (!json_file_write(identity->data_dir, IDENTITY_FILE, &identity->self->base, error))
+        return false;
     identity->stored = true;
     show(identity); /* only now: a crash must not take back what others have seen */
     return true;

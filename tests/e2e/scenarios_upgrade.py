@@ -1,5 +1,6 @@
 """From one release to another and back, one process at a time: children run on, and no write is lost."""
 
+import json
 import os
 import signal
 import time
@@ -36,6 +37,15 @@ def expect_one_state(cluster):
                 for child in cluster.children("stale&prefix=w", server=server) if not child["spec"]["name"].startswith("written")]
     for server in range(2, cluster.server_count + 1):
         wait_until(f"server {server} shows what server 1 does", lambda s=server: shown(s) == shown(1))
+
+
+@scenario(servers=1, agents=1)
+def a_server_stores_no_field_that_would_keep_the_former_release_from_starting(cluster):
+    with open(os.path.join(cluster.data, "server-1", "server.json"), encoding="utf-8") as file:
+        stored = set(json.load(file))
+    known = {"id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id"}
+    expect_equal(stored - known, set(), "new fields in server.json")
+    expect_equal(cluster.get("/v1/cluster/self").json["tls"], False, "what it tells the other servers of TLS")
 
 
 @scenario(seconds=180, installed=True)
