@@ -27,14 +27,14 @@ GArray *child_views_new(void)
 }
 
 /* The JSON cached in a record, in one allocation that is freed with it. It includes the node's
- * address and containment, which can change without the child: `place` detects that. */
+ * address and containment, which can change without the child: `stamp` detects that. */
 struct kept {
     size_t size;
-    uint64_t place;
+    uint64_t stamp;
     char text[];
 };
 
-static uint64_t place_of(const struct node_record *node)
+static uint64_t node_stamp(const struct node_record *node)
 {
     if (node == NULL) return 0;
     return ((uint64_t)g_str_hash(node->registration->address) << 2 |
@@ -54,7 +54,7 @@ static const char *render_kept(char *const *slot, const struct child_record *chi
     struct kept *next = NULL;
 
     *kept = true;
-    if (known != NULL && known->place == place_of(node)) {
+    if (known != NULL && known->stamp == node_stamp(node)) {
         *size = known->size;
         return known->text;
     }
@@ -63,7 +63,7 @@ static const char *render_kept(char *const *slot, const struct child_record *chi
     if (known != NULL) return text; /* others may be reading what is kept */
     next = g_malloc(sizeof *next + *size + 1);
     next->size = *size;
-    next->place = place_of(node);
+    next->stamp = node_stamp(node);
     memcpy(next->text, text, *size + 1);
     if (!g_atomic_pointer_compare_and_exchange(place, NULL, (char *)next)) {
         g_free(next);
@@ -94,8 +94,7 @@ static void fill_exit(const struct child_record *child, Brood__LastExit *message
     message->has_code = child->exit_code >= 0;
     message->code = child->exit_code;
     message->signal = child->exit_signal;
-    message->has_oom = true;
-    message->oom = child->exit_oom;
+    MESSAGE_SET(message, oom, child->exit_oom);
     message->has_at = child->exit_at_ms != 0;
     message->at = child->exit_at_ms;
 }
@@ -118,8 +117,7 @@ static void fill_place(const struct child_record *child, const struct node_recor
     message->restart_at = child->restart_at_ms;
     if (child->node != NULL && node != NULL) {
         message->address = node->registration->address;
-        message->has_containment = true;
-        message->containment = node->registration->containment;
+        MESSAGE_SET(message, containment, node->registration->containment);
     }
 }
 
@@ -136,24 +134,20 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     spec_fill_defaults(spec);
     fill_ports(child, ports, pointers);
     message.spec = spec;
-    message.has_generation = true;
-    message.generation = child->generation;
+    MESSAGE_SET(&message, generation, child->generation);
     message.desired =
         (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
-    message.has_state = true;
-    message.state = child->state;
+    MESSAGE_SET(&message, state, child->state);
     message.reason = child->reason;
     fill_place(child, node, &message);
     message.n_ports = child->port_count;
     message.ports = pointers;
-    message.has_restarts = true;
-    message.restarts = child_restarts(child);
+    MESSAGE_SET(&message, restarts, child_restarts(child));
     if (child->has_exit) {
         fill_exit(child, &last_exit);
         message.last_exit = &last_exit;
     }
-    message.has_ready = true;
-    message.ready = child->ready;
+    MESSAGE_SET(&message, ready, child->ready);
     if (child->status_text != NULL) message.status_text = child->status_text;
     message.has_create_index = message.has_modify_index = true;
     message.create_index = child->create_index;
@@ -197,10 +191,8 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.fence = child_fencing_token(child);
     message.has_pid = child->pid != 0;
     message.pid = child->pid;
-    message.has_state = true;
-    message.state = child->state;
-    message.has_ready = true;
-    message.ready = child->ready;
+    MESSAGE_SET(&message, state, child->state);
+    MESSAGE_SET(&message, ready, child->ready);
     Brood__ChildSpec *spec = spec_unpack(child->spec);
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
@@ -260,10 +252,8 @@ char *render_node(const struct node_record *node, const char *state_name, const 
     message.penalty = penalty;
     message.has_lease_remaining_ms = lease_remaining_ms >= 0;
     message.lease_remaining_ms = lease_remaining_ms;
-    message.has_children = true;
-    message.children = (uint32_t)child_count;
-    message.has_session = true;
-    message.session = node->session;
+    MESSAGE_SET(&message, children, (uint32_t)child_count);
+    MESSAGE_SET(&message, session, node->session);
     message.has_create_index = message.has_modify_index = true;
     message.create_index = node->create_index;
     message.modify_index = node->modify_index;
