@@ -279,10 +279,10 @@ static void on_exit_soon(void *data)
 
 /* Who leaves says so to the warden. A signal that somebody else sent is for this process alone: it
  * ends, the warden starts another one, and the children notice neither. */
-static void on_stop_signal(bool of_warden, void *data)
+static void on_stop_signal(bool from_warden, void *data)
 {
     struct agent *agent = data;
-    if (of_warden) {
+    if (from_warden) {
         agent_leave(agent);
     } else if (!agent->leaving && !agent->restarting) {
         log_info("asked to end: the warden starts another agent, and the children run on; to stop "

@@ -33,12 +33,12 @@ struct agent_http {
     char *address;
     struct logs *logs;
     struct agent_http_hooks hooks;
-    GHashTable *requests; /* set of struct exchange */
+    GHashTable *requests; /* set of struct pending */
     unsigned message_requests;
 };
 
 /* What a connection is busy with: one of these. */
-struct exchange {
+struct pending {
     struct log_request *log;
     bool is_known; /* `log` is of a child that is here */
     struct message_request *message;
@@ -98,11 +98,11 @@ static char *name_in_path(const char *path)
     return length > around ? g_strndup(path + strlen(PATH_BEGIN), length - around) : NULL;
 }
 
-static struct exchange *exchange_open(struct agent_http *http, struct exchange values)
+static struct pending *pending_open(struct agent_http *http, struct pending values)
 {
-    struct exchange *exchange = g_memdup2(&values, sizeof values);
-    g_hash_table_add(http->requests, exchange);
-    return exchange;
+    struct pending *pending = g_memdup2(&values, sizeof values);
+    g_hash_table_add(http->requests, pending);
+    return pending;
 }
 
 static bool runs(const char *name, uint64_t epoch, void *data)
@@ -130,7 +130,7 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
     struct log_request *request =
         log_request_open(http->loop, connection, http->logs, name, &query, &hooks);
     bool is_known = http->hooks.knows(name, http->hooks.data);
-    *slot = exchange_open(http, (struct exchange){.log = request, .is_known = is_known});
+    *slot = pending_open(http, (struct pending){.log = request, .is_known = is_known});
     return MHD_YES; /* it reads */
 }
 
@@ -142,7 +142,7 @@ static enum MHD_Result begin_messages(struct agent_http *http, struct MHD_Connec
         return answer_fault(connection, FAULT_THROTTLED, "", "too many messages are under way");
     http->message_requests += 1;
     *slot =
-        exchange_open(http, (struct exchange){.message = message_request_open(connection, &hooks)});
+        pending_open(http, (struct pending){.message = message_request_open(connection, &hooks)});
     return MHD_YES; /* the body comes */
 }
 
@@ -162,13 +162,13 @@ static enum MHD_Result continue_messages(struct message_request *request,
 }
 
 /* Not ready: the daemon is being closed. */
-static enum MHD_Result continue_logs(const struct exchange *exchange,
+static enum MHD_Result continue_logs(const struct pending *pending,
                                      struct MHD_Connection *connection)
 {
-    if (!log_request_is_ready(exchange->log)) return MHD_NO;
-    if (!log_request_has_found(exchange->log) && !exchange->is_known)
+    if (!log_request_is_ready(pending->log)) return MHD_NO;
+    if (!log_request_has_found(pending->log) && !pending->is_known)
         return answer_fault(connection, FAULT_NOT_FOUND, "", "no such child on this node");
-    return log_request_answer(exchange->log);
+    return log_request_answer(pending->log);
 }
 
 static enum MHD_Result on_request(void *data, struct MHD_Connection *connection, const char *path,
@@ -176,11 +176,11 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
                                   size_t *body_size, void **slot)
 {
     struct agent_http *http = data;
-    struct exchange *exchange = *slot;
+    struct pending *pending = *slot;
     (void)version;
-    if (exchange != NULL && exchange->message != NULL)
-        return continue_messages(exchange->message, connection, body, body_size);
-    if (exchange != NULL) return continue_logs(exchange, connection);
+    if (pending != NULL && pending->message != NULL)
+        return continue_messages(pending->message, connection, body, body_size);
+    if (pending != NULL) return continue_logs(pending, connection);
     bool is_post = strcmp(method, MHD_HTTP_METHOD_POST) == 0;
     if (strcmp(path, PATH_MESSAGES) == 0 && is_post) return begin_messages(http, connection, slot);
     if (*body_size > 0) {
@@ -203,15 +203,15 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     struct agent_http *http = data;
     (void)connection;
     (void)why;
-    struct exchange *exchange = *slot;
-    if (exchange == NULL) return;
-    g_hash_table_remove(http->requests, exchange);
-    if (exchange->log != NULL) log_request_close(exchange->log);
-    if (exchange->message != NULL) {
-        message_request_close(exchange->message);
+    struct pending *pending = *slot;
+    if (pending == NULL) return;
+    g_hash_table_remove(http->requests, pending);
+    if (pending->log != NULL) log_request_close(pending->log);
+    if (pending->message != NULL) {
+        message_request_close(pending->message);
         http->message_requests -= 1;
     }
-    g_free(exchange);
+    g_free(pending);
     *slot = NULL;
 }
 
@@ -252,9 +252,9 @@ static void on_check(uv_timer_t *timer)
     struct agent_http *http = timer->data;
     g_autoptr(GList) requests = g_hash_table_get_keys(http->requests);
     for (GList *link = requests; link != NULL; link = link->next) {
-        const struct exchange *exchange = link->data;
-        if (exchange->log != NULL) log_request_check(exchange->log);
-        if (exchange->message != NULL) message_request_check(exchange->message);
+        const struct pending *pending = link->data;
+        if (pending->log != NULL) log_request_check(pending->log);
+        if (pending->message != NULL) message_request_check(pending->message);
     }
 }
 
@@ -389,9 +389,9 @@ void agent_http_close(struct agent_http *http)
     if (http == NULL) return;
     g_autoptr(GList) requests = g_hash_table_get_keys(http->requests);
     for (GList *link = requests; link != NULL; link = link->next) {
-        const struct exchange *exchange = link->data; /* a suspended one cannot be closed */
-        if (exchange->log != NULL) log_request_end(exchange->log);
-        if (exchange->message != NULL) message_request_end(exchange->message);
+        const struct pending *pending = link->data; /* a suspended one cannot be closed */
+        if (pending->log != NULL) log_request_end(pending->log);
+        if (pending->message != NULL) message_request_end(pending->message);
     }
     MHD_run(http->daemon);
     uv_close((uv_handle_t *)&http->poll, on_closed);

@@ -29,12 +29,12 @@ struct agent {
     struct launch *launch;
     struct account_lookups *accounts;
     GHashTable *awaited; /* of agent_start.c: names whose user is being looked up */
-    bool seeks_own;      /* the agent's own user is */
+    bool looks_up_self;  /* the agent's own user is */
     struct child_checks *checks;
     struct logs *logs;
     struct channels *channels;
-    GPtrArray *handoff_requests;           /* of handoff.c */
-    struct deadline handoff_requests_look; /* at one of these */
+    GPtrArray *handoff_requests;   /* of handoff.c */
+    struct deadline handoff_timer; /* at one of these */
     struct agent_http *http;
     struct session *session;
     struct warden_link *link;
@@ -76,7 +76,6 @@ void agent_not_started(struct agent *agent, const struct warden_not_started *mes
 
 /* handoff.c: over the child's channel. What comes of it is fed to the supervisor later. */
 void agent_handoff_open(struct agent *agent);
-void agent_handoff_look(void *agent); /* at what has waited */
 void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect);
 void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *effect);
 void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect);

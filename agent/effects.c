@@ -21,7 +21,7 @@ struct failed_start {
     struct start_failure failure;
 };
 
-static void agent_work_off_failed_starts(struct agent *agent);
+static void finish_turn(struct agent *agent);
 
 static void failed_start_free(void *data)
 {
@@ -46,7 +46,7 @@ static bool agent_save_record(struct agent *agent, const char *name, GError **er
     return bytes == NULL || store_save(agent->store, name, bytes, size, error);
 }
 
-/* The warden was not even asked for it; fed to the supervisor by agent_work_off_failed_starts. */
+/* The warden was not even asked for it; fed to the supervisor by finish_turn. */
 static void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
                              const struct start_failure *failure)
 {
@@ -136,7 +136,7 @@ static void on_account(const struct account *account, const struct start_failure
         agent_fail_start(agent, &awaited->effect, failure);
     }
     awaited_start_free(awaited);
-    if (!agent->warden_lost) agent_work_off_failed_starts(agent);
+    if (!agent->warden_lost) finish_turn(agent);
 }
 
 /* ---------------------------------------------------------------- the agent's own user */
@@ -167,16 +167,16 @@ static void on_own(uv_work_t *work, int status)
     struct agent *agent = lookup->agent;
     (void)status;
     g_free(lookup);
-    agent->seeks_own = false;
+    agent->looks_up_self = false;
     if (agent->warden_lost || agent->link == NULL) return; /* it ends */
     g_hash_table_foreach_remove(agent->awaited, start_as_own, agent);
-    agent_work_off_failed_starts(agent);
+    finish_turn(agent);
 }
 
 static void begin_own_lookup(struct agent *agent)
 {
-    if (agent->seeks_own) return;
-    agent->seeks_own = true;
+    if (agent->looks_up_self) return;
+    agent->looks_up_self = true;
     struct own_lookup *lookup = g_new0(struct own_lookup, 1);
     lookup->agent = agent;
     lookup->work.data = lookup;
@@ -442,10 +442,10 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event)
 {
     if (agent->warden_lost) return; /* its successor does what is to be done */
     feed_one(agent, event);
-    agent_work_off_failed_starts(agent);
+    finish_turn(agent);
 }
 
-static void agent_work_off_failed_starts(struct agent *agent)
+static void finish_turn(struct agent *agent)
 {
     feed_failed_starts(agent);
     uint64_t due_ms = supervisor_deadline_ms(agent->supervisor);

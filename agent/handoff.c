@@ -20,58 +20,56 @@ struct handoff_request {
     bool over;                  /* nothing more comes of it: to be freed */
     struct channel_call *call;  /* NULL: refused, or written */
     enum channel_outcome begun; /* when it was refused: why */
-    uint64_t look_ms;           /* when to look at it next */
+    uint64_t due_ms;            /* when to look at it next */
     uint64_t limit_ms;          /* given: when it should have been read; 0: that was said */
     uint64_t within_ms;
 };
 
 static void handoff_request_free(void *data)
 {
-    struct handoff_request *handoff_request = data;
-    if (handoff_request->call != NULL) channel_cancel(handoff_request->call);
-    g_free(handoff_request->name);
-    g_free(handoff_request);
+    struct handoff_request *request = data;
+    if (request->call != NULL) channel_cancel(request->call);
+    g_free(request->name);
+    g_free(request);
 }
 
 static struct handoff_request *handoff_request_new(struct agent *agent,
                                                    const struct supervisor_effect *effect,
                                                    bool gives, uint64_t index)
 {
-    struct handoff_request *handoff_request = g_new0(struct handoff_request, 1);
-    *handoff_request = (struct handoff_request){.agent = agent,
-                                                .name = g_strdup(effect->name),
-                                                .epoch = effect->epoch,
-                                                .incarnation = effect->incarnation,
-                                                .index = index,
-                                                .gives = gives,
-                                                .look_ms = UINT64_MAX};
-    g_ptr_array_add(agent->handoff_requests, handoff_request);
-    return handoff_request;
+    struct handoff_request *request = g_new0(struct handoff_request, 1);
+    *request = (struct handoff_request){.agent = agent,
+                                        .name = g_strdup(effect->name),
+                                        .epoch = effect->epoch,
+                                        .incarnation = effect->incarnation,
+                                        .index = index,
+                                        .gives = gives,
+                                        .due_ms = UINT64_MAX};
+    g_ptr_array_add(agent->handoff_requests, request);
+    return request;
 }
 
 static void wake_again(struct agent *agent)
 {
     uint64_t due_ms = UINT64_MAX;
     for (guint i = 0; i < agent->handoff_requests->len; i++)
-        due_ms =
-            MIN(due_ms, ((struct handoff_request *)agent->handoff_requests->pdata[i])->look_ms);
-    deadline_set(&agent->handoff_requests_look, due_ms);
+        due_ms = MIN(due_ms, ((struct handoff_request *)agent->handoff_requests->pdata[i])->due_ms);
+    deadline_set(&agent->handoff_timer, due_ms);
 }
 
 /* What to do about it is decided in the loop, not while effects are being carried out. */
-static void begun(struct handoff_request *handoff_request, struct channel_call *call,
+static void begun(struct handoff_request *request, struct channel_call *call,
                   enum channel_outcome refusal)
 {
-    handoff_request->call = call;
-    handoff_request->begun = call != NULL ? CHANNEL_DONE : refusal;
-    if (call == NULL) handoff_request->look_ms = clock_boot_ms();
-    wake_again(handoff_request->agent);
+    request->call = call;
+    request->begun = call != NULL ? CHANNEL_DONE : refusal;
+    if (call == NULL) request->due_ms = clock_boot_ms();
+    wake_again(request->agent);
 }
 
-static char *outcome_sentence(const struct handoff_request *handoff_request,
-                              enum channel_outcome outcome)
+static char *outcome_sentence(const struct handoff_request *request, enum channel_outcome outcome)
 {
-    const char *does = handoff_request->gives ? "read" : "answer";
+    const char *does = request->gives ? "read" : "answer";
     switch (outcome) {
     case CHANNEL_DONE: break;
     case CHANNEL_TIMEOUT: return g_strdup_printf("it did not %s in time", does);
@@ -88,75 +86,74 @@ static char *outcome_sentence(const struct handoff_request *handoff_request,
 
 static const char *const answers[] = {"restart", "resume", "ignore", NULL};
 
-static void feed_answer(struct handoff_request *handoff_request, Brood__HandoffAnswer__Kind kind,
+static void feed_answer(struct handoff_request *request, Brood__HandoffAnswer__Kind kind,
                         char *state, char *reason)
 {
     Brood__HandoffAnswer answer = BROOD__HANDOFF_ANSWER__INIT;
-    answer.index = handoff_request->index;
+    answer.index = request->index;
     answer.kind = kind;
     answer.state = state;
     answer.reason = reason;
-    handoff_request->over = true;
-    log_info("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s",
-             handoff_request->name, handoff_request->epoch, (int)kind,
-             state != NULL ? strlen(state) : 0, reason != NULL ? reason : "");
-    agent_feed(handoff_request->agent,
-               &(struct supervisor_event){.kind = handoff_request->conflicts
-                                                      ? EVENT_CONFLICT_ANSWERED
-                                                      : EVENT_HANDOFF_ANSWERED,
-                                          .name = handoff_request->name,
-                                          .epoch = handoff_request->epoch,
-                                          .incarnation = handoff_request->incarnation,
+    request->over = true;
+    log_info("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s", request->name,
+             request->epoch, (int)kind, state != NULL ? strlen(state) : 0,
+             reason != NULL ? reason : "");
+    agent_feed(request->agent,
+               &(struct supervisor_event){.kind = request->conflicts ? EVENT_CONFLICT_ANSWERED
+                                                                     : EVENT_HANDOFF_ANSWERED,
+                                          .name = request->name,
+                                          .epoch = request->epoch,
+                                          .incarnation = request->incarnation,
                                           .answer = &answer});
 }
 
-static void answer_nothing(struct handoff_request *handoff_request, enum channel_outcome outcome)
+static void answer_nothing(struct handoff_request *request, enum channel_outcome outcome)
 {
-    g_autofree char *reason = outcome_sentence(handoff_request, outcome);
-    feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL, reason);
+    g_autofree char *reason = outcome_sentence(request, outcome);
+    feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL, reason);
 }
 
-static void take_answer(struct handoff_request *handoff_request, const struct channel_line *line)
+static void take_answer(struct handoff_request *request, const struct channel_line *line)
 {
     if (strcmp(line->type, "restart") == 0) {
-        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__RESTART, NULL, NULL);
+        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__RESTART, NULL, NULL);
     } else if (strcmp(line->type, "ignore") == 0) {
-        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__IGNORE, NULL, NULL);
+        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__IGNORE, NULL, NULL);
     } else if (line->state.size > 0) {
         g_autofree char *state = g_strndup(line->state.text, line->state.size);
-        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__RESUME, state, NULL);
+        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__RESUME, state, NULL);
     } else {
-        feed_answer(handoff_request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL,
+        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL,
                     (char *)"its answer 'resume' has no state");
     }
 }
 
 static void on_answer(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
-    struct handoff_request *handoff_request = data;
-    handoff_request->call = NULL;
-    handoff_request->look_ms = clock_boot_ms(); /* to be freed */
-    if (outcome == CHANNEL_DONE) take_answer(handoff_request, line);
-    else answer_nothing(handoff_request, outcome);
-    wake_again(handoff_request->agent);
+    struct handoff_request *request = data;
+    request->call = NULL;
+    request->due_ms = clock_boot_ms(); /* to be freed */
+    if (outcome == CHANNEL_DONE) take_answer(request, line);
+    else answer_nothing(request, outcome);
+    wake_again(request->agent);
 }
 
 static void ask(struct agent *agent, const struct supervisor_effect *effect, const char *type,
                 uint64_t index, int64_t within_ms)
 {
-    struct handoff_request *handoff_request = handoff_request_new(agent, effect, false, index);
+    struct handoff_request *request = handoff_request_new(agent, effect, false, index);
     enum channel_outcome refusal;
     struct channel_order order = {.name = effect->name,
                                   .epoch = effect->epoch,
                                   .type = type,
                                   .timeout_ms = (uint64_t)MAX(1, within_ms),
                                   .done = on_answer,
-                                  .data = handoff_request};
-    handoff_request->conflicts = index == 0;
+                                  .data = request};
+    request->conflicts = index == 0;
     log_info("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, type, effect->name, effect->epoch,
              order.timeout_ms);
     struct channel_call *call = channel_ask(agent->channels, &order, answers, &refusal);
-    begun(handoff_request, call, refusal);
+    begun(request, call, refusal);
 }
 
 void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect)
@@ -173,137 +170,133 @@ void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *eff
 
 /* ---------------------------------------------------------------- giving */
 
-static void feed_given(struct handoff_request *handoff_request, const char *trouble)
+static void feed_given(struct handoff_request *request, const char *trouble)
 {
-    log_info("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", handoff_request->name,
-             handoff_request->epoch, trouble != NULL ? trouble : "");
-    agent_feed(handoff_request->agent,
-               &(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
-                                          .name = handoff_request->name,
-                                          .epoch = handoff_request->epoch,
-                                          .incarnation = handoff_request->incarnation,
-                                          .handoff_state_index = handoff_request->index,
-                                          .trouble = trouble});
+    log_info("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", request->name, request->epoch,
+             trouble != NULL ? trouble : "");
+    agent_feed(request->agent, &(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
+                                                          .name = request->name,
+                                                          .epoch = request->epoch,
+                                                          .incarnation = request->incarnation,
+                                                          .handoff_state_index = request->index,
+                                                          .trouble = trouble});
 }
 
 static void on_written(enum channel_outcome outcome, const struct channel_line *line, void *data);
 
-static void send_state(struct handoff_request *handoff_request)
+static void send_state(struct handoff_request *request)
 {
     const Brood__Assignment *assignment =
-        supervisor_assignment(handoff_request->agent->supervisor, handoff_request->name);
+        supervisor_assignment(request->agent->supervisor, request->name);
     const Brood__HandoffState *waiting = assignment != NULL ? assignment->handoff_state : NULL;
-    if (waiting == NULL || waiting->text == NULL || waiting->index != handoff_request->index) {
-        handoff_request->over = true;
+    if (waiting == NULL || waiting->text == NULL || waiting->index != request->index) {
+        request->over = true;
         return;
     }
     enum channel_outcome refusal;
-    struct channel_order order = {.name = handoff_request->name,
-                                  .epoch = handoff_request->epoch,
+    struct channel_order order = {.name = request->name,
+                                  .epoch = request->epoch,
                                   .type = waiting->conflict ? "resolve_conflict" : "end_handoff",
                                   .key = "state",
                                   .value = {waiting->text, strlen(waiting->text)},
-                                  .timeout_ms = handoff_request->within_ms,
+                                  .timeout_ms = request->within_ms,
                                   .done = on_written,
-                                  .data = handoff_request};
-    struct channel_call *call = channel_send(handoff_request->agent->channels, &order, &refusal);
-    begun(handoff_request, call, refusal);
+                                  .data = request};
+    struct channel_call *call = channel_send(request->agent->channels, &order, &refusal);
+    begun(request, call, refusal);
 }
 
 /* Said once; one that reads late is given its state late. */
-static void say_trouble(struct handoff_request *handoff_request, enum channel_outcome outcome)
+static void report_trouble(struct handoff_request *request, enum channel_outcome outcome)
 {
-    if (handoff_request->limit_ms == 0) return;
-    g_autofree char *trouble = outcome_sentence(handoff_request, outcome);
-    handoff_request->limit_ms = 0;
-    feed_given(handoff_request, trouble);
+    if (request->limit_ms == 0) return;
+    g_autofree char *trouble = outcome_sentence(request, outcome);
+    request->limit_ms = 0;
+    feed_given(request, trouble);
 }
 
-static void not_written(struct handoff_request *handoff_request, enum channel_outcome outcome)
+static void not_written(struct handoff_request *request, enum channel_outcome outcome)
 {
-    say_trouble(handoff_request, outcome);
-    handoff_request->over = outcome != CHANNEL_TIMEOUT && outcome != CHANNEL_BUSY;
-    handoff_request->begun = CHANNEL_BUSY; /* to be sent again */
-    handoff_request->look_ms = clock_boot_ms() + (handoff_request->over ? 0 : READ_STEP_LATE_MS);
+    report_trouble(request, outcome);
+    request->over = outcome != CHANNEL_TIMEOUT && outcome != CHANNEL_BUSY;
+    request->begun = CHANNEL_BUSY; /* to be sent again */
+    request->due_ms = clock_boot_ms() + (request->over ? 0 : READ_STEP_LATE_MS);
 }
 
 static void on_written(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
-    struct handoff_request *handoff_request = data;
+    struct handoff_request *request = data;
     (void)line;
-    handoff_request->call = NULL;
-    handoff_request->look_ms = clock_boot_ms();
-    if (outcome != CHANNEL_DONE) not_written(handoff_request, outcome);
-    wake_again(handoff_request->agent);
+    request->call = NULL;
+    request->due_ms = clock_boot_ms();
+    if (outcome != CHANNEL_DONE) not_written(request, outcome);
+    wake_again(request->agent);
 }
 
 /* What is in the socket but was not read dies with the process: so it does not count as given. */
-static void look_whether_read(struct handoff_request *handoff_request, uint64_t now_ms)
+static void poll_read(struct handoff_request *request, uint64_t now_ms)
 {
-    enum channel_unread unread =
-        channel_unread(handoff_request->agent->channels, handoff_request->name,
-                       handoff_request->epoch, handoff_request->incarnation);
+    enum channel_unread unread = channel_unread(request->agent->channels, request->name,
+                                                request->epoch, request->incarnation);
     if (unread == CHANNEL_UNREAD_NONE) {
-        handoff_request->over = true;
-        feed_given(handoff_request, NULL);
+        request->over = true;
+        feed_given(request, NULL);
     } else if (unread == CHANNEL_UNREAD_GONE) {
-        handoff_request->over = true; /* its next process is given the state */
-    } else if (now_ms < handoff_request->limit_ms) {
-        handoff_request->look_ms = now_ms + READ_STEP_MS;
+        request->over = true; /* its next process is given the state */
+    } else if (now_ms < request->limit_ms) {
+        request->due_ms = now_ms + READ_STEP_MS;
     } else {
-        say_trouble(handoff_request, CHANNEL_TIMEOUT);
-        handoff_request->look_ms = now_ms + READ_STEP_LATE_MS;
+        report_trouble(request, CHANNEL_TIMEOUT);
+        request->due_ms = now_ms + READ_STEP_LATE_MS;
     }
 }
 
 /* It could not be sent: said, and tried again while the process lives. */
-static void look_whether_sent(struct handoff_request *handoff_request)
+static void retry_send(struct handoff_request *request)
 {
-    bool again = handoff_request->limit_ms == 0;
-    if (channel_unread(handoff_request->agent->channels, handoff_request->name,
-                       handoff_request->epoch,
-                       handoff_request->incarnation) == CHANNEL_UNREAD_GONE &&
+    bool again = request->limit_ms == 0;
+    if (channel_unread(request->agent->channels, request->name, request->epoch,
+                       request->incarnation) == CHANNEL_UNREAD_GONE &&
         again) {
-        handoff_request->over = true;
+        request->over = true;
     } else if (again) {
-        send_state(handoff_request);
-        if (handoff_request->call == NULL)
-            handoff_request->look_ms = clock_boot_ms() + READ_STEP_LATE_MS;
+        send_state(request);
+        if (request->call == NULL) request->due_ms = clock_boot_ms() + READ_STEP_LATE_MS;
     } else {
-        not_written(handoff_request, handoff_request->begun);
+        not_written(request, request->begun);
     }
 }
 
 void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect)
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
-    struct handoff_request *handoff_request =
+    struct handoff_request *request =
         handoff_request_new(agent, effect, true, assignment->handoff_state->index);
     int64_t within_ms = assignment->spec->handoff_timeout_ms;
-    handoff_request->within_ms = within_ms > 0 ? (uint64_t)within_ms : GIVE_WITHIN_MS;
-    handoff_request->limit_ms = clock_boot_ms() + handoff_request->within_ms;
-    send_state(handoff_request);
+    request->within_ms = within_ms > 0 ? (uint64_t)within_ms : GIVE_WITHIN_MS;
+    request->limit_ms = clock_boot_ms() + request->within_ms;
+    send_state(request);
 }
 
 /* ---------------------------------------------------------------- all of them */
 
-static void look_at(struct handoff_request *handoff_request, uint64_t now_ms)
+static void advance(struct handoff_request *request, uint64_t now_ms)
 {
-    handoff_request->look_ms = UINT64_MAX;
-    if (handoff_request->over || handoff_request->call != NULL) return;
-    if (handoff_request->begun != CHANNEL_DONE)
-        if (handoff_request->gives) look_whether_sent(handoff_request);
-        else answer_nothing(handoff_request, handoff_request->begun);
-    else if (handoff_request->gives) look_whether_read(handoff_request, now_ms);
+    request->due_ms = UINT64_MAX;
+    if (request->over || request->call != NULL) return;
+    if (request->begun != CHANNEL_DONE)
+        if (request->gives) retry_send(request);
+        else answer_nothing(request, request->begun);
+    else if (request->gives) poll_read(request, now_ms);
 }
 
-void agent_handoff_look(void *data)
+static void on_handoff_timer(void *data)
 {
     struct agent *agent = data;
     uint64_t now_ms = clock_boot_ms();
     for (guint i = 0; i < agent->handoff_requests->len; i++) { /* it may grow on the way */
-        struct handoff_request *handoff_request = agent->handoff_requests->pdata[i];
-        if (handoff_request->look_ms <= now_ms) look_at(handoff_request, now_ms);
+        struct handoff_request *request = agent->handoff_requests->pdata[i];
+        if (request->due_ms <= now_ms) advance(request, now_ms);
     }
     for (guint i = agent->handoff_requests->len; i > 0; i--)
         if (((struct handoff_request *)agent->handoff_requests->pdata[i - 1])->over)
@@ -314,11 +307,11 @@ void agent_handoff_look(void *data)
 void agent_handoff_open(struct agent *agent)
 {
     agent->handoff_requests = g_ptr_array_new_with_free_func(handoff_request_free);
-    deadline_open(&agent->handoff_requests_look, &agent->loop, agent_handoff_look, agent);
+    deadline_open(&agent->handoff_timer, &agent->loop, on_handoff_timer, agent);
 }
 
 void agent_handoff_close(struct agent *agent)
 {
     g_clear_pointer(&agent->handoff_requests, g_ptr_array_unref);
-    deadline_close(&agent->handoff_requests_look);
+    deadline_close(&agent->handoff_timer);
 }

@@ -195,7 +195,7 @@ static void take_spec(struct warden_start *start, const Brood__ChildSpec *spec)
 {
     const Brood__Limits *limits = spec->limits;
     start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
-    start->fence = spec->partition == BROOD__PARTITION_POLICY__FENCE;
+    start->ends_with_lease = spec_ends_with_lease(spec);
     start->shutdown_ms = spec->shutdown_ms;
     start->stop_signal = signal_from_name(spec->stop_signal);
     start->channel = spec->channel;

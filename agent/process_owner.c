@@ -9,40 +9,39 @@
 #define ANCESTORS_MAX 64
 
 /* As agent/warden/cgroup.c names it. */
-static char *entry_of(const struct process_owner *process_owner)
+static char *entry_of(const struct process_owner *owner)
 {
-    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", process_owner->fenced ? "fenced/" : "",
-                           process_owner->name, process_owner->epoch, process_owner->incarnation);
+    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", owner->ends_with_lease ? "fenced/" : "",
+                           owner->name, owner->epoch, owner->incarnation);
 }
 
-char *process_owner_cgroup(const struct process_owner *process_owner)
+char *process_owner_cgroup(const struct process_owner *owner)
 {
-    if (process_owner->cgroup == NULL) return NULL;
-    g_autofree char *entry = entry_of(process_owner);
-    return g_strconcat(process_owner->cgroup, entry, NULL);
+    if (owner->cgroup == NULL) return NULL;
+    g_autofree char *entry = entry_of(owner);
+    return g_strconcat(owner->cgroup, entry, NULL);
 }
 
 /* "0::/a/b/brood/fenced/web.812.2/inner", of which ours is the directory before "/inner". What
  * stands before it depends on where the hierarchy is mounted: it is the end of what we know. */
-bool process_owner_has_cgroup(const struct process_owner *process_owner, const char *path)
+bool process_owner_has_cgroup(const struct process_owner *owner, const char *path)
 {
-    g_autofree char *entry = entry_of(process_owner);
+    g_autofree char *entry = entry_of(owner);
     size_t size = strlen(entry);
     const char *at = strstr(path, entry);
     if (at == NULL || (at[size] != '\0' && at[size] != '/')) return false;
     g_autofree char *before = g_strndup(path, (gsize)(at - path));
-    return g_str_has_suffix(process_owner->cgroup, before);
+    return g_str_has_suffix(owner->cgroup, before);
 }
 
-static bool has_by_cgroup(const struct process_owner *process_owner, pid_t pid)
+static bool has_by_cgroup(const struct process_owner *owner, pid_t pid)
 {
     g_autofree char *file = g_strdup_printf("/proc/%d/cgroup", (int)pid);
     g_autofree char *text = NULL;
     if (!g_file_get_contents(file, &text, NULL, NULL)) return false;
     g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
     for (char **line = lines; *line != NULL; line++)
-        if (g_str_has_prefix(*line, "0::"))
-            return process_owner_has_cgroup(process_owner, *line + 3);
+        if (g_str_has_prefix(*line, "0::")) return process_owner_has_cgroup(owner, *line + 3);
     return false;
 }
 
@@ -57,18 +56,18 @@ static pid_t parent_of(pid_t pid)
     return name_end != NULL && sscanf(name_end, ") %*c %d", &parent) == 1 ? parent : 0;
 }
 
-static bool is_of_session(const struct process_owner *process_owner, pid_t pid)
+static bool is_of_session(const struct process_owner *owner, pid_t pid)
 {
-    return pid == process_owner->pid || getsid(pid) == process_owner->pid;
+    return pid == owner->pid || getsid(pid) == owner->pid;
 }
 
-bool process_owner_has(const struct process_owner *process_owner, pid_t pid)
+bool process_owner_has(const struct process_owner *owner, pid_t pid)
 {
     if (pid <= 0) return false;
-    if (process_owner->cgroup != NULL) return has_by_cgroup(process_owner, pid);
-    if (process_owner->pid <= 0) return false;
+    if (owner->cgroup != NULL) return has_by_cgroup(owner, pid);
+    if (owner->pid <= 0) return false;
     for (unsigned i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
-        if (is_of_session(process_owner, pid)) return true;
+        if (is_of_session(owner, pid)) return true;
         pid = parent_of(pid);
     }
     return false;
@@ -93,20 +92,19 @@ static void add_cgroup(const char *path, GArray *pids)
     }
 }
 
-GArray *process_owner_pids(const struct process_owner *process_owner)
+GArray *process_owner_pids(const struct process_owner *owner)
 {
     GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
-    g_autofree char *cgroup = process_owner_cgroup(process_owner);
+    g_autofree char *cgroup = process_owner_cgroup(owner);
     if (cgroup != NULL) {
         add_cgroup(cgroup, pids);
         return pids;
     }
     g_autoptr(GDir) processes = g_dir_open("/proc", 0, NULL);
     const char *name;
-    while (process_owner->pid > 0 && processes != NULL &&
-           (name = g_dir_read_name(processes)) != NULL) {
+    while (owner->pid > 0 && processes != NULL && (name = g_dir_read_name(processes)) != NULL) {
         pid_t pid = (pid_t)atoi(name);
-        if (pid > 0 && is_of_session(process_owner, pid)) g_array_append_val(pids, pid);
+        if (pid > 0 && is_of_session(owner, pid)) g_array_append_val(pids, pid);
     }
     return pids;
 }

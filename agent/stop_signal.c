@@ -7,14 +7,14 @@ static struct {
     stop_signal_function *heard;
     void *data;
 } waker;
-static volatile sig_atomic_t of_warden, of_others;
+static volatile sig_atomic_t from_warden, from_others;
 
 static void on_signal(int number, siginfo_t *info, void *context)
 {
     (void)number;
     (void)context;
-    if (info->si_pid == getppid()) of_warden = 1;
-    else of_others = 1;
+    if (info->si_pid == getppid()) from_warden = 1;
+    else from_others = 1;
     uv_async_send(&waker.async);
 }
 
@@ -22,12 +22,12 @@ static void on_woken(uv_async_t *async)
 {
     (void)async;
     /* Cleared first: one that comes from now on has woken the loop again. */
-    if (of_others) {
-        of_others = 0;
+    if (from_others) {
+        from_others = 0;
         waker.heard(false, waker.data);
     }
-    if (of_warden) {
-        of_warden = 0;
+    if (from_warden) {
+        from_warden = 0;
         waker.heard(true, waker.data);
     }
 }

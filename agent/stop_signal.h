@@ -8,7 +8,7 @@
 
 /* In the loop. From the warden it is the order to leave; of whom else, it means this process alone.
  */
-typedef void stop_signal_function(bool of_warden, void *data);
+typedef void stop_signal_function(bool from_warden, void *data);
 void stop_signal_open(uv_loop_t *loop, stop_signal_function *heard, void *data);
 void stop_signal_close(void);
 

@@ -632,6 +632,11 @@ static const char *const fixed_at_start[] = {"command", "env",    "cwd",       "
 static const char *const descriptive[] = {"description", "groups", "meta",
                                           "retain_ms",   "logs",   NULL};
 
+bool spec_ends_with_lease(const Brood__ChildSpec *spec)
+{
+    return spec->partition == BROOD__PARTITION_POLICY__FENCE;
+}
+
 bool spec_uses_notify(const Brood__ChildSpec *spec)
 {
     return (spec->ready != NULL && spec->ready->type == BROOD__READY__TYPE__NOTIFY) ||

@@ -38,6 +38,8 @@ bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
 /* Whether the child reports readiness or health through NOTIFY_SOCKET. */
 bool spec_uses_notify(const Brood__ChildSpec *spec);
+/* Is the child killed when its node's lease ends (partition policy `fence`)? */
+bool spec_ends_with_lease(const Brood__ChildSpec *spec);
 
 /* The names of the top-level fields in which two canonical specs differ, in the schema's order: a
  * NULL-terminated vector for g_strfreev. */

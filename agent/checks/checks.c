@@ -227,7 +227,7 @@ static struct process_owner process_owner_of(const struct subject *subject,
         .name = subject->identity.name,
         .epoch = subject->identity.epoch,
         .incarnation = subject->identity.incarnation,
-        .fenced = spec->partition == BROOD__PARTITION_POLICY__FENCE,
+        .ends_with_lease = spec_ends_with_lease(spec),
         .pid = watched->status->pid,
     };
 }

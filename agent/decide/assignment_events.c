@@ -1,27 +1,27 @@
 #include "agent/decide/assignment_events.h"
 
-void assignment_events_open(struct assignment_events *plan)
+void assignment_events_open(struct assignment_events *batch)
 {
-    plan->events = g_array_new(FALSE, FALSE, sizeof(struct supervisor_event));
-    plan->names = g_ptr_array_new_with_free_func(g_free);
+    batch->events = g_array_new(FALSE, FALSE, sizeof(struct supervisor_event));
+    batch->names = g_ptr_array_new_with_free_func(g_free);
 }
 
-void assignment_events_close(struct assignment_events *plan)
+void assignment_events_close(struct assignment_events *batch)
 {
-    g_array_free(plan->events, TRUE);
-    g_ptr_array_free(plan->names, TRUE);
+    g_array_free(batch->events, TRUE);
+    g_ptr_array_free(batch->names, TRUE);
 }
 
-static void add_disown(struct assignment_events *plan, const char *name, uint64_t epoch)
+static void add_disown(struct assignment_events *batch, const char *name, uint64_t epoch)
 {
     char *copy = g_strdup(name); /* the supervisor's own goes with the child */
-    g_ptr_array_add(plan->names, copy);
+    g_ptr_array_add(batch->names, copy);
     struct supervisor_event event = {.kind = EVENT_DISOWN, .name = copy, .epoch = epoch};
-    g_array_append_val(plan->events, event);
+    g_array_append_val(batch->events, event);
 }
 
 struct missing {
-    struct assignment_events *plan;
+    struct assignment_events *batch;
     GHashTable *wanted; /* name → Brood__Assignment */
 };
 
@@ -33,7 +33,7 @@ static void disown_missing(const struct supervisor_child_view *view, void *data)
     uint64_t epoch = view->disowned ? view->next_epoch : view->epoch;
     if (epoch == 0 || (assignment != NULL && assignment->epoch == epoch)) return;
     if (view->conflict && assignment == NULL) return;
-    add_disown(missing->plan, view->name, epoch);
+    add_disown(missing->batch, view->name, epoch);
 }
 
 static bool is_usable(const Brood__Assignment *assignment)
@@ -41,7 +41,7 @@ static bool is_usable(const Brood__Assignment *assignment)
     return assignment->spec != NULL && assignment->spec->name != NULL;
 }
 
-static void disown_what_is_missing(struct assignment_events *plan,
+static void disown_what_is_missing(struct assignment_events *batch,
                                    const struct supervisor *supervisor,
                                    const Brood__Assignments *answer)
 {
@@ -50,11 +50,11 @@ static void disown_what_is_missing(struct assignment_events *plan,
         Brood__Assignment *assignment = answer->assignments[i];
         if (is_usable(assignment)) g_hash_table_insert(wanted, assignment->spec->name, assignment);
     }
-    struct missing missing = {.plan = plan, .wanted = wanted};
+    struct missing missing = {.batch = batch, .wanted = wanted};
     supervisor_each(supervisor, disown_missing, &missing);
 }
 
-static void add_wanted(struct assignment_events *plan, const Brood__Assignments *answer,
+static void add_wanted(struct assignment_events *batch, const Brood__Assignments *answer,
                        Brood__Assignment__Want want)
 {
     for (size_t i = 0; i < answer->n_assignments; i++) {
@@ -66,29 +66,29 @@ static void add_wanted(struct assignment_events *plan, const Brood__Assignments 
             .epoch = assignment->epoch,
             .assignment = assignment,
         };
-        g_array_append_val(plan->events, event);
+        g_array_append_val(batch->events, event);
     }
 }
 
-void assignment_events_from_assignments(struct assignment_events *plan,
+void assignment_events_from_assignments(struct assignment_events *batch,
                                         const struct supervisor *supervisor,
                                         const Brood__Assignments *answer, bool whole)
 {
-    if (whole) disown_what_is_missing(plan, supervisor, answer);
-    add_wanted(plan, answer, BROOD__ASSIGNMENT__WANT__DOWN);
-    add_wanted(plan, answer, BROOD__ASSIGNMENT__WANT__UP);
+    if (whole) disown_what_is_missing(batch, supervisor, answer);
+    add_wanted(batch, answer, BROOD__ASSIGNMENT__WANT__DOWN);
+    add_wanted(batch, answer, BROOD__ASSIGNMENT__WANT__UP);
 }
 
-void assignment_events_from_registration(struct assignment_events *plan,
+void assignment_events_from_registration(struct assignment_events *batch,
                                          const Brood__AgentRegistered *answer)
 {
     for (size_t i = 0; i < answer->n_conflict; i++) {
         struct supervisor_event event = {.kind = EVENT_CONFLICT,
                                          .name = answer->conflict[i]->name,
                                          .epoch = answer->conflict[i]->epoch};
-        if (event.name != NULL) g_array_append_val(plan->events, event);
+        if (event.name != NULL) g_array_append_val(batch->events, event);
     }
     for (size_t i = 0; i < answer->n_kill; i++)
         if (answer->kill[i]->name != NULL)
-            add_disown(plan, answer->kill[i]->name, answer->kill[i]->epoch);
+            add_disown(batch, answer->kill[i]->name, answer->kill[i]->epoch);
 }

@@ -6,21 +6,21 @@
 #include "agent/decide/supervisor.h"
 
 /* Events in the order in which to feed them: what is to go before what is to come, so that ports
- * and places are free. Each borrows from the answer, or from the plan itself. */
+ * and places are free. Each borrows from the answer, or from the batch itself. */
 struct assignment_events {
     GArray *events; /* struct supervisor_event */
     GPtrArray *names;
 };
-void assignment_events_open(struct assignment_events *plan);
-void assignment_events_close(struct assignment_events *plan);
+void assignment_events_open(struct assignment_events *batch);
+void assignment_events_close(struct assignment_events *batch);
 
 /* `whole`: the answer holds all assignments of the node, so that what is not in it (or is there
  * with another epoch) is disowned. */
-void assignment_events_from_assignments(struct assignment_events *plan,
+void assignment_events_from_assignments(struct assignment_events *batch,
                                         const struct supervisor *supervisor,
                                         const Brood__Assignments *answer, bool whole);
 /* A registration's answer: what belongs elsewhere by now is disowned. */
-void assignment_events_from_registration(struct assignment_events *plan,
+void assignment_events_from_registration(struct assignment_events *batch,
                                          const Brood__AgentRegistered *answer);
 
 #endif

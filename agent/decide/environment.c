@@ -78,9 +78,9 @@ static bool is_of_notify(const char *name)
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts)
 {
     GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);
-    uint64_t fence = facts->epoch * 65536 + facts->incarnation;
+    uint64_t fencing_token = facts->epoch * 65536 + facts->incarnation;
     add(variables, PREFIX "NAME=%s", spec->name);
-    add(variables, PREFIX "FENCE=%" G_GUINT64_FORMAT, fence);
+    add(variables, PREFIX "FENCE=%" G_GUINT64_FORMAT, fencing_token);
     add(variables, PREFIX "EPOCH=%" G_GUINT64_FORMAT, facts->epoch);
     add(variables, PREFIX "INCARNATION=%u", facts->incarnation);
     add(variables, PREFIX "GENERATION=%" G_GUINT64_FORMAT, facts->generation);

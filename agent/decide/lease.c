@@ -68,10 +68,10 @@ uint64_t lease_renew_at_ms(const struct lease *lease)
     return lease->sent_ms != 0 ? UINT64_MAX : lease->renew_at_ms;
 }
 
-bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool fence)
+bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_lease)
 {
     uint64_t margin = lease->kill_budget_ms;
     uint64_t stopping = lease->lease_ms / 10 + lease->lease_ms / 4;
-    if (fence && stopping > margin) margin = stopping;
+    if (ends_with_lease && stopping > margin) margin = stopping;
     return lease->end_ms > now_ms && lease->end_ms - now_ms > margin;
 }

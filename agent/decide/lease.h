@@ -44,6 +44,6 @@ uint64_t lease_renew_at_ms(const struct lease *lease);
 
 /* May a process be started? Not with less than K left; nor, when the lease's end kills it, within
  * the time in which the warden is already stopping such processes. */
-bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool fence);
+bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_lease);
 
 #endif

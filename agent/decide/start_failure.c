@@ -17,7 +17,7 @@ struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool re
 }
 
 /* Short of something that others may give back. */
-static bool is_passing(int error_number)
+static bool is_transient(int error_number)
 {
     return error_number == EAGAIN || error_number == ENOMEM || error_number == EMFILE ||
            error_number == ENFILE || error_number == EINTR || error_number == EBUSY ||
@@ -46,7 +46,7 @@ static struct start_failure from_exec(const char *command, int error_number)
                                 command);
     default: break;
     }
-    if (is_passing(error_number)) {
+    if (is_transient(error_number)) {
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
                                 "command '%s' could not be executed: %s", command,
                                 g_strerror(error_number));

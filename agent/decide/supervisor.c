@@ -157,7 +157,7 @@ static void act(struct supervisor *supervisor, struct child *child, unsigned act
         supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
 }
 
-static void bury(struct supervisor *supervisor, struct child *child)
+static void remove_child(struct supervisor *supervisor, struct child *child)
 {
     supervisor_note_ended_epoch(supervisor, child);
     g_tree_steal(supervisor->children, child->name);
@@ -188,7 +188,7 @@ static void supervisor_enter(struct supervisor *supervisor, struct child *child,
         supervisor_add_effect(supervisor, child, EFFECT_CHECK, 0, 0);
     child->watched = checked;
     supervisor_follow_handoff(supervisor, child);
-    if (child->state == CHILD_GONE) bury(supervisor, child);
+    if (child->state == CHILD_GONE) remove_child(supervisor, child);
 }
 
 static uint64_t stable_ms(const struct child *child)

@@ -1,4 +1,5 @@
 #include "agent/decide/supervisor_internal.h"
+#include "model/spec.h"
 
 #define INCARNATION_MAX 65535u /* a fence token holds the incarnation in sixteen bits */
 
@@ -9,9 +10,9 @@ bool supervisor_is_temporary(const Brood__Assignment *assignment)
 
 static bool may_start(const struct supervisor *supervisor, const struct child *child)
 {
-    bool fence = child->assignment->spec->partition == BROOD__PARTITION_POLICY__FENCE;
+    bool ends_with_lease = spec_ends_with_lease(child->assignment->spec);
     return supervisor->listed && !supervisor->leaving && !child->conflict &&
-           lease_may_start(&supervisor->lease, supervisor->now_ms, fence);
+           lease_may_start(&supervisor->lease, supervisor->now_ms, ends_with_lease);
 }
 
 bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch)

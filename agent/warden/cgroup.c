@@ -17,7 +17,7 @@
 #define ENTRY_SIZE 128 /* fenced/name.epoch.incarnation, and the name of a file in it */
 
 /* Where we are ourselves, once controllers were asked for. */
-#define KEEPER "brood-keeper"
+#define OWN_LEAF "brood-keeper"
 
 /* All that may not outlive the lease is below one directory of its own, which one write kills. */
 #define FENCED "fenced"
@@ -69,7 +69,8 @@ const char *cgroup_locate(const char *id)
     size_t root_size = strlen(root);
     if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
     char *last = strrchr(own, '/');
-    if (last != NULL && strcmp(last, "/" KEEPER) == 0) *last = '\0'; /* as a former warden's heir */
+    if (last != NULL && strcmp(last, "/" OWN_LEAF) == 0)
+        *last = '\0'; /* as a former warden's heir */
     if (strcmp(below, "/") == 0) below = "";
     int size = snprintf(base.path, sizeof base.path, "%s%s/brood.%s", mount, below, id);
     if (size < 0 || (size_t)size >= sizeof base.path) base.path[0] = '\0';
@@ -94,7 +95,7 @@ static bool kill_and_wait(const char *path, int watch, int interrupt)
     if (!cgroup_is_populated(watch)) return true;
     log_line("processes of a former warden live in %s: killing them", path);
     snprintf(file, sizeof file, "%s/cgroup.kill", path);
-    if (!tree_write(AT_FDCWD, file, "1")) log_line("kill %s: %s", path, log_why(errno));
+    if (!kernel_file_write(AT_FDCWD, file, "1")) log_line("kill %s: %s", path, log_why(errno));
     while (cgroup_is_populated(watch)) {
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
@@ -133,7 +134,7 @@ static bool start_probe(int directory)
 {
     bool shared = false;
     int pidfd = -1, status;
-    pid_t pid = launch_clone(directory, &shared, &pidfd);
+    pid_t pid = spawn_clone(directory, &shared, &pidfd);
     if (pid == 0) _exit(0);
     if (pidfd >= 0) close(pidfd);
     if (pid < 0 || waitpid(pid, &status, 0) != pid) return false;
@@ -155,7 +156,7 @@ static bool try_out(const char **what)
         good = start_probe(directory);
         if (!good && errno == ECHILD) {
             log_line("what is born in another cgroup is killed, for ours has been: processes move");
-            launch_enter_cgroup_late();
+            spawn_enter_cgroup_late();
             good = start_probe(directory);
         }
     }
@@ -228,7 +229,7 @@ static bool has_word(int at, const char *path, const char *word)
 }
 
 /* Only where nobody else would be left behind in it. */
-static bool move_below(int own)
+static bool enter_leaf(int own)
 {
     struct lines lines;
     char line[32];
@@ -241,8 +242,8 @@ static bool move_below(int own)
         errno = EBUSY;
         return false;
     }
-    if (mkdirat(own, KEEPER, 0755) != 0 && errno != EEXIST) return false;
-    return tree_write(own, KEEPER "/cgroup.procs", "0");
+    if (mkdirat(own, OWN_LEAF, 0755) != 0 && errno != EEXIST) return false;
+    return kernel_file_write(own, OWN_LEAF "/cgroup.procs", "0");
 }
 
 bool cgroup_enable(const char *controller)
@@ -254,13 +255,13 @@ bool cgroup_enable(const char *controller)
     if (own < 0) return false;
     snprintf(word, sizeof word, "+%s", controller);
     bool enabled = has_word(own, "cgroup.controllers", controller);
-    if (enabled && !tree_write(own, control, word)) {
-        enabled = errno == EBUSY && move_below(own) && tree_write(own, control, word);
+    if (enabled && !kernel_file_write(own, control, word)) {
+        enabled = errno == EBUSY && enter_leaf(own) && kernel_file_write(own, control, word);
         if (!enabled) log_line("no %s controller below ours: %s", controller, log_why(errno));
     }
     close(own);
-    return enabled && tree_write(base.directory, control, word) &&
-           tree_write(base.directory, FENCED "/cgroup.subtree_control", word);
+    return enabled && kernel_file_write(base.directory, control, word) &&
+           kernel_file_write(base.directory, FENCED "/cgroup.subtree_control", word);
 }
 
 int cgroup_open_kill(bool fenced)
@@ -314,7 +315,7 @@ void cgroup_kill(const struct warden_identity *identity, bool fenced)
 {
     char entry[ENTRY_SIZE];
     entry_of(entry, identity, fenced, "/cgroup.kill");
-    if (!tree_write(base.directory, entry, "1") && errno != ENOENT)
+    if (!kernel_file_write(base.directory, entry, "1") && errno != ENOENT)
         log_line("%s: kill its cgroup: %s", identity->name, log_why(errno));
 }
 

@@ -97,7 +97,7 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
     uint64_t deadline_ms = atomic_load(&shared->deadline_ms);
     struct itimerspec when = {.it_value = {.tv_sec = 0}};
     if (deadline_ms != NEVER_MS && deadline_ms != *handled_ms) {
-        if (loop_now_ms() >= deadline_ms) {
+        if (clock_boot_ms() >= deadline_ms) {
             *handled_ms = deadline_ms;
             bool late = cgroup_is_populated(descriptors[KEPT_FENCED]);
             ssize_t ignored = write(descriptors[KEPT_KILL_FENCED], "1", 1);
@@ -105,7 +105,7 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
             if (late) log_line("guardian: the warden has not fenced in time: killed what is left");
             /* One that runs has moved the deadline, or answers. Without anything to fence it may be
              * halted all the same, and its agent renew the lease. */
-            *doubt = (struct doubt){.since_ms = loop_now_ms()};
+            *doubt = (struct doubt){.since_ms = clock_boot_ms()};
         } else {
             when.it_value.tv_sec = (time_t)(deadline_ms / 1000);
             when.it_value.tv_nsec = (long)(deadline_ms % 1000) * 1000000 + 1;
@@ -173,7 +173,7 @@ static void start(void)
 {
     pid_t warden = getpid();
     guardian.restart_ms = NEVER_MS;
-    guardian.started_ms = loop_now_ms();
+    guardian.started_ms = clock_boot_ms();
     pid_t pid = fork();
     if (pid == 0) guard(warden);
     if (pid > 0) {
@@ -204,14 +204,14 @@ void guardian_set_deadline(uint64_t deadline_ms)
 {
     if (shared == NULL) return;
     uint64_t former_ms = atomic_exchange(&shared->deadline_ms, deadline_ms);
-    if (former_ms != NEVER_MS && former_ms > loop_now_ms()) return; /* it will look by then */
+    if (former_ms != NEVER_MS && former_ms > clock_boot_ms()) return; /* it will look by then */
     ssize_t ignored = write(poke, &(uint64_t){1}, sizeof(uint64_t));
     (void)ignored;
 }
 
 void guardian_note_turn(void)
 {
-    if (shared != NULL) atomic_store(&shared->turn_ms, loop_now_ms());
+    if (shared != NULL) atomic_store(&shared->turn_ms, clock_boot_ms());
 }
 
 void guardian_close(void)
@@ -227,7 +227,7 @@ bool guardian_on_end(pid_t pid)
     if (pid != guardian.pid) return false;
     guardian.pid = 0;
     log_line("the guardian has ended: starting another");
-    uint64_t now_ms = loop_now_ms();
+    uint64_t now_ms = clock_boot_ms();
     if (now_ms - guardian.started_ms >= LIVED_MS) {
         start();
     } else {

@@ -68,7 +68,7 @@ bool tree_remove(int at, const char *top)
     return false;
 }
 
-bool tree_write(int at, const char *path, const char *text)
+bool kernel_file_write(int at, const char *path, const char *text)
 {
     int file = openat(at, path, O_WRONLY | O_CLOEXEC);
     if (file < 0) return false;

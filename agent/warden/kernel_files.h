@@ -11,7 +11,7 @@ bool tree_remove(int at, const char *top);
 /* Visits each directory in the open directory `at`, until `visit` says false. */
 void tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data), void *data);
 /* Writes `text` into an existing file in one go. False with errno. */
-bool tree_write(int at, const char *path, const char *text);
+bool kernel_file_write(int at, const char *path, const char *text);
 
 struct lines {
     int file; /* -1: it could not be opened */

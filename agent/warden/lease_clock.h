@@ -27,15 +27,15 @@ enum lease_clock_change {
 /* Takes a granted renewal. An end that is earlier than the one that holds leaves everything as it
  * is (SAME); one that lies further ahead than a whole lease is SHORTENED to that, because no
  * renewal can have been sent in the future. REFUSED: `lease_ms` is 0 or above the maximum. */
-enum lease_clock_change lease_clock_extend(struct lease_clock *fence, uint64_t now_ms,
+enum lease_clock_change lease_clock_extend(struct lease_clock *lease, uint64_t now_ms,
                                            uint64_t end_ms, uint64_t lease_ms);
 /* When a child with that `shutdown_ms` (-1: for ever) is asked to end. */
-uint64_t lease_clock_stop_ms(const struct lease_clock *fence, int64_t shutdown_ms);
+uint64_t lease_clock_stop_ms(const struct lease_clock *lease, int64_t shutdown_ms);
 /* When what is left is killed. */
-uint64_t lease_clock_kill_ms(const struct lease_clock *fence);
+uint64_t lease_clock_kill_ms(const struct lease_clock *lease);
 /* When the guardian kills it, should the warden not have done so: halfway from there to the end. */
-uint64_t lease_clock_guard_ms(const struct lease_clock *fence);
+uint64_t lease_clock_guard_ms(const struct lease_clock *lease);
 /* Whether such a child may be started now: not when it would have to be stopped at once. */
-bool lease_clock_allows(const struct lease_clock *fence, uint64_t now_ms, int64_t shutdown_ms);
+bool lease_clock_allows(const struct lease_clock *lease, uint64_t now_ms, int64_t shutdown_ms);
 
 #endif

@@ -156,7 +156,7 @@ static bool write_number(int at, const char *path, uint64_t number)
 {
     char text[32];
     snprintf(text, sizeof text, "%llu", (unsigned long long)number);
-    return tree_write(at, path, text);
+    return kernel_file_write(at, path, text);
 }
 
 static bool set_cgroup2(enum warden_resource resource, uint64_t limit, int cgroup)
@@ -166,13 +166,13 @@ static bool set_cgroup2(enum warden_resource resource, uint64_t limit, int cgrou
     case WARDEN_MEMORY:
         if (!write_number(cgroup, "memory.max", limit)) return false;
         /* Kernels without these have no swap, or kill one process of it rather than all. */
-        tree_write(cgroup, "memory.swap.max", "0");
-        tree_write(cgroup, "memory.oom.group", "1");
+        kernel_file_write(cgroup, "memory.swap.max", "0");
+        kernel_file_write(cgroup, "memory.oom.group", "1");
         return true;
     case WARDEN_CPU:
         snprintf(text, sizeof text, "%llu %u", (unsigned long long)limit * (CPU_PERIOD_US / 1000),
                  CPU_PERIOD_US);
-        return tree_write(cgroup, "cpu.max", text);
+        return kernel_file_write(cgroup, "cpu.max", text);
     case WARDEN_PIDS: return write_number(cgroup, "pids.max", limit);
     case WARDEN_RESOURCES: break;
     }
@@ -244,7 +244,7 @@ bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_
         if (limits[i] == WARDEN_CGROUP1) {
             char place[PLACE_SIZE];
             place_of(place, (enum warden_resource)i, &start->identity, "/cgroup.procs");
-            done = tree_write(AT_FDCWD, place, "0");
+            done = kernel_file_write(AT_FDCWD, place, "0");
         } else if (limits[i] == WARDEN_RLIMIT) {
             done = set_rlimit(i == WARDEN_MEMORY ? RLIMIT_AS : RLIMIT_NPROC, start->limits[i]);
         }
@@ -299,7 +299,8 @@ enum warden_oom limits_find_oom(const struct process *process)
 {
     char text[1024];
     if (process->limits[WARDEN_MEMORY] == WARDEN_CGROUP2) {
-        if (!cgroup_read(&process->identity, process->fence, "/memory.events", text, sizeof text) ||
+        if (!cgroup_read(&process->identity, process->ends_with_lease, "/memory.events", text,
+                         sizeof text) ||
             number_of(text, "oom_kill") == 0) {
             return WARDEN_OOM_NONE;
         }

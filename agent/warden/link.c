@@ -58,7 +58,7 @@ static bool send_with(const void *message, size_t size, const int *descriptors, 
     case ENOMEM: set_blocked(true, EPOLLOUT); return false;
     case ETOOMANYREFS:
         set_blocked(true, 0);
-        loop_wake_at(loop_now_ms() + RETRY_MS);
+        loop_wake_at(clock_boot_ms() + RETRY_MS);
         return false;
     case EPIPE:
     case ECONNRESET: return true; /* its end will be seen as an event */

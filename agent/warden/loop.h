@@ -2,10 +2,10 @@
 #ifndef BROOD_AGENT_WARDEN_LOOP_H
 #define BROOD_AGENT_WARDEN_LOOP_H
 
+#include "base/clock.h"
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/epoll.h>
-#include <time.h>
 
 enum loop_source {
     SOURCE_SIGNALS,
@@ -40,12 +40,5 @@ static inline uint32_t loop_slot_of(const struct epoll_event *event)
 void loop_wake_at(uint64_t time_ms);
 /* The timer has come: forgets when it was asked for. */
 void loop_timer_fired(void);
-
-static inline uint64_t loop_now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 #endif

@@ -58,7 +58,7 @@ static void find(const struct process *process, unsigned depth)
 {
     count = 0;
     if (!cgroup_is_weak()) {
-        int directory = cgroup_open_directory(&process->identity, process->fence);
+        int directory = cgroup_open_directory(&process->identity, process->ends_with_lease);
         if (directory >= 0) add_cgroup(directory, depth);
         return;
     }

@@ -37,7 +37,7 @@ bool output_open(void)
 {
     nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    read_ms = ask_ms = loop_now_ms();
+    read_ms = ask_ms = clock_boot_ms();
     loop_wake_at(ask_ms + ASK_MS);
     return nowhere >= 0 && shared != MAP_FAILED;
 }
@@ -146,7 +146,7 @@ bool output_on_end(pid_t pid)
     return true;
 }
 
-void output_look(uint64_t now_ms)
+void output_on_tick(uint64_t now_ms)
 {
     if (link_is_read()) {
         if (silent) {

@@ -12,7 +12,7 @@
 /* False: `errno` says why. */
 bool output_open(void);
 /* To be called whenever the timer comes. */
-void output_look(uint64_t now_ms);
+void output_on_tick(uint64_t now_ms);
 /* Whether it was that process which ended. */
 bool output_on_end(pid_t pid);
 /* Brings `child->lost` up to date. */

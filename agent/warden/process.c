@@ -46,7 +46,7 @@ void process_begin(struct process *process, pid_t pid)
     table_set_pid(process, pid);
     live_count++;
     process->state = PROCESS_STARTING;
-    process->started_ms = loop_now_ms();
+    process->started_ms = clock_boot_ms();
 }
 
 void process_fail(struct process *process, enum warden_step step, int error)
@@ -58,7 +58,7 @@ void process_fail(struct process *process, enum warden_step step, int error)
     process->failed_step = (uint8_t)step;
     process->failed_error = error;
     process->state = PROCESS_ENDED;
-    process->ended_ms = loop_now_ms();
+    process->ended_ms = clock_boot_ms();
     link_tell(process, NEWS_NOT_STARTED);
 }
 
@@ -74,7 +74,7 @@ static void become_ended(struct process *process)
         return;
     }
     link_tell(process, NEWS_EMPTY);
-    loop_wake_at(loop_now_ms() + OUTPUT_POLL_MS);
+    loop_wake_at(clock_boot_ms() + OUTPUT_POLL_MS);
 }
 
 /* The number of its group is not given to others while a process of it lives. */
@@ -88,9 +88,9 @@ static bool has_emptied(struct process *process)
 {
     if (cgroup_is_weak()) return session_is_empty(process);
     if (process->events >= 0 && cgroup_is_populated(process->events)) return false;
-    if (cgroup_remove(&process->identity, process->fence)) return true;
+    if (cgroup_remove(&process->identity, process->ends_with_lease)) return true;
     if (process->events < 0) return false; /* asked again by the tick */
-    if (!cgroup_remove_tree(&process->identity, process->fence)) {
+    if (!cgroup_remove_tree(&process->identity, process->ends_with_lease)) {
         log_line("%s %llu/%u: its empty cgroup cannot be removed: %s", process->identity.name,
                  (unsigned long long)process->identity.epoch, process->identity.incarnation,
                  log_why(errno));
@@ -100,12 +100,13 @@ static bool has_emptied(struct process *process)
 
 static void watch(struct process *process)
 {
-    if (!cgroup_is_weak()) process->events = cgroup_watch(&process->identity, process->fence);
+    if (!cgroup_is_weak())
+        process->events = cgroup_watch(&process->identity, process->ends_with_lease);
     if (process->events >= 0 &&
         !loop_add(process->events, EPOLLPRI | EPOLLERR, SOURCE_EVENTS, process->identity.slot)) {
         process_close_one(&process->events);
     }
-    if (process->events < 0) loop_wake_at(loop_now_ms() + SESSION_POLL_MS);
+    if (process->events < 0) loop_wake_at(clock_boot_ms() + SESSION_POLL_MS);
 }
 
 /* Its main process was reaped: is that the end of it? Mostly it is, which one rmdir proves. What
@@ -140,7 +141,7 @@ bool process_on_end(pid_t pid, int code, int signal)
     process_close_one(&process->channel); /* its last words are in the agent's copy */
     process->code = code;
     process->signal = signal;
-    process->ended_ms = loop_now_ms();
+    process->ended_ms = clock_boot_ms();
     process->state = PROCESS_EXITED;
     process->oom = (uint8_t)limits_find_oom(process);
     if (process->failed_step == 0) {
@@ -158,7 +159,7 @@ bool process_on_end(pid_t pid, int code, int signal)
 static void close_drained(struct process *process)
 {
     if (output_waits(process)) {
-        loop_wake_at(loop_now_ms() + OUTPUT_POLL_MS);
+        loop_wake_at(clock_boot_ms() + OUTPUT_POLL_MS);
     } else {
         process_close_one(&process->output[0]);
         process_close_one(&process->output[1]);
@@ -170,7 +171,7 @@ void process_on_tick(uint64_t now_ms)
     for (struct process *process = table_next(NULL); process != NULL;
          process = table_next(process)) {
         if (process->kill_sent && process->state != PROCESS_ENDED && !process->unkillable) {
-            if (now_ms >= process->killed_ms + UNKILLABLE_MS) process_complain(process);
+            if (now_ms >= process->killed_ms + UNKILLABLE_MS) process_report_unkillable(process);
             else loop_wake_at(process->killed_ms + UNKILLABLE_MS);
         }
         if (process->state == PROCESS_ENDED && process->output[0] >= 0) {
@@ -182,7 +183,7 @@ void process_on_tick(uint64_t now_ms)
     }
 }
 
-void process_complain(struct process *process)
+void process_report_unkillable(struct process *process)
 {
     if (process->unkillable) return;
     /* A warden that was halted itself may not have seen the end yet. */
@@ -196,14 +197,14 @@ void process_complain(struct process *process)
 
 void process_kill(struct process *process)
 {
-    if (!process->kill_sent) process->killed_ms = loop_now_ms();
+    if (!process->kill_sent) process->killed_ms = clock_boot_ms();
     process->kill_sent = true;
     loop_wake_at(process->killed_ms + UNKILLABLE_MS);
     /* Itself first: one that was just cloned may not be in its cgroup yet
-     * (launch_enter_cgroup_late), nor have made its session. */
+     * (spawn_enter_cgroup_late), nor have made its session. */
     if (process->state < PROCESS_EXITED) kill(process->pid, SIGKILL);
     if (cgroup_is_weak()) kill(-process->pid, SIGKILL);
-    else cgroup_kill(&process->identity, process->fence);
+    else cgroup_kill(&process->identity, process->ends_with_lease);
 }
 
 void process_forget(const struct warden_identity *identity)

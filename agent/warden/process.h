@@ -22,7 +22,7 @@ void process_on_tick(uint64_t now_ms);
 /* Kills all processes of it. */
 void process_kill(struct process *process);
 /* It lives though it was killed: tells that, once. */
-void process_complain(struct process *process);
+void process_report_unkillable(struct process *process);
 /* How many live, or have not been proved dead. */
 unsigned process_live_count(void);
 /* Closes all its descriptors. */

@@ -114,8 +114,8 @@ struct warden_start {
     uint32_t uid, gid, group_count;
     uint32_t groups[WARDEN_GROUPS_MAX];
     uint32_t umask;
-    uint32_t fence;      /* 1: dies when the lease ends */
-    int64_t shutdown_ms; /* -1: for ever (a fence still kills) */
+    uint32_t ends_with_lease; /* 1: dies when the lease ends */
+    int64_t shutdown_ms;      /* -1: for ever (a fence still kills) */
     int32_t stop_signal;
     uint32_t has_nofile; /* 0: at most 1024, the usual limit */
     uint64_t nofile;

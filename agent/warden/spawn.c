@@ -19,35 +19,35 @@
 
 _Static_assert(WARDEN_CHANNEL_FD == STDERR_FILENO + 1, "the outcome pipe comes right after it");
 
-static bool moves; /* processes are cloned into our own cgroup, and move */
+static bool enters_late; /* processes are cloned into our own cgroup, and move */
 
-void launch_enter_cgroup_late(void)
+void spawn_enter_cgroup_late(void)
 {
-    moves = true;
+    enters_late = true;
 }
 
 /* Only in a new process, before anything else. */
-static void move_into(int cgroup)
+static void enter_cgroup(int cgroup)
 {
     int procs = openat(cgroup, "cgroup.procs", O_WRONLY | O_CLOEXEC);
     if (procs < 0 || write(procs, "0", 1) != 1) _exit(EXIT_NOT_STARTED);
     close(procs);
 }
 
-pid_t launch_clone(int cgroup, bool *shared, int *pidfd)
+pid_t spawn_clone(int cgroup, bool *shared, int *pidfd)
 {
     *pidfd = -1;
-    bool is_born_there = cgroup >= 0 && !moves;
-    if (cgroup >= 0 && moves) *shared = false; /* it needs the cgroup's descriptor for a while */
+    bool clones_into = cgroup >= 0 && !enters_late;
+    if (cgroup >= 0 && enters_late)
+        *shared = false; /* it needs the cgroup's descriptor for a while */
     struct clone_args arguments = {
-        .flags =
-            CLONE_PIDFD | (is_born_there ? CLONE_INTO_CGROUP : 0) | (*shared ? CLONE_FILES : 0),
+        .flags = CLONE_PIDFD | (clones_into ? CLONE_INTO_CGROUP : 0) | (*shared ? CLONE_FILES : 0),
         .pidfd = (uint64_t)(uintptr_t)pidfd,
         .exit_signal = SIGCHLD,
-        .cgroup = is_born_there ? (uint64_t)cgroup : 0,
+        .cgroup = clones_into ? (uint64_t)cgroup : 0,
     };
     long pid = syscall(SYS_clone3, &arguments, sizeof arguments);
-    if (pid == 0 && cgroup >= 0 && moves) move_into(cgroup);
+    if (pid == 0 && cgroup >= 0 && enters_late) enter_cgroup(cgroup);
     /* Some sandboxes pretend that clone3 does not exist; sessions work without it. */
     if (pid < 0 && errno == ENOSYS && cgroup < 0) {
         *shared = false;
@@ -56,7 +56,7 @@ pid_t launch_clone(int cgroup, bool *shared, int *pidfd)
     return (pid_t)pid;
 }
 
-/* The channel to its place; the outcome pipe may be in that place, and moves away first. */
+/* The channel to its place; the outcome pipe may be in that place, and enters_late away first. */
 static bool set_channel(int channel, int *outcome)
 {
     if (*outcome == WARDEN_CHANNEL_FD) {
@@ -70,44 +70,44 @@ static bool set_channel(int channel, int *outcome)
 /* Closes the copies of the warden's descriptors at once, so that no start that is slow (a directory
  * on a dead file server) holds the pipes and the socket of others open. `outcome` is set to where
  * the outcome pipe is then. */
-static bool set_descriptors(const struct launch *launch, int *outcome)
+static bool set_descriptors(const struct spawn *spawn, int *outcome)
 {
-    const struct launch_news copied = {.step = 0};
-    if (launch->shared &&
-        (syscall(SYS_close_range, LAUNCH_LOW_DESCRIPTORS, ~0U, CLOSE_RANGE_UNSHARE) != 0 ||
-         write(launch->outcome, &copied, sizeof copied) != sizeof copied)) {
+    const struct spawn_outcome copied = {.step = 0};
+    if (spawn->shared &&
+        (syscall(SYS_close_range, SPAWN_LOW_DESCRIPTORS, ~0U, CLOSE_RANGE_UNSHARE) != 0 ||
+         write(spawn->outcome, &copied, sizeof copied) != sizeof copied)) {
         return false;
     }
-    if (dup2(launch->input, STDIN_FILENO) < 0 || dup2(launch->output, STDOUT_FILENO) < 0 ||
-        dup2(launch->error, STDERR_FILENO) < 0) {
+    if (dup2(spawn->input, STDIN_FILENO) < 0 || dup2(spawn->output, STDOUT_FILENO) < 0 ||
+        dup2(spawn->error, STDERR_FILENO) < 0) {
         return false;
     }
-    bool has_channel = launch->channel >= 0;
-    if (has_channel && !set_channel(launch->channel, outcome)) return false;
+    bool has_channel = spawn->channel >= 0;
+    if (has_channel && !set_channel(spawn->channel, outcome)) return false;
     int place = WARDEN_CHANNEL_FD + (has_channel ? 1 : 0);
     if (*outcome != place && dup3(*outcome, place, O_CLOEXEC) < 0) return false;
     *outcome = place;
     return syscall(SYS_close_range, place + 1, ~0U, 0) == 0;
 }
 
-_Noreturn void launch_run(const struct launch *launch)
+_Noreturn void spawn_run(const struct spawn *spawn)
 {
-    struct launch_news failure = {.step = WARDEN_STEP_CLONE};
-    int outcome = launch->outcome;
+    struct spawn_outcome failure = {.step = WARDEN_STEP_CLONE};
+    int outcome = spawn->outcome;
     setsid();
-    if (!set_descriptors(launch, &outcome)) goto failed;
+    if (!set_descriptors(spawn, &outcome)) goto failed;
     failure.step = WARDEN_STEP_LIMITS;
-    if (!limits_enter(launch->start, launch->limits)) goto failed;
+    if (!limits_enter(spawn->start, spawn->limits)) goto failed;
     enum warden_step step;
-    bool became = process_become(launch->start, launch->strings->directory, launch->warden, &step);
+    bool became = process_become(spawn->start, spawn->strings->directory, spawn->warden, &step);
     failure.step = step;
     if (!became) goto failed;
     /* The warden may have been halted between its own look at the lease and the clone. */
     failure.step = WARDEN_STEP_LEASE;
     errno = ETIME;
-    if (loop_now_ms() >= launch->latest_ms) goto failed;
+    if (clock_boot_ms() >= spawn->latest_ms) goto failed;
     failure.step = WARDEN_STEP_EXEC;
-    exec_command(launch->strings->arguments, launch->strings->variables);
+    exec_command(spawn->strings->arguments, spawn->strings->variables);
 failed:
     failure.error = errno;
     ssize_t ignored = write(outcome, &failure, sizeof failure);

@@ -23,7 +23,7 @@ bool start_open(void)
 {
     warden = getpid();
     null_input = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    return null_input >= 0 && null_input < LAUNCH_LOW_DESCRIPTORS;
+    return null_input >= 0 && null_input < SPAWN_LOW_DESCRIPTORS;
 }
 
 void start_refuse_all(void)
@@ -57,7 +57,7 @@ static struct process *admit(const struct warden_start *start)
         refuse(identity, WARDEN_STEP_TABLE, ESHUTDOWN);
         return NULL;
     }
-    if (!stop_allows_start(start->fence, start->shutdown_ms)) {
+    if (!stop_allows_start(start->ends_with_lease, start->shutdown_ms)) {
         refuse(identity, WARDEN_STEP_LEASE, ETIME);
         return NULL;
     }
@@ -70,13 +70,13 @@ static struct process *admit(const struct warden_start *start)
     return process;
 }
 
-#define VARIABLE "NOTIFY_SOCKET=@"
+#define NOTIFY_PREFIX "NOTIFY_SOCKET=@"
 
-static const char *find_name(char *const *variables)
+static const char *find_notify_name(char *const *variables)
 {
     for (; *variables != NULL; variables++)
-        if (strncmp(*variables, VARIABLE, sizeof VARIABLE - 1) == 0)
-            return *variables + sizeof VARIABLE - 1;
+        if (strncmp(*variables, NOTIFY_PREFIX, sizeof NOTIFY_PREFIX - 1) == 0)
+            return *variables + sizeof NOTIFY_PREFIX - 1;
     return "";
 }
 
@@ -84,7 +84,7 @@ static const char *find_name(char *const *variables)
  * comes with its sender's credentials. -1 with errno, EINVAL when no such variable is there. */
 static int notify_open(char *const *variables)
 {
-    const char *name = find_name(variables);
+    const char *name = find_notify_name(variables);
     struct sockaddr_un address = {.sun_family = AF_UNIX}; /* its path begins with a zero */
     size_t size = strlen(name);
     if (size == 0 || size >= sizeof address.sun_path) {
@@ -115,7 +115,7 @@ static void close_pair(int pair[2])
 static int raised(int descriptor)
 {
     if (descriptor < 0) return -1;
-    int high = fcntl(descriptor, F_DUPFD_CLOEXEC, LAUNCH_LOW_DESCRIPTORS);
+    int high = fcntl(descriptor, F_DUPFD_CLOEXEC, SPAWN_LOW_DESCRIPTORS);
     if (high < 0) return descriptor;
     close(descriptor);
     return high;
@@ -151,7 +151,7 @@ static bool open_pipes(struct pipes *pipes, struct process *process,
     if (!give_output(pipes, start)) return false;
     if (!cgroup_is_weak()) {
         *step = WARDEN_STEP_CGROUP;
-        pipes->cgroup = cgroup_make(&process->identity, process->fence);
+        pipes->cgroup = cgroup_make(&process->identity, process->ends_with_lease);
         if (pipes->cgroup < 0) return false;
     }
     *step = WARDEN_STEP_LIMITS;
@@ -168,12 +168,12 @@ static void close_pipes(struct pipes *pipes)
 }
 
 /* Clones it; -1 with errno. The new process shares our descriptors until it has copied those below
- * LAUNCH_LOW_DESCRIPTORS: to copy, and to close, the pipes of all other children would cost far
+ * SPAWN_LOW_DESCRIPTORS: to copy, and to close, the pipes of all other children would cost far
  * more than all the rest (a millisecond at 3000 children). */
-static pid_t spawn(struct process *process, const struct warden_start *start,
-                   const struct request_strings *strings, struct pipes *pipes)
+static pid_t clone_process(struct process *process, const struct warden_start *start,
+                           const struct request_strings *strings, struct pipes *pipes)
 {
-    struct launch launch = {
+    struct spawn spawn = {
         .start = start,
         .strings = strings,
         .warden = warden,
@@ -183,13 +183,12 @@ static pid_t spawn(struct process *process, const struct warden_start *start,
         .outcome = pipes->outcome[1],
         .limits = process->limits,
         .channel = pipes->channel[1],
-        .latest_ms = stop_latest_start_ms(start->fence),
+        .latest_ms = stop_latest_start_ms(start->ends_with_lease),
     };
-    launch.shared =
-        launch.output < LAUNCH_LOW_DESCRIPTORS && launch.error < LAUNCH_LOW_DESCRIPTORS &&
-        launch.outcome < LAUNCH_LOW_DESCRIPTORS && launch.channel < LAUNCH_LOW_DESCRIPTORS;
-    pid_t pid = launch_clone(pipes->cgroup, &launch.shared, &process->pidfd);
-    if (pid == 0) launch_run(&launch);
+    spawn.shared = spawn.output < SPAWN_LOW_DESCRIPTORS && spawn.error < SPAWN_LOW_DESCRIPTORS &&
+                   spawn.outcome < SPAWN_LOW_DESCRIPTORS && spawn.channel < SPAWN_LOW_DESCRIPTORS;
+    pid_t pid = spawn_clone(pipes->cgroup, &spawn.shared, &process->pidfd);
+    if (pid == 0) spawn_run(&spawn);
     if (pid < 0) return pid;
     process->output[0] = raised(pipes->output[0]);
     process->output[1] = raised(pipes->error[0]);
@@ -197,11 +196,11 @@ static pid_t spawn(struct process *process, const struct warden_start *start,
     if (process->pidfd >= 0) process->pidfd = raised(process->pidfd);
     if (pipes->channel[0] >= 0) process->channel = raised(pipes->channel[0]);
     pipes->output[0] = pipes->error[0] = pipes->outcome[0] = pipes->channel[0] = -1;
-    if (launch.shared) { /* it says when they may be closed here */
-        process->given[0] = launch.output;
-        process->given[1] = launch.error;
-        process->given[2] = launch.outcome;
-        process->given[3] = launch.channel;
+    if (spawn.shared) { /* it says when they may be closed here */
+        process->given[0] = spawn.output;
+        process->given[1] = spawn.error;
+        process->given[2] = spawn.outcome;
+        process->given[3] = spawn.channel;
         pipes->output[1] = pipes->error[1] = pipes->outcome[1] = pipes->channel[1] = -1;
     }
     return pid;
@@ -214,20 +213,20 @@ void start_child(const struct warden_start *start, const struct request_strings 
     enum warden_step step;
     struct pipes pipes;
     pid_t pid = -1;
-    process->fence = start->fence != 0;
+    process->ends_with_lease = start->ends_with_lease != 0;
     if (start->notify && (process->notify = raised(notify_open(strings->variables))) < 0) {
         process_fail(process, WARDEN_STEP_NOTIFY, errno);
         return;
     }
     if (open_pipes(&pipes, process, start, &step)) {
         step = WARDEN_STEP_CLONE;
-        pid = spawn(process, start, strings, &pipes);
+        pid = clone_process(process, start, strings, &pipes);
     }
     int error = errno;
     bool made_cgroup = pipes.cgroup >= 0;
     close_pipes(&pipes);
     if (pid < 0) {
-        if (made_cgroup) cgroup_remove(&process->identity, process->fence);
+        if (made_cgroup) cgroup_remove(&process->identity, process->ends_with_lease);
         limits_remove(process);
         process_fail(process, step, error);
         return;
@@ -250,10 +249,10 @@ void start_close_given(struct process *process)
 
 void start_on_outcome(struct process *process, bool dead)
 {
-    struct launch_news news;
+    struct spawn_outcome outcome;
     if (process->outcome < 0) return;
     for (;;) {
-        ssize_t size = read(process->outcome, &news, sizeof news);
+        ssize_t size = read(process->outcome, &outcome, sizeof outcome);
         if (size < 0) {
             if (errno == EINTR) continue;
             /* Another new process may hold a copy of the pipe for another moment. */
@@ -261,11 +260,11 @@ void start_on_outcome(struct process *process, bool dead)
             return;
         }
         if (size == 0) break;
-        if (news.step != 0) {
+        if (outcome.step != 0) {
             process_close_one(&process->outcome);
             start_close_given(process);
-            process->failed_step = (uint8_t)news.step;
-            process->failed_error = news.error;
+            process->failed_step = (uint8_t)outcome.step;
+            process->failed_error = outcome.error;
             return; /* told when it is reaped */
         }
         start_close_given(process);

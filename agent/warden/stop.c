@@ -44,10 +44,10 @@ static void send_signal(const struct process *process, int number)
 
 /* Without cgroups the processes of a child are found by a look at all of the machine. Many children
  * that have to end before the lease does leave no time for that. */
-static bool is_in_haste(const struct process *process)
+static bool has_no_time_to_scan(const struct process *process)
 {
-    return cgroup_is_weak() && process->fence &&
-           loop_now_ms() >= lease_clock_stop_ms(&fence, process->shutdown_ms);
+    return cgroup_is_weak() && process->ends_with_lease &&
+           clock_boot_ms() >= lease_clock_stop_ms(&fence, process->shutdown_ms);
 }
 
 /* While the main process lives, those that it has started since it was asked are left alone: they
@@ -56,7 +56,7 @@ static void ask_rest(struct process *process)
 {
     uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->asked_ms;
     process->rest_asked = true;
-    if (is_in_haste(process)) {
+    if (has_no_time_to_scan(process)) {
         kill(-process->pid, process->asked);
         kill(-process->pid, SIGCONT);
         return;
@@ -93,14 +93,14 @@ static void stop_within(struct process *process, int64_t limit_ms)
     if (limit_ms == 0) {
         process_kill(process);
     } else {
-        uint64_t now_ms = loop_now_ms();
+        uint64_t now_ms = clock_boot_ms();
         begin_stop(process, process->stop_signal, now_ms, now_ms + (uint64_t)limit_ms);
     }
 }
 
 static void name_left(struct process *process)
 {
-    if (is_in_haste(process)) return;
+    if (has_no_time_to_scan(process)) return;
     process->left = members_name(process, process->left_names, sizeof process->left_names);
 }
 
@@ -139,7 +139,7 @@ static struct process *find_live(const struct warden_identity *identity, const c
 void stop_child(const struct warden_stop *message)
 {
     struct process *process = find_live(&message->identity, "a stop");
-    uint64_t now_ms = loop_now_ms();
+    uint64_t now_ms = clock_boot_ms();
     uint64_t kill_ms =
         message->kill_after_ms < 0 ? NEVER_MS : now_ms + (uint64_t)message->kill_after_ms;
     if (process == NULL) return;
@@ -167,7 +167,7 @@ void stop_signal(const struct warden_signal *message)
 
 void stop_all(void)
 {
-    uint64_t now_ms = loop_now_ms();
+    uint64_t now_ms = clock_boot_ms();
     for (struct process *process = table_next(NULL); process != NULL;
          process = table_next(process)) {
         if (!is_live(process) || process->kill_sent) continue;
@@ -201,14 +201,14 @@ uint64_t stop_latest_start_ms(bool fenced)
 
 bool stop_allows_start(bool fenced, int64_t shutdown_ms)
 {
-    uint64_t now_ms = loop_now_ms();
+    uint64_t now_ms = clock_boot_ms();
     if (fenced) return lease_clock_allows(&fence, now_ms, shutdown_ms);
     return now_ms < stop_latest_start_ms(false);
 }
 
 void stop_take_lease(const struct warden_lease *message)
 {
-    uint64_t now_ms = loop_now_ms(), former_lease_ms = fence.lease_ms;
+    uint64_t now_ms = clock_boot_ms(), former_lease_ms = fence.lease_ms;
     switch (lease_clock_extend(&fence, now_ms, message->end_ms, message->lease_ms)) {
     case LEASE_CLOCK_REFUSED:
         log_line("a lease of %llu ms is refused", (unsigned long long)message->lease_ms);
@@ -229,7 +229,7 @@ void stop_take_lease(const struct warden_lease *message)
 }
 
 /* What the fence wants of one child. */
-static void on_fence(struct process *process, uint64_t now_ms)
+static void fence_enforce(struct process *process, uint64_t now_ms)
 {
     uint64_t stop_ms = lease_clock_stop_ms(&fence, process->shutdown_ms);
     uint64_t kill_ms = lease_clock_kill_ms(&fence);
@@ -251,12 +251,12 @@ static void on_fence(struct process *process, uint64_t now_ms)
 
 void stop_watch(const struct process *process)
 {
-    if (process->fence) loop_wake_at(lease_clock_stop_ms(&fence, process->shutdown_ms));
+    if (process->ends_with_lease) loop_wake_at(lease_clock_stop_ms(&fence, process->shutdown_ms));
 }
 
 /* A lease that is over while something lives still: stuck in the kernel, where no signal reaches.
  */
-static void complain_of_unkillable(uint64_t now_ms)
+static void report_unkillable(uint64_t now_ms)
 {
     if (unkillable_told) return;
     if (now_ms < fence.end_ms) {
@@ -265,7 +265,7 @@ static void complain_of_unkillable(uint64_t now_ms)
     }
     unkillable_told = true;
     for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
-        if (is_live(process) && process->fence) process_complain(process);
+        if (is_live(process) && process->ends_with_lease) process_report_unkillable(process);
 }
 
 bool stop_has_unkillable(void)
@@ -303,7 +303,7 @@ void stop_on_tick(uint64_t now_ms)
     for (struct process *process = table_next(NULL); process != NULL;
          process = table_next(process)) {
         if (!is_live(process)) continue;
-        if (process->fence) on_fence(process, now_ms);
+        if (process->ends_with_lease) fence_enforce(process, now_ms);
         if (process->kill_sent) continue;
         if (process->asked != 0 && process->kill_ms != NEVER_MS) on_limit(process, now_ms);
     }
@@ -316,5 +316,5 @@ void stop_on_tick(uint64_t now_ms)
         log_line("the lease has ended");
         link_tell_fenced();
     }
-    complain_of_unkillable(now_ms);
+    report_unkillable(now_ms);
 }

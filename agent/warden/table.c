@@ -5,7 +5,7 @@
 
 _Static_assert(LIMIT_NODE_CHILDREN < UINT16_MAX, "slots are kept in 16 bits");
 
-static struct process children[LIMIT_NODE_CHILDREN];
+static struct process processes[LIMIT_NODE_CHILDREN];
 static uint16_t by_name[BUCKETS], by_pid[BUCKETS]; /* slots; 0 ends a chain */
 static uint16_t free_slots[LIMIT_NODE_CHILDREN];   /* given back, last one first */
 static unsigned used, freed;                       /* `used` first places were ever taken */
@@ -44,7 +44,7 @@ struct process *table_add(const struct warden_identity *identity,
         table_remove(oldest);
     }
     uint32_t slot = freed > 0 ? free_slots[--freed] : ++used;
-    struct process *process = &children[slot - 1];
+    struct process *process = &processes[slot - 1];
     *process = (struct process){
         .identity = *identity,
         .pidfd = -1,
@@ -70,7 +70,7 @@ void table_remove(struct process *process)
     uint16_t slot = (uint16_t)process->identity.slot;
     uint16_t *link = name_chain(process->identity.name);
     while (*link != slot)
-        link = &children[*link - 1].next_by_name;
+        link = &processes[*link - 1].next_by_name;
     *link = process->next_by_name;
     process->state = PROCESS_FREE;
     process->identity.slot = 0;
@@ -88,7 +88,7 @@ void table_set_pid(struct process *process, pid_t pid)
 void table_unset_pid(struct process *process)
 {
     for (uint16_t *link = pid_chain(process->pid); *link != 0;
-         link = &children[*link - 1].next_by_pid) {
+         link = &processes[*link - 1].next_by_pid) {
         if (*link != process->identity.slot) continue;
         *link = process->next_by_pid;
         return;
@@ -97,8 +97,8 @@ void table_unset_pid(struct process *process)
 
 struct process *table_find_name(const char *name)
 {
-    for (uint16_t slot = *name_chain(name); slot != 0; slot = children[slot - 1].next_by_name)
-        if (strcmp(children[slot - 1].identity.name, name) == 0) return &children[slot - 1];
+    for (uint16_t slot = *name_chain(name); slot != 0; slot = processes[slot - 1].next_by_name)
+        if (strcmp(processes[slot - 1].identity.name, name) == 0) return &processes[slot - 1];
     return NULL;
 }
 
@@ -114,21 +114,21 @@ struct process *table_find(const struct warden_identity *identity)
 
 struct process *table_find_pid(pid_t pid)
 {
-    for (uint16_t slot = *pid_chain(pid); slot != 0; slot = children[slot - 1].next_by_pid)
-        if (children[slot - 1].pid == pid) return &children[slot - 1];
+    for (uint16_t slot = *pid_chain(pid); slot != 0; slot = processes[slot - 1].next_by_pid)
+        if (processes[slot - 1].pid == pid) return &processes[slot - 1];
     return NULL;
 }
 
 struct process *table_find_slot(uint32_t slot)
 {
-    if (slot == 0 || slot > used || children[slot - 1].identity.slot == 0) return NULL;
-    return &children[slot - 1];
+    if (slot == 0 || slot > used || processes[slot - 1].identity.slot == 0) return NULL;
+    return &processes[slot - 1];
 }
 
 struct process *table_next(const struct process *process)
 {
-    for (size_t i = process == NULL ? 0 : (size_t)(process - children) + 1; i < used; i++)
-        if (children[i].identity.slot != 0) return &children[i];
+    for (size_t i = process == NULL ? 0 : (size_t)(process - processes) + 1; i < used; i++)
+        if (processes[i].identity.slot != 0) return &processes[i];
     return NULL;
 }
 

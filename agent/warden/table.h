@@ -37,12 +37,14 @@ struct process {
     int output[2];                   /* read ends: stdout, stderr */
     int notify;                      /* where its notices wait for the agent */
     int channel;                     /* our end, until its main process has ended */
-    int outcome;                     /* read end: struct launch_news, or EOF on exec */
+    int outcome;                     /* read end: struct spawn_outcome, or EOF on exec */
     int given[4];                    /* its ends of all these, while it may share ours */
     int events;                      /* cgroup.events, while it is awaited that it gets empty */
     uint8_t state;                   /* enum process_state */
     uint8_t unsent;                  /* enum process_news */
-    bool fence, fenced, stopping, exec_done, kill_sent, unkillable;
+    bool ends_with_lease;            /* its policy */
+    bool fenced;                     /* it was stopped or killed because the lease ended */
+    bool stopping, exec_done, kill_sent, unkillable;
     bool rest_asked;                  /* also all beside the main process were asked to end */
     bool late;                        /* as in struct warden_exited; so asked and the left ones */
     uint8_t failed_step;              /* enum warden_step, or 0 */

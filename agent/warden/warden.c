@@ -6,7 +6,7 @@
  * It is small and dull so that it need never be restarted: one thread, one epoll, libc alone, no
  * memory allocated, no network, no disk after its start. It starts the worker (the agent) with a
  * socket as descriptor 3 and starts it again when it dies; over that socket (protocol.h) the agent
- * asks for children. Each child begins its life inside a fresh cgroup (start.c, launch.c), gets
+ * asks for children. Each child begins its life inside a fresh cgroup (start.c, spawn.c), gets
  * SIGKILL when the warden dies, and counts as ended when that cgroup is empty (process.c). The
  * warden keeps the read ends of the children's output, and the sockets of their notices (notify.c),
  * and hands copies of them to every new agent, so that nothing is lost while there is none for a
@@ -77,7 +77,7 @@ static void leave(const char *why)
     brood_notify("STOPPING=1");
     warden.leaving = true;
     warden.childless = process_live_count() == 0;
-    warden.leave_ms = loop_now_ms() + LEAVE_AGENT_MS;
+    warden.leave_ms = clock_boot_ms() + LEAVE_AGENT_MS;
     loop_wake_at(warden.leave_ms);
     worker_retire();
     start_refuse_all();
@@ -225,17 +225,17 @@ static bool open_signals(void)
 
 /* ---- the loop ---- */
 
-static void heed(const struct epoll_event *event)
+static void on_event(const struct epoll_event *event)
 {
     struct process *process = table_find_slot(loop_slot_of(event));
     switch (loop_source_of(event)) {
     case SOURCE_SIGNALS: on_signals(); break;
     case SOURCE_TIMER: {
-        uint64_t now_ms = loop_now_ms();
+        uint64_t now_ms = clock_boot_ms();
         loop_timer_fired();
         reap(); /* what has ended by now is not to be complained about */
         stop_on_tick(now_ms);
-        output_look(now_ms);
+        output_on_tick(now_ms);
         process_on_tick(now_ms);
         worker_on_tick(now_ms);
         guardian_on_tick(now_ms);
@@ -262,13 +262,13 @@ static void run(void)
         int count = loop_wait(events);
         guardian_note_turn();
         for (int i = 0; i < count; i++)
-            heed(&events[i]);
+            on_event(&events[i]);
     }
 }
 
 /* ---- opening ---- */
 
-static void use(void)
+static void print_usage(void)
 {
     log_line("usage: brood-warden --data-dir DIRECTORY [--name NAME] [--pid-file FILE] "
              "[--cgroup-id ID] [--lease-ms T] [--watchdog DEVICE] -- WORKER [ARGUMENT…]");
@@ -352,7 +352,7 @@ int main(int argc, char **argv)
     struct options options = {.lease_ms = LEASE_DEFAULT_MS};
     open_descriptors();
     if (!read_options(&options, argv)) {
-        use();
+        print_usage();
         return EXIT_USAGE;
     }
     enum files_opened opened = files_open(options.data_dir, options.pid_file);

@@ -17,7 +17,7 @@ bool watchdog_open(const char *device)
 {
     watchdog.device = open(device, O_WRONLY | O_CLOEXEC | O_NONBLOCK);
     if (watchdog.device < 0) return false;
-    loop_wake_at(loop_now_ms());
+    loop_wake_at(clock_boot_ms());
     return true;
 }
 

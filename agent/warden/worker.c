@@ -110,7 +110,7 @@ static bool open_sockets(int pair[2], int lease_pair[2])
 static void start_later(void)
 {
     if (worker.retired) return;
-    worker.restart_ms = loop_now_ms() + worker.delay_ms;
+    worker.restart_ms = clock_boot_ms() + worker.delay_ms;
     loop_wake_at(worker.restart_ms);
     worker.delay_ms *= 2;
     if (worker.delay_ms > DELAY_MAX_MS) worker.delay_ms = DELAY_MAX_MS;
@@ -138,7 +138,7 @@ void worker_start(void)
         return;
     }
     worker.pid = pid;
-    worker.started_ms = loop_now_ms();
+    worker.started_ms = clock_boot_ms();
     log_line("the agent is started, pid %d", pid);
     open_lease_socket(lease_pair[0]);
     link_open(pair[0], worker.starts++, stop_lease_end_ms());
@@ -157,7 +157,7 @@ void worker_on_end(int code, int signal)
     link_close();
     log_line("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
              signal != 0 ? signal : code);
-    if (loop_now_ms() - worker.started_ms >= LIVED_MS) worker.delay_ms = DELAY_MIN_MS;
+    if (clock_boot_ms() - worker.started_ms >= LIVED_MS) worker.delay_ms = DELAY_MIN_MS;
     start_later();
 }
 

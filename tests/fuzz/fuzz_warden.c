@@ -49,7 +49,7 @@ int kill(pid_t pid, int number)
     return 0;
 }
 
-pid_t launch_clone(int cgroup, bool *shared, int *pidfd)
+pid_t spawn_clone(int cgroup, bool *shared, int *pidfd)
 {
     g_assert(cgroup >= 0);
     *shared = false;
@@ -58,9 +58,9 @@ pid_t launch_clone(int cgroup, bool *shared, int *pidfd)
     return last_pid % 7 == 0 ? (last_pid++, -1) : ++last_pid;
 }
 
-_Noreturn void launch_run(const struct launch *launch)
+_Noreturn void spawn_run(const struct spawn *spawn)
 {
-    (void)launch;
+    (void)spawn;
     g_assert_not_reached();
 }
 
@@ -234,7 +234,7 @@ static void check(void)
 
 static void happen(unsigned event, uint8_t *message, size_t size)
 {
-    uint64_t now_ms = loop_now_ms();
+    uint64_t now_ms = clock_boot_ms();
     switch (event % EVENTS) {
     case EVENT_MESSAGE: dispatch(message, size); break;
     case EVENT_END:
@@ -321,7 +321,7 @@ static void add_start(GByteArray *input, const char *name, bool fence, bool chan
     } message = {.start = {.identity = identity_of(name),
                            .argument_count = 2,
                            .variable_count = 1,
-                           .fence = fence,
+                           .ends_with_lease = fence,
                            .shutdown_ms = 100,
                            .stop_signal = SIGTERM,
                            .limits = {fence ? 1 << 20 : 0, 0, 9},

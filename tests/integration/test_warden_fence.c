@@ -22,7 +22,7 @@ static pid_t start_fenced(struct rig *rig, const char *name, bool fence, const c
     rig_start(rig, &(struct rig_child){.name = name,
                                        .epoch = 1,
                                        .incarnation = 1,
-                                       .fence = fence,
+                                       .ends_with_lease = fence,
                                        .shutdown_ms = -1,
                                        .command = command});
     struct heard started = rig_expect(rig, WARDEN_STARTED, name);
@@ -191,8 +191,9 @@ START_TEST(what_was_asked_for_before_a_halt_is_not_started_after_the_lease)
     rig_start_script(rig, "first", "exit 0");
     rig_expect(rig, WARDEN_STARTED, "first");
     kill(rig->warden, SIGSTOP);
-    rig_start(rig, &(struct rig_child){
-                       .name = "late", .fence = _i != 0, .shutdown_ms = 0, .command = sleeper});
+    rig_start(
+        rig, &(struct rig_child){
+                 .name = "late", .ends_with_lease = _i != 0, .shutdown_ms = 0, .command = sleeper});
     while (rig_now_ms() < end_ms)
         usleep(10000);
     kill(rig->warden, SIGCONT);
@@ -287,7 +288,7 @@ START_TEST(what_outlives_the_lease_is_told_and_starves_the_watchdog)
     rig_start(rig, &(struct rig_child){.name = "undead",
                                        .epoch = 1,
                                        .incarnation = 1,
-                                       .fence = true,
+                                       .ends_with_lease = true,
                                        .shutdown_ms = 0,
                                        .command = undead});
     struct heard started = rig_expect(rig, WARDEN_STARTED, "undead");
@@ -332,8 +333,9 @@ END_TEST
 
 static void expect_refused(struct rig *rig, const char *name)
 {
-    rig_start(rig, &(struct rig_child){
-                       .name = name, .fence = true, .shutdown_ms = -1, .command = sleeper});
+    rig_start(rig,
+              &(struct rig_child){
+                  .name = name, .ends_with_lease = true, .shutdown_ms = -1, .command = sleeper});
     struct heard refused = rig_expect(rig, WARDEN_NOT_STARTED, name);
     ck_assert_uint_eq(refused.not_started.step, WARDEN_STEP_LEASE);
 }

@@ -463,7 +463,7 @@ START_TEST(no_memory_is_asked_for)
     rig_start(rig, &(struct rig_child){.name = "fenced",
                                        .epoch = 1,
                                        .incarnation = 1,
-                                       .fence = true,
+                                       .ends_with_lease = true,
                                        .shutdown_ms = -1,
                                        .command = (const char *[]){"sleep", "1000", NULL}});
     rig_expect(rig, WARDEN_STARTED, "fenced");

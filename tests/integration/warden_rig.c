@@ -288,7 +288,7 @@ size_t rig_pack_start(const struct rig_child *child, void *buffer)
     *start = (struct warden_start){
         .header.kind = WARDEN_START,
         .identity = {.epoch = child->epoch, .incarnation = child->incarnation},
-        .fence = child->fence,
+        .ends_with_lease = child->ends_with_lease,
         .set_user = child->set_user,
         .uid = child->uid,
         .gid = child->uid,

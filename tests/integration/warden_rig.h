@@ -70,7 +70,7 @@ struct rig_child {
     const char *name, *directory;
     uint64_t epoch;
     uint32_t incarnation;
-    bool fence, set_user, notify, channel;
+    bool ends_with_lease, set_user, notify, channel;
     uint32_t uid;
     int64_t shutdown_ms;
     uint64_t nofile;

@@ -50,7 +50,7 @@ static void note_message(struct kernel *kernel, const void *message)
     if (lease->header.kind == WARDEN_START) {
         const struct warden_start *start = message;
         const char *program = (const char *)(start + 1);
-        kernel->starting_fence = start->fence != 0;
+        kernel->starting_fence = start->ends_with_lease != 0;
         kernel->starting_missing = strcmp(program, "/no/such") == 0;
     } else if (lease->header.kind == WARDEN_LEASE && lease->end_ms > kernel->lease_end_ms) {
         kernel->lease_end_ms = lease->end_ms;

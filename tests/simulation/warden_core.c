@@ -1,5 +1,5 @@
 /* warden_core.c — joins the warden's own files to a simulated kernel: in the place of its main
- * loop, of cgroup.c, launch.c, limits.c, loop.c, log.c and output.c. */
+ * loop, of cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
 #include "agent/warden/cgroup.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/lease_clock.h"
@@ -166,7 +166,7 @@ void log_line(const char *format, ...)
     kernel.log(kernel.machine, line);
 }
 
-/* ---- cgroup.h, launch.h */
+/* ---- cgroup.h, spawn.h */
 
 bool cgroup_is_weak(void)
 {
@@ -262,16 +262,16 @@ bool output_waits(const struct process *process)
     return false;
 }
 
-pid_t launch_clone(int cgroup, bool *shared, int *pidfd)
+pid_t spawn_clone(int cgroup, bool *shared, int *pidfd)
 {
     *shared = false;
     *pidfd = -1;
     return kernel.clone(kernel.machine, cgroup, last_outcome);
 }
 
-_Noreturn void launch_run(const struct launch *launch)
+_Noreturn void spawn_run(const struct spawn *spawn)
 {
-    (void)launch; /* the simulated kernel runs the process */
+    (void)spawn; /* the simulated kernel runs the process */
     abort();
 }
 
@@ -332,7 +332,7 @@ static void core_agent_went(void)
 
 static void core_tick(void)
 {
-    uint64_t now_ms = loop_now_ms();
+    uint64_t now_ms = clock_boot_ms();
     stop_on_tick(now_ms);
     process_on_tick(now_ms);
 }

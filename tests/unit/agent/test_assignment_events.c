@@ -28,12 +28,12 @@ static void carry_out(const char *const *wanted, bool whole)
         assignments[answer.n_assignments] = assignment;
     }
     answer.assignments = assignments;
-    struct assignment_events plan;
-    assignment_events_open(&plan);
-    assignment_events_from_assignments(&plan, s->supervisor, &answer, whole);
-    for (guint i = 0; i < plan.events->len; i++)
-        step(s, &g_array_index(plan.events, struct supervisor_event, i));
-    assignment_events_close(&plan);
+    struct assignment_events batch;
+    assignment_events_open(&batch);
+    assignment_events_from_assignments(&batch, s->supervisor, &answer, whole);
+    for (guint i = 0; i < batch.events->len; i++)
+        step(s, &g_array_index(batch.events, struct supervisor_event, i));
+    assignment_events_close(&batch);
     for (size_t i = 0; i < answer.n_assignments; i++)
         brood__assignment__free_unpacked(assignments[i], NULL);
 }
@@ -102,13 +102,13 @@ START_TEST(a_registration_disowns_what_belongs_elsewhere)
     gone.epoch = 3;
     answer.kill = kill;
     answer.n_kill = 1;
-    struct assignment_events plan;
-    assignment_events_open(&plan);
-    assignment_events_from_registration(&plan, &answer);
-    ck_assert_uint_eq(plan.events->len, 1);
-    step(s, &g_array_index(plan.events, struct supervisor_event, 0));
+    struct assignment_events batch;
+    assignment_events_open(&batch);
+    assignment_events_from_registration(&batch, &answer);
+    ck_assert_uint_eq(batch.events->len, 1);
+    step(s, &g_array_index(batch.events, struct supervisor_event, 0));
     expect(s, "forget a; kill a");
-    assignment_events_close(&plan);
+    assignment_events_close(&batch);
 }
 END_TEST
 
@@ -123,13 +123,13 @@ START_TEST(one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile)
     older.epoch = 3;
     answer.conflict = conflict;
     answer.n_conflict = 1;
-    struct assignment_events plan;
-    assignment_events_open(&plan);
-    assignment_events_from_registration(&plan, &answer);
-    ck_assert_uint_eq(plan.events->len, 1);
-    step(s, &g_array_index(plan.events, struct supervisor_event, 0));
+    struct assignment_events batch;
+    assignment_events_open(&batch);
+    assignment_events_from_registration(&batch, &answer);
+    ck_assert_uint_eq(batch.events->len, 1);
+    step(s, &g_array_index(batch.events, struct supervisor_event, 0));
     expect(s, "tell a");
-    assignment_events_close(&plan);
+    assignment_events_close(&batch);
     carry_out(WANTED("b"), true), expect(s, "start b 1.1; report b starting");
     carry_out(WANTED("a epoch=9"), true);
     expect(s, "forget a; kill a; forget b; kill b");
@@ -143,28 +143,28 @@ START_TEST(assignments_without_a_name_are_skipped)
     Brood__Assignments answer = BROOD__ASSIGNMENTS__INIT;
     answer.assignments = assignments;
     answer.n_assignments = 1;
-    struct assignment_events plan;
-    assignment_events_open(&plan);
-    assignment_events_from_assignments(&plan, s->supervisor, &answer, true);
-    ck_assert_uint_eq(plan.events->len, 0);
-    assignment_events_close(&plan);
+    struct assignment_events batch;
+    assignment_events_open(&batch);
+    assignment_events_from_assignments(&batch, s->supervisor, &answer, true);
+    ck_assert_uint_eq(batch.events->len, 0);
+    assignment_events_close(&batch);
 }
 END_TEST
 
 Suite *suite_plan(void)
 {
-    Suite *suite = suite_create("plan");
-    TCase *plan = tcase_create("plan");
-    tcase_add_checked_fixture(plan, set_up, tear_down);
-    tcase_add_test(plan, stops_come_before_starts);
-    tcase_add_test(plan, what_a_whole_answer_lacks_is_disowned);
-    tcase_add_test(plan, what_a_partial_answer_lacks_stays);
-    tcase_add_test(plan, another_epoch_in_a_whole_answer_replaces);
-    tcase_add_test(plan, a_successor_that_a_whole_answer_lacks_is_not_started);
-    tcase_add_test(plan, an_end_that_the_control_plane_has_let_go_is_forgotten);
-    tcase_add_test(plan, a_registration_disowns_what_belongs_elsewhere);
-    tcase_add_test(plan, one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile);
-    tcase_add_test(plan, assignments_without_a_name_are_skipped);
-    suite_add_tcase(suite, plan);
+    Suite *suite = suite_create("batch");
+    TCase *batch = tcase_create("batch");
+    tcase_add_checked_fixture(batch, set_up, tear_down);
+    tcase_add_test(batch, stops_come_before_starts);
+    tcase_add_test(batch, what_a_whole_answer_lacks_is_disowned);
+    tcase_add_test(batch, what_a_partial_answer_lacks_stays);
+    tcase_add_test(batch, another_epoch_in_a_whole_answer_replaces);
+    tcase_add_test(batch, a_successor_that_a_whole_answer_lacks_is_not_started);
+    tcase_add_test(batch, an_end_that_the_control_plane_has_let_go_is_forgotten);
+    tcase_add_test(batch, a_registration_disowns_what_belongs_elsewhere);
+    tcase_add_test(batch, one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile);
+    tcase_add_test(batch, assignments_without_a_name_are_skipped);
+    suite_add_tcase(suite, batch);
     return suite;
 }

@@ -123,7 +123,8 @@ START_TEST(an_order_holds_everything_that_a_start_needs)
     ck_assert_uint_eq(order.message.umask, 022);
     ck_assert_int_eq(order.message.stop_signal, 15);
     ck_assert_int_eq(order.message.shutdown_ms, -1);
-    ck_assert(order.message.fence && !order.message.set_user && !order.message.has_nofile);
+    ck_assert(order.message.ends_with_lease && !order.message.set_user &&
+              !order.message.has_nofile);
     g_autofree char *own = g_build_filename(directory, "data", "web", NULL);
     struct stat found;
     ck_assert_int_eq(stat(own, &found), 0);

@@ -8,7 +8,7 @@ static const struct process_owner web = {.cgroup = "/sys/fs/cgroup/unified/sub/b
                                          .name = "web",
                                          .epoch = 812,
                                          .incarnation = 2,
-                                         .fenced = true};
+                                         .ends_with_lease = true};
 
 static const struct {
     const char *path;
@@ -33,7 +33,7 @@ START_TEST(a_cgroup_is_that_of_one_start_of_one_child)
     ck_assert_msg(process_owner_has_cgroup(&web, paths[_i].path) == paths[_i].inside, "%s",
                   paths[_i].path);
     struct process_owner held = web;
-    held.fenced = false;
+    held.ends_with_lease = false;
     ck_assert(process_owner_has_cgroup(&held, "/sub/brood-7/web.812.2"));
 }
 END_TEST

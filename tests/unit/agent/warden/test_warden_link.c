@@ -314,7 +314,7 @@ static const struct launch_order example = {
                 .groups = {6, 7},
                 .group_count = 2,
                 .umask = 022,
-                .fence = 1,
+                .ends_with_lease = 1,
                 .shutdown_ms = 5000,
                 .stop_signal = 15},
     .arguments = arguments,
@@ -336,7 +336,7 @@ START_TEST(a_start_is_what_the_warden_understands)
     ck_assert_uint_eq(start->identity.slot, 0);
     ck_assert_uint_eq(start->identity.epoch, 7);
     ck_assert_uint_eq(start->groups[1], 7);
-    ck_assert_uint_eq(start->fence, 1);
+    ck_assert_uint_eq(start->ends_with_lease, 1);
     ck_assert_str_eq(strings.arguments[1], "1");
     ck_assert_ptr_null(strings.arguments[2]);
     ck_assert_str_eq(strings.variables[0], "A=b");

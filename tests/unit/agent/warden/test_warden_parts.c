@@ -195,7 +195,7 @@ START_TEST(a_full_table_gives_the_place_of_the_oldest_end)
 }
 END_TEST
 
-/* ---- launch */
+/* ---- spawn */
 
 /* The real ones need cgroups: see tests/integration/test_warden_limits.c. */
 bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES])
@@ -205,7 +205,7 @@ bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_
 }
 
 /* What a process says that was cloned, and may be executed until `latest_ms`. */
-static struct launch_news launch_until(uint64_t latest_ms)
+static struct spawn_outcome spawn_until(uint64_t latest_ms)
 {
     struct warden_start start = {.stop_signal = SIGTERM};
     static struct request_strings strings;
@@ -213,19 +213,19 @@ static struct launch_news launch_until(uint64_t latest_ms)
     strings.arguments[0] = (char *)"/bin/true";
     strings.directory = "/";
     ck_assert_int_eq(pipe(outcome), 0);
-    struct launch launch = {.start = &start,
-                            .strings = &strings,
-                            .warden = getpid(),
-                            .input = STDIN_FILENO,
-                            .output = STDOUT_FILENO,
-                            .error = STDERR_FILENO,
-                            .outcome = outcome[1],
-                            .channel = -1,
-                            .latest_ms = latest_ms};
+    struct spawn spawn = {.start = &start,
+                          .strings = &strings,
+                          .warden = getpid(),
+                          .input = STDIN_FILENO,
+                          .output = STDOUT_FILENO,
+                          .error = STDERR_FILENO,
+                          .outcome = outcome[1],
+                          .channel = -1,
+                          .latest_ms = latest_ms};
     pid_t pid = fork();
-    if (pid == 0) launch_run(&launch);
+    if (pid == 0) spawn_run(&spawn);
     close(outcome[1]);
-    struct launch_news news = {.step = 0};
+    struct spawn_outcome news = {.step = 0};
     ssize_t size = read(outcome[0], &news, sizeof news);
     ck_assert(size == 0 || size == sizeof news);
     close(outcome[0]);
@@ -236,8 +236,8 @@ static struct launch_news launch_until(uint64_t latest_ms)
 /* The warden may have been halted between its look at the lease and the clone. */
 START_TEST(a_process_that_comes_after_the_lease_is_not_executed)
 {
-    ck_assert_uint_eq(launch_until(loop_now_ms() + 60000).step, 0);
-    ck_assert_uint_eq(launch_until(loop_now_ms() - 1).step, WARDEN_STEP_LEASE);
+    ck_assert_uint_eq(spawn_until(clock_boot_ms() + 60000).step, 0);
+    ck_assert_uint_eq(spawn_until(clock_boot_ms() - 1).step, WARDEN_STEP_LEASE);
 }
 END_TEST
 

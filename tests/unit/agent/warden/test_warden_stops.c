@@ -40,7 +40,7 @@ void process_kill(struct process *process)
     process->kill_sent = true;
 }
 
-void process_complain(struct process *process)
+void process_report_unkillable(struct process *process)
 {
     (void)process;
 }
@@ -70,7 +70,7 @@ static struct process *add_left(pid_t pid)
     struct process *process = table_add(&(struct warden_identity){.name = "web"}, NULL);
     process->state = PROCESS_EXITED;
     process->pid = pid;
-    process->fence = true;
+    process->ends_with_lease = true;
     process->shutdown_ms = -1;
     process->stop_signal = SIGTERM;
     return process;
@@ -97,8 +97,8 @@ START_TEST(who_is_fenced_is_asked_without_a_look_at_all_processes)
     pid_t pid = start_sleeper();
     struct process *process = add_left(pid);
     int status;
-    lease_until(loop_now_ms() + LEASE_MS / 5); /* it is asked to end a third before that */
-    stop_on_tick(loop_now_ms());
+    lease_until(clock_boot_ms() + LEASE_MS / 5); /* it is asked to end a third before that */
+    stop_on_tick(clock_boot_ms());
     ck_assert(process->fenced);
     ck_assert_int_eq(waitpid(pid, &status, 0), pid);
     ck_assert_int_eq(WTERMSIG(status), SIGTERM);
@@ -110,7 +110,7 @@ END_TEST
 START_TEST(with_time_left_only_those_are_asked_that_it_has_started)
 {
     struct process *process = add_left(start_sleeper());
-    lease_until(loop_now_ms() + LEASE_MS);
+    lease_until(clock_boot_ms() + LEASE_MS);
     stop_rest(process);
     ck_assert_uint_gt(looks, 0);
     kill(process->pid, SIGKILL);
@@ -125,7 +125,7 @@ START_TEST(a_leave_ends_also_a_stop_that_may_take_for_ever)
     ck_assert_uint_eq(process->kill_ms, NEVER_MS);
     stop_all();
     uint64_t kill_ms = process->kill_ms;
-    ck_assert_uint_lt(kill_ms, loop_now_ms() + 3600000);
+    ck_assert_uint_lt(kill_ms, clock_boot_ms() + 3600000);
     stop_all(); /* which is said again and again */
     ck_assert_uint_eq(process->kill_ms, kill_ms);
     kill(process->pid, SIGKILL);
