@@ -1,4 +1,5 @@
 #include "agent/warden/dispatch.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/log.h"
 #include "agent/warden/process.h"
 #include "agent/warden/request.h"
@@ -20,7 +21,7 @@ bool dispatch(void *message, size_t size)
     case WARDEN_START: start_child(message, &strings); break;
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
-    case WARDEN_LEASE: stop_take_lease(message); break;
+    case WARDEN_LEASE: fence_extend(message); break;
     case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
     case WARDEN_SERVING: brood_notify("READY=1"); break;
     case WARDEN_SHUTDOWN: return true;

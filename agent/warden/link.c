@@ -200,8 +200,7 @@ static bool introduce(void)
         agent.phase = PHASE_CHILDREN;
     }
     if (agent.phase == PHASE_CHILDREN) {
-        for (struct process *process = table_next(NULL); process != NULL;
-             process = table_next(process))
+        TABLE_EACH (process)
             if (process->unsent & NEWS_CHILD && !send_child(process)) return false;
         agent.phase = PHASE_READY;
     }
@@ -232,7 +231,7 @@ static bool send_fenced(void)
 void link_flush(void)
 {
     if (agent.socket < 0 || !introduce() || !send_refusal() || !send_fenced()) return;
-    for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
+    TABLE_EACH (process)
         if (process->unsent != 0 && !send_news(process)) return;
     if (agent.blocked) set_blocked(false, EPOLLIN);
 }
@@ -251,8 +250,7 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
         .agent_starts = agent_starts,
     };
     snprintf(agent.hello.cgroup, sizeof agent.hello.cgroup, "%s", cgroup_path());
-    for (struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process)) {
+    TABLE_EACH (process) {
         process->unsent = NEWS_CHILD;
         if (process->lost > 0) process->unsent |= NEWS_LOST;
         if (process->notify >= 0 && process->exec_done) process->unsent |= NEWS_NOTIFY;

@@ -5,6 +5,7 @@ WARDEN_SOURCES = libbrood/notify.c libbrood/brood.h \
 	agent/warden/become.c agent/warden/become.h \
 	agent/warden/cgroup.c agent/warden/cgroup.h \
 	agent/warden/dispatch.c agent/warden/dispatch.h \
+	agent/warden/fence.c agent/warden/fence.h \
 	agent/warden/files.c agent/warden/files.h \
 	agent/warden/guardian.c agent/warden/guardian.h \
 	agent/warden/spawn.c agent/warden/spawn.h \

@@ -56,8 +56,7 @@ static void keep_pipes(void)
     static bool kept[DESCRIPTORS_MAX];
     unsigned next = 0;
     kept[nowhere] = true;
-    for (struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process)) {
+    TABLE_EACH (process) {
         for (int i = 0; i < 2 && may_write(process); i++)
             if (process->output[i] < DESCRIPTORS_MAX) kept[process->output[i]] = true;
     }
@@ -87,7 +86,7 @@ static _Noreturn void empty_pipes(pid_t warden, uint64_t silence)
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != warden) _exit(0);
     keep_pipes();
-    for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
+    TABLE_EACH (process)
         for (int i = 0; i < 2 && may_write(process); i++)
             empty_pipe(process->output[i], silence, &shared->lost[process->identity.slot]);
     _exit(0);
@@ -104,7 +103,7 @@ bool output_waits(const struct process *process)
 
 static bool any_waits(void)
 {
-    for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
+    TABLE_EACH (process)
         if (may_write(process) && output_waits(process)) return true;
     return false;
 }
@@ -131,8 +130,7 @@ void output_count(struct process *process)
 
 static void tell_lost(void)
 {
-    for (struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process)) {
+    TABLE_EACH (process) {
         output_count(process);
         if (process->lost > 0 && !silent) link_tell(process, NEWS_LOST);
     }

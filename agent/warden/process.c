@@ -168,8 +168,7 @@ static void close_drained(struct process *process)
 
 void process_on_tick(uint64_t now_ms)
 {
-    for (struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process)) {
+    TABLE_EACH (process) {
         if (process->kill_sent && process->state != PROCESS_ENDED && !process->unkillable) {
             if (now_ms >= process->killed_ms + UNKILLABLE_MS) process_report_unkillable(process);
             else loop_wake_at(process->killed_ms + UNKILLABLE_MS);

@@ -1,12 +1,12 @@
 #include "agent/warden/start.h"
 #include "agent/warden/cgroup.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/process.h"
 #include "agent/warden/spawn.h"
-#include "agent/warden/stop.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stddef.h>
@@ -57,7 +57,7 @@ static struct process *admit(const struct warden_start *start)
         refuse(identity, WARDEN_STEP_TABLE, ESHUTDOWN);
         return NULL;
     }
-    if (!stop_allows_start(start->ends_with_lease, start->shutdown_ms)) {
+    if (!fence_allows_start(start->ends_with_lease, start->shutdown_ms)) {
         refuse(identity, WARDEN_STEP_LEASE, ETIME);
         return NULL;
     }
@@ -183,7 +183,7 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
         .outcome = pipes->outcome[1],
         .limits = process->limits,
         .channel = pipes->channel[1],
-        .latest_ms = stop_latest_start_ms(start->ends_with_lease),
+        .latest_ms = fence_latest_start_ms(start->ends_with_lease),
     };
     spawn.shared = spawn.output < SPAWN_LOW_DESCRIPTORS && spawn.error < SPAWN_LOW_DESCRIPTORS &&
                    spawn.outcome < SPAWN_LOW_DESCRIPTORS && spawn.channel < SPAWN_LOW_DESCRIPTORS;
@@ -234,7 +234,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
     process_begin(process, pid);
     process->stop_signal = start->stop_signal;
     process->shutdown_ms = start->shutdown_ms;
-    stop_watch(process);
+    fence_watch(process);
     if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {
         /* Its end will tell; until then the agent takes it for one that is starting. */
         log_line("%s: watch its exec: %s", process->identity.name, log_why(errno));

@@ -1,8 +1,6 @@
 #include "agent/warden/stop.h"
 #include "agent/warden/cgroup.h"
-#include "agent/warden/guardian.h"
-#include "agent/warden/lease_clock.h"
-#include "agent/warden/link.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/members.h"
@@ -22,15 +20,6 @@
 #define LAST_CALL_MS 10000
 #define LEAVE_MAX_MS 600000 /* … when the whole node leaves, and no agent says how long it may */
 
-static struct lease_clock fence;
-static bool fence_told = true; /* that the lease has ended; nothing to tell before the first one */
-static bool unkillable_told = true;
-
-static bool is_live(const struct process *process)
-{
-    return process->state != PROCESS_FREE && process->state != PROCESS_ENDED;
-}
-
 /* To the main process, by the pidfd: it can never reach another one that got the same pid. */
 static void send_signal(const struct process *process, int number)
 {
@@ -46,8 +35,7 @@ static void send_signal(const struct process *process, int number)
  * that have to end before the lease does leave no time for that. */
 static bool has_no_time_to_scan(const struct process *process)
 {
-    return cgroup_is_weak() && process->ends_with_lease &&
-           clock_boot_ms() >= lease_clock_stop_ms(&fence, process->shutdown_ms);
+    return cgroup_is_weak() && fence_is_due(process);
 }
 
 /* While the main process lives, those that it has started since it was asked are left alone: they
@@ -71,9 +59,7 @@ static uint64_t last_call_ms(const struct process *process)
     return process->kill_ms - (half_ms < LAST_CALL_MS ? half_ms : LAST_CALL_MS);
 }
 
-/* Asks it to end, and kills it at `kill_ms` at the latest. `now_ms` is the moment from which
- * `kill_ms` was reckoned: their difference is what is told as its time. */
-static void begin_stop(struct process *process, int number, uint64_t now_ms, uint64_t kill_ms)
+void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t kill_ms)
 {
     if (process->asked != number) {
         process->asked = number;
@@ -94,7 +80,7 @@ static void stop_within(struct process *process, int64_t limit_ms)
         process_kill(process);
     } else {
         uint64_t now_ms = clock_boot_ms();
-        begin_stop(process, process->stop_signal, now_ms, now_ms + (uint64_t)limit_ms);
+        stop_begin(process, process->stop_signal, now_ms, now_ms + (uint64_t)limit_ms);
     }
 }
 
@@ -133,7 +119,7 @@ static struct process *find_live(const struct warden_identity *identity, const c
                  (unsigned long long)identity->epoch, identity->incarnation, what);
         return NULL;
     }
-    return is_live(process) ? process : NULL; /* the news of its end are on their way */
+    return process_is_live(process) ? process : NULL; /* the news of its end are on their way */
 }
 
 void stop_child(const struct warden_stop *message)
@@ -154,7 +140,7 @@ void stop_child(const struct warden_stop *message)
         return;
     }
     log_line("%s: asked to end with signal %d", process->identity.name, message->signal);
-    begin_stop(process, message->signal, now_ms, kill_ms);
+    stop_begin(process, message->signal, now_ms, kill_ms);
 }
 
 void stop_signal(const struct warden_signal *message)
@@ -168,13 +154,12 @@ void stop_signal(const struct warden_signal *message)
 void stop_all(void)
 {
     uint64_t now_ms = clock_boot_ms();
-    for (struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process)) {
-        if (!is_live(process) || process->kill_sent) continue;
+    TABLE_EACH (process) {
+        if (!process_is_live(process) || process->kill_sent) continue;
         if (process->asked != 0) {
             /* Nobody may be left who would end its patience. */
             if (process->kill_ms != NEVER_MS) continue;
-            begin_stop(process, process->asked, now_ms, now_ms + LEAVE_MAX_MS);
+            stop_begin(process, process->asked, now_ms, now_ms + LEAVE_MAX_MS);
             continue;
         }
         process->stopping = true;
@@ -182,99 +167,7 @@ void stop_all(void)
     }
 }
 
-/* ---- the fence ---- */
-
-void stop_open(uint64_t lease_ms)
-{
-    fence.lease_ms = lease_ms;
-}
-
-uint64_t stop_lease_end_ms(void)
-{
-    return fence.end_ms;
-}
-
-uint64_t stop_latest_start_ms(bool fenced)
-{
-    return fenced || fence.end_ms != 0 ? lease_clock_kill_ms(&fence) : UINT64_MAX;
-}
-
-bool stop_allows_start(bool fenced, int64_t shutdown_ms)
-{
-    uint64_t now_ms = clock_boot_ms();
-    if (fenced) return lease_clock_allows(&fence, now_ms, shutdown_ms);
-    return now_ms < stop_latest_start_ms(false);
-}
-
-void stop_take_lease(const struct warden_lease *message)
-{
-    uint64_t now_ms = clock_boot_ms(), former_lease_ms = fence.lease_ms;
-    switch (lease_clock_extend(&fence, now_ms, message->end_ms, message->lease_ms)) {
-    case LEASE_CLOCK_REFUSED:
-        log_line("a lease of %llu ms is refused", (unsigned long long)message->lease_ms);
-        return;
-    case LEASE_CLOCK_SAME: return;
-    case LEASE_CLOCK_SHORTENED:
-        log_line("a lease that ends in more than its %llu ms is shortened to that",
-                 (unsigned long long)message->lease_ms);
-        break;
-    case LEASE_CLOCK_EXTENDED: break;
-    }
-    fence_told = false;
-    unkillable_told = false;
-    loop_wake_at(lease_clock_kill_ms(&fence));
-    guardian_set_deadline(lease_clock_guard_ms(&fence));
-    /* Other margins may bring what is due nearer; a mere renewal only moves it away. */
-    if (fence.lease_ms != former_lease_ms) stop_on_tick(now_ms);
-}
-
-/* What the fence wants of one child. */
-static void fence_enforce(struct process *process, uint64_t now_ms)
-{
-    uint64_t stop_ms = lease_clock_stop_ms(&fence, process->shutdown_ms);
-    uint64_t kill_ms = lease_clock_kill_ms(&fence);
-    if (now_ms >= kill_ms) {
-        if (process->kill_sent) return;
-        log_line("%s: killed, for the lease ends", process->identity.name);
-        process->fenced = true;
-        process_kill(process);
-    } else if (now_ms >= stop_ms) {
-        loop_wake_at(kill_ms);
-        if (process->fenced || process->stopping) return;
-        log_line("%s: asked to end, for the lease does", process->identity.name);
-        process->fenced = true;
-        begin_stop(process, process->stop_signal, now_ms, kill_ms);
-    } else {
-        loop_wake_at(stop_ms);
-    }
-}
-
-void stop_watch(const struct process *process)
-{
-    if (process->ends_with_lease) loop_wake_at(lease_clock_stop_ms(&fence, process->shutdown_ms));
-}
-
-/* A lease that is over while something lives still: stuck in the kernel, where no signal reaches.
- */
-static void report_unkillable(uint64_t now_ms)
-{
-    if (unkillable_told) return;
-    if (now_ms < fence.end_ms) {
-        loop_wake_at(fence.end_ms);
-        return;
-    }
-    unkillable_told = true;
-    for (struct process *process = table_next(NULL); process != NULL; process = table_next(process))
-        if (is_live(process) && process->ends_with_lease) process_report_unkillable(process);
-}
-
-bool stop_has_unkillable(void)
-{
-    for (const struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process))
-        if (is_live(process) && process->fenced && process->unkillable) return true;
-    return false;
-}
+/* ---- deadlines ---- */
 
 static void kill_late(struct process *process)
 {
@@ -299,22 +192,11 @@ static void on_limit(struct process *process, uint64_t now_ms)
 
 void stop_on_tick(uint64_t now_ms)
 {
-    bool over = now_ms >= lease_clock_kill_ms(&fence);
-    for (struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process)) {
-        if (!is_live(process)) continue;
+    TABLE_EACH (process) {
+        if (!process_is_live(process)) continue;
         if (process->ends_with_lease) fence_enforce(process, now_ms);
         if (process->kill_sent) continue;
         if (process->asked != 0 && process->kill_ms != NEVER_MS) on_limit(process, now_ms);
     }
-    if (!over) {
-        if (fence.end_ms != 0) loop_wake_at(lease_clock_kill_ms(&fence));
-        return;
-    }
-    if (!fence_told) {
-        fence_told = true;
-        log_line("the lease has ended");
-        link_tell_fenced();
-    }
-    report_unkillable(now_ms);
+    fence_on_tick(now_ms);
 }

@@ -26,8 +26,7 @@ static uint16_t *pid_chain(pid_t pid)
 static struct process *oldest_ended(void)
 {
     struct process *oldest = NULL;
-    for (struct process *process = table_next(NULL); process != NULL;
-         process = table_next(process)) {
+    TABLE_EACH (process) {
         if (process->state != PROCESS_ENDED) continue;
         if (oldest == NULL || process->ended_ms < oldest->ended_ms) oldest = process;
     }

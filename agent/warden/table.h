@@ -65,6 +65,12 @@ struct process {
     uint16_t next_by_name, next_by_pid; /* slots, or 0 */
 };
 
+/* Cloned, and not yet proved dead. */
+static inline bool process_is_live(const struct process *process)
+{
+    return process->state != PROCESS_FREE && process->state != PROCESS_ENDED;
+}
+
 /* A place with the identity of `identity`, CHILD_FREE still and with no descriptors. When no place
  * is free that of the child which ended first is given, after `evict` was called on it. NULL: all
  * places are taken by the living. */
@@ -82,9 +88,11 @@ struct process *table_find(const struct warden_identity *identity);
 struct process *table_find_pid(pid_t pid);
 struct process *table_find_slot(uint32_t slot);
 
-/* Every child, in the order of slots: `for (c = table_next(NULL); c; c = table_next(c))`. The one
- * at hand may be removed. */
+/* The entry after `process` (NULL: the first) in slot order, or NULL. */
 struct process *table_next(const struct process *process);
+/* A loop over all entries. Its body may remove the current one. */
+#define TABLE_EACH(each)                                                                           \
+    for (struct process *each = table_next(NULL); each != NULL; each = table_next(each))
 unsigned table_count(void);
 
 #endif

@@ -21,6 +21,7 @@
  * installed by then, and touches no child. */
 #include "agent/warden/cgroup.h"
 #include "agent/warden/dispatch.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/files.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/lease_clock.h"
@@ -240,7 +241,7 @@ static void on_event(const struct epoll_event *event)
         worker_on_tick(now_ms);
         guardian_on_tick(now_ms);
         on_leave_limit(now_ms);
-        watchdog_on_tick(now_ms, stop_has_unkillable());
+        watchdog_on_tick(now_ms, fence_has_unkillable());
         if (link_is_open() && link_is_blocked()) link_flush();
         break;
     }
@@ -373,7 +374,7 @@ int main(int argc, char **argv)
         return EXIT_FAILED;
     }
     memory_lock();
-    stop_open(options.lease_ms);
+    fence_open(options.lease_ms);
     worker_open(options.worker);
     guardian_open(argv);
     worker_start();

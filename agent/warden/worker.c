@@ -1,9 +1,9 @@
 #include "agent/warden/worker.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/request.h"
-#include "agent/warden/stop.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -57,7 +57,7 @@ void worker_receive_lease(void)
                                 ? "it is too long"
                                 : request_check(&message, (size_t)size, NULL);
         if (fault == NULL && message.header.kind == WARDEN_LEASE) {
-            stop_take_lease(&message);
+            fence_extend(&message);
         } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
             log_line("the agent hangs: it is killed, and another one started");
             worker_signal(SIGKILL);
@@ -141,7 +141,7 @@ void worker_start(void)
     worker.started_ms = clock_boot_ms();
     log_line("the agent is started, pid %d", pid);
     open_lease_socket(lease_pair[0]);
-    link_open(pair[0], worker.starts++, stop_lease_end_ms());
+    link_open(pair[0], worker.starts++, fence_lease_end_ms());
 }
 
 bool worker_is(pid_t pid)

@@ -5,6 +5,7 @@
  * An input is a row of events: one byte says which, two how long the message is that follows. */
 #include "agent/warden/cgroup.h"
 #include "agent/warden/dispatch.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
@@ -176,7 +177,7 @@ static void open_agent(void)
     if (agent >= 0) close(agent);
     g_assert(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) == 0);
     agent = pair[1];
-    link_open(pair[0], 0, stop_lease_end_ms());
+    link_open(pair[0], 0, fence_lease_end_ms());
 }
 
 /* What the warden says must be whole messages of its own kinds. */
@@ -274,7 +275,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static int highest = -1;
     if (agent < 0) {
         g_assert(loop_open() && start_open());
-        stop_open(10000);
+        fence_open(10000);
         open_agent();
     }
     while (size >= 3) {

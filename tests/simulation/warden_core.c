@@ -1,6 +1,7 @@
 /* warden_core.c — joins the warden's own files to a simulated kernel: in the place of its main
  * loop, of cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
 #include "agent/warden/cgroup.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/lease_clock.h"
 #include "agent/warden/limits.h"
@@ -288,7 +289,7 @@ static void core_begin(const struct warden_kernel *given, uint64_t lease_ms)
 {
     kernel = *given;
     start_open();
-    stop_open(lease_ms);
+    fence_open(lease_ms);
 }
 
 static void carry_out(void *message, size_t size)
@@ -302,7 +303,7 @@ static void carry_out(void *message, size_t size)
     case WARDEN_START: start_child(message, &strings); break;
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
-    case WARDEN_LEASE: stop_take_lease(message); break;
+    case WARDEN_LEASE: fence_extend(message); break;
     case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
     case WARDEN_SHUTDOWN:
         shutdown_asked = true;
@@ -321,7 +322,7 @@ static void core_agent_spoke(void)
 
 static void core_agent_came(unsigned starts)
 {
-    link_open(AGENT_SOCKET, starts, stop_lease_end_ms());
+    link_open(AGENT_SOCKET, starts, fence_lease_end_ms());
 }
 
 static void core_agent_went(void)

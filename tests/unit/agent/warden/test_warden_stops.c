@@ -1,5 +1,6 @@
 /* How the warden stops children, where there are no cgroups; what it asks of others is noted. */
 #include "agent/warden/cgroup.h"
+#include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/link.h"
 #include "agent/warden/log.h"
@@ -89,7 +90,7 @@ static pid_t start_sleeper(void)
 
 static void lease_until(uint64_t end_ms)
 {
-    stop_take_lease(&(struct warden_lease){.end_ms = end_ms, .lease_ms = LEASE_MS});
+    fence_extend(&(struct warden_lease){.end_ms = end_ms, .lease_ms = LEASE_MS});
 }
 
 START_TEST(who_is_fenced_is_asked_without_a_look_at_all_processes)
