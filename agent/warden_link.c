@@ -258,11 +258,6 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 
 /* ---- the messages ---- */
 
-static struct warden_header header_of(enum warden_message_kind kind, size_t size)
-{
-    return (struct warden_header){.kind = kind, .size = (uint32_t)size};
-}
-
 static uint32_t append_strings(GByteArray *message, char *const *strings)
 {
     uint32_t count = 0;
@@ -290,7 +285,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
                     bytes->len, message.argument_count, message.variable_count);
         return false;
     }
-    message.header = header_of(WARDEN_START, bytes->len);
+    message.header = warden_header(WARDEN_START, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
     return send_message(link, bytes->data, bytes->len, false, error);
 }
@@ -298,7 +293,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error)
 {
-    struct warden_signal message = {.header = header_of(WARDEN_SIGNAL, sizeof message),
+    struct warden_signal message = {.header = warden_header(WARDEN_SIGNAL, sizeof message),
                                     .identity = *identity,
                                     .signal = signal};
     return send_message(link, &message, sizeof message, false, error);
@@ -307,7 +302,7 @@ bool warden_link_signal(struct warden_link *link, const struct warden_identity *
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
                       int64_t kill_after_ms, GError **error)
 {
-    struct warden_stop message = {.header = header_of(WARDEN_STOP, sizeof message),
+    struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .signal = signal,
                                   .kill_after_ms = kill_after_ms};
@@ -317,7 +312,7 @@ bool warden_link_stop(struct warden_link *link, const struct warden_identity *id
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
                         int64_t kill_after_ms, GError **error)
 {
-    struct warden_stop message = {.header = header_of(WARDEN_STOP, sizeof message),
+    struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .extend = 1,
                                   .kill_after_ms = kill_after_ms};
@@ -326,28 +321,29 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
 
 bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms, GError **error)
 {
-    struct warden_lease message = {
-        .header = header_of(WARDEN_LEASE, sizeof message), .end_ms = end_ms, .lease_ms = lease_ms};
+    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
+                                   .end_ms = end_ms,
+                                   .lease_ms = lease_ms};
     return send_message(link, &message, sizeof message, true, error);
 }
 
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
                         GError **error)
 {
-    struct warden_forget message = {.header = header_of(WARDEN_FORGET, sizeof message),
+    struct warden_forget message = {.header = warden_header(WARDEN_FORGET, sizeof message),
                                     .identity = *identity};
     return send_message(link, &message, sizeof message, false, error);
 }
 
 bool warden_link_shutdown(struct warden_link *link, GError **error)
 {
-    struct warden_header message = header_of(WARDEN_SHUTDOWN, sizeof message);
+    struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
     return send_message(link, &message, sizeof message, false, error);
 }
 
 bool warden_link_serving(struct warden_link *link, GError **error)
 {
-    struct warden_header message = header_of(WARDEN_SERVING, sizeof message);
+    struct warden_header message = warden_header(WARDEN_SERVING, sizeof message);
     return send_message(link, &message, sizeof message, false, error);
 }
 
@@ -355,14 +351,15 @@ bool warden_link_serving(struct warden_link *link, GError **error)
 
 void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
 {
-    struct warden_lease message = {
-        .header = header_of(WARDEN_LEASE, sizeof message), .end_ms = end_ms, .lease_ms = lease_ms};
+    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
+                                   .end_ms = end_ms,
+                                   .lease_ms = lease_ms};
     send(socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 void warden_tell_hanging(int socket)
 {
-    struct warden_header message = header_of(WARDEN_HANGING, sizeof message);
+    struct warden_header message = warden_header(WARDEN_HANGING, sizeof message);
     send(socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 

@@ -29,51 +29,73 @@ static struct {
 
 /* ---- where we are ---- */
 
-/* Where the cgroup v2 tree is mounted, and which of its directories that mount shows. */
-static bool find_mount(char mount[static PATH_MAX], char root[static PATH_MAX])
+/* Is `word` in a list that is separated by commas or white space? */
+static bool lists(const char *list, const char *word)
+{
+    for (const char *at = list; *at != '\0'; at += strspn(at, ", \n")) {
+        size_t size = strcspn(at, ", \n");
+        if (size == strlen(word) && strncmp(at, word, size) == 0) return true;
+        at += size;
+    }
+    return false;
+}
+
+/* Where the hierarchy is mounted, and which of its directories that mount shows. */
+static bool find_mount(const char *controller, char mount[static PATH_MAX],
+                       char root[static PATH_MAX])
 {
     struct lines lines;
     if (!lines_open(&lines, AT_FDCWD, "/proc/self/mountinfo")) return false;
-    char line[3 * PATH_MAX];
+    char line[3 * PATH_MAX], options[256];
     bool found = false;
     while (!found && lines_next(&lines, line, sizeof line)) {
-        const char *separator = strstr(line, " - ");
-        if (separator == NULL || strncmp(separator, " - cgroup2 ", 11) != 0) continue;
-        found = sscanf(line, "%*s %*s %*s %4095s %4095s", root, mount) == 2;
+        const char *type = strstr(line, controller != NULL ? " - cgroup " : " - cgroup2 ");
+        if (type == NULL) continue;
+        if (controller == NULL ||
+            (sscanf(type, " - cgroup %*s %255s", options) == 1 && lists(options, controller)))
+            found = sscanf(line, "%*s %*s %*s %4095s %4095s", root, mount) == 2;
     }
     lines_close(&lines);
     return found;
 }
 
-static bool find_own(char own[static PATH_MAX])
+static bool find_own(const char *controller, char own[static PATH_MAX])
 {
     struct lines lines;
-    if (!lines_open(&lines, AT_FDCWD, "/proc/self/cgroup")) return false;
-    char line[PATH_MAX + 16];
+    char line[PATH_MAX + 256];
     bool found = false;
+    if (!lines_open(&lines, AT_FDCWD, "/proc/self/cgroup")) return false;
     while (!found && lines_next(&lines, line, sizeof line)) {
-        if (strncmp(line, "0::/", 4) != 0 || strlen(line + 3) >= PATH_MAX) continue;
-        strcpy(own, line + 3);
-        found = true;
+        char *list = strchr(line, ':');
+        char *path = list != NULL ? strchr(list + 1, ':') : NULL;
+        if (path == NULL || strlen(path + 1) >= PATH_MAX) continue;
+        *path = '\0';
+        found = controller != NULL ? lists(list + 1, controller) : strcmp(line, "0:") == 0;
+        if (found) strcpy(own, path + 1);
     }
     lines_close(&lines);
     return found;
+}
+
+bool cgroup_find_base(const char *controller, const char *id, char *path, size_t size)
+{
+    char mount[PATH_MAX], root[PATH_MAX], own[PATH_MAX];
+    path[0] = '\0';
+    if (!find_mount(controller, mount, root) || !find_own(controller, own)) return false;
+    const char *below = own;
+    size_t root_size = strlen(root);
+    if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
+    /* An agent that has replaced its dead warden is in the leaf already. */
+    char *last = strrchr(own, '/');
+    if (last != NULL && strcmp(last, "/" OWN_LEAF) == 0) *last = '\0';
+    if (strcmp(below, "/") == 0) below = "";
+    if ((size_t)snprintf(path, size, "%s%s/brood.%s", mount, below, id) >= size) path[0] = '\0';
+    return path[0] != '\0';
 }
 
 const char *cgroup_locate(const char *id)
 {
-    char mount[PATH_MAX], root[PATH_MAX], own[PATH_MAX];
-    base.path[0] = '\0';
-    if (!find_mount(mount, root) || !find_own(own)) return base.path;
-    const char *below = own;
-    size_t root_size = strlen(root);
-    if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
-    char *last = strrchr(own, '/');
-    if (last != NULL && strcmp(last, "/" OWN_LEAF) == 0)
-        *last = '\0'; /* as a former warden's heir */
-    if (strcmp(below, "/") == 0) below = "";
-    int size = snprintf(base.path, sizeof base.path, "%s%s/brood.%s", mount, below, id);
-    if (size < 0 || (size_t)size >= sizeof base.path) base.path[0] = '\0';
+    cgroup_find_base(NULL, id, base.path, sizeof base.path);
     return base.path;
 }
 
@@ -145,9 +167,9 @@ static bool start_probe(int directory)
 /* Whether a process can be started in a cgroup of the base and killed by way of it. */
 static bool try_out(const char **what)
 {
-    const struct warden_identity identity = {.name = "probe"};
+    const struct process probe = {.identity.name = "probe", .ends_with_lease = true};
     *what = "make a cgroup in";
-    int directory = cgroup_make(&identity, true);
+    int directory = cgroup_make(&probe);
     if (directory < 0) return false;
     *what = "find cgroup.kill (Linux 5.14) in";
     bool good = faccessat(directory, "cgroup.kill", W_OK, 0) == 0;
@@ -162,7 +184,7 @@ static bool try_out(const char **what)
     }
     int saved = errno;
     close(directory);
-    cgroup_remove(&identity, true);
+    cgroup_remove(&probe);
     errno = saved;
     return good;
 }
@@ -209,25 +231,6 @@ const char *cgroup_path(void)
 
 /* ---- controllers */
 
-static bool has_word(int at, const char *path, const char *word)
-{
-    struct lines lines;
-    char line[256];
-    bool found = false;
-    size_t size = strlen(word);
-    if (!lines_open(&lines, at, path)) return false;
-    if (lines_next(&lines, line, sizeof line)) {
-        for (const char *found_at = line; !found; found_at += size) {
-            found_at = strstr(found_at, word);
-            if (found_at == NULL) break;
-            found = (found_at == line || found_at[-1] == ' ') &&
-                    (found_at[size] == '\0' || found_at[size] == ' ');
-        }
-    }
-    lines_close(&lines);
-    return found;
-}
-
 /* Only where nobody else would be left behind in it. */
 static bool enter_leaf(int own)
 {
@@ -249,12 +252,13 @@ static bool enter_leaf(int own)
 bool cgroup_enable(const char *controller)
 {
     static const char control[] = "cgroup.subtree_control";
-    char word[32];
+    char word[32], offered[256];
     if (base.directory < 0) return false;
     int own = openat(base.directory, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (own < 0) return false;
     snprintf(word, sizeof word, "+%s", controller);
-    bool enabled = has_word(own, "cgroup.controllers", controller);
+    bool enabled = kernel_file_read(own, "cgroup.controllers", offered, sizeof offered) &&
+                   lists(offered, controller);
     if (enabled && !kernel_file_write(own, control, word)) {
         enabled = errno == EBUSY && enter_leaf(own) && kernel_file_write(own, control, word);
         if (!enabled) log_line("no %s controller below ours: %s", controller, log_why(errno));
@@ -277,24 +281,18 @@ int cgroup_watch_fenced(void)
 
 /* ---- the cgroup of one start ---- */
 
-static void entry_of(char entry[static ENTRY_SIZE], const struct warden_identity *identity,
-                     bool fenced, const char *file)
+static void entry_of(char entry[static ENTRY_SIZE], const struct process *process, const char *file)
 {
-    snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s", fenced ? FENCED "/" : "", identity->name,
-             (unsigned long long)identity->epoch, identity->incarnation, file);
+    snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s", process->ends_with_lease ? FENCED "/" : "",
+             process->identity.name, (unsigned long long)process->identity.epoch,
+             process->identity.incarnation, file);
 }
 
-int cgroup_make(const struct warden_identity *identity, bool fenced)
+int cgroup_make(const struct process *process)
 {
     char entry[ENTRY_SIZE];
-    entry_of(entry, identity, fenced, "");
-    if (mkdirat(base.directory, entry, 0755) != 0) {
-        /* One that could not be removed at its time is used only once it can be. */
-        if (errno != EEXIST || !tree_remove(base.directory, entry) ||
-            mkdirat(base.directory, entry, 0755) != 0) {
-            return -1;
-        }
-    }
+    entry_of(entry, process, "");
+    if (!tree_make_fresh(base.directory, entry)) return -1;
     int directory = openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) {
         int saved = errno;
@@ -304,51 +302,45 @@ int cgroup_make(const struct warden_identity *identity, bool fenced)
     return directory;
 }
 
-int cgroup_open_directory(const struct warden_identity *identity, bool fenced)
+int cgroup_open_directory(const struct process *process)
 {
     char entry[ENTRY_SIZE];
-    entry_of(entry, identity, fenced, "");
+    entry_of(entry, process, "");
     return openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
-void cgroup_kill(const struct warden_identity *identity, bool fenced)
+void cgroup_kill(const struct process *process)
 {
     char entry[ENTRY_SIZE];
-    entry_of(entry, identity, fenced, "/cgroup.kill");
+    entry_of(entry, process, "/cgroup.kill");
     if (!kernel_file_write(base.directory, entry, "1") && errno != ENOENT)
-        log_line("%s: kill its cgroup: %s", identity->name, log_why(errno));
+        log_line("%s: kill its cgroup: %s", process->identity.name, log_why(errno));
 }
 
-bool cgroup_remove(const struct warden_identity *identity, bool fenced)
+bool cgroup_remove(const struct process *process)
 {
     char entry[ENTRY_SIZE];
-    entry_of(entry, identity, fenced, "");
+    entry_of(entry, process, "");
     return unlinkat(base.directory, entry, AT_REMOVEDIR) == 0 || errno == ENOENT;
 }
 
-int cgroup_watch(const struct warden_identity *identity, bool fenced)
+int cgroup_watch(const struct process *process)
 {
     char entry[ENTRY_SIZE];
-    entry_of(entry, identity, fenced, "/cgroup.events");
+    entry_of(entry, process, "/cgroup.events");
     return openat(base.directory, entry, O_RDONLY | O_CLOEXEC);
 }
 
-bool cgroup_read(const struct warden_identity *identity, bool fenced, const char *file, char *text,
-                 size_t size)
+bool cgroup_read(const struct process *process, const char *file, char *text, size_t size)
 {
     char entry[ENTRY_SIZE];
-    entry_of(entry, identity, fenced, file);
-    int opened = openat(base.directory, entry, O_RDONLY | O_CLOEXEC);
-    if (opened < 0) return false;
-    ssize_t got = read(opened, text, size - 1);
-    text[got > 0 ? got : 0] = '\0';
-    close(opened);
-    return got > 0;
+    entry_of(entry, process, file);
+    return kernel_file_read(base.directory, entry, text, size);
 }
 
-bool cgroup_remove_tree(const struct warden_identity *identity, bool fenced)
+bool cgroup_remove_tree(const struct process *process)
 {
     char entry[ENTRY_SIZE];
-    entry_of(entry, identity, fenced, "");
+    entry_of(entry, process, "");
     return tree_remove(base.directory, entry);
 }

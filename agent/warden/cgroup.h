@@ -4,7 +4,7 @@
 #ifndef BROOD_AGENT_WARDEN_CGROUP_H
 #define BROOD_AGENT_WARDEN_CGROUP_H
 
-#include "agent/warden/protocol.h"
+#include "agent/warden/table.h"
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -13,6 +13,9 @@
  * became readable first. */
 bool cgroup_clear(const char *path, int interrupt);
 
+/* Writes the path of the directory brood.<id> below our own cgroup, in the v1 hierarchy of
+ * `controller` (NULL: in v2). False, and "", if there is no such hierarchy or it does not fit. */
+bool cgroup_find_base(const char *controller, const char *id, char *path, size_t size);
 /* Where the base for `id` belongs: below the cgroup that we run in. "" when there is no cgroup v2
  * or the path does not fit. */
 const char *cgroup_locate(const char *id);
@@ -38,22 +41,21 @@ int cgroup_watch_fenced(void);
 
 /* `fenced`: it may not outlive the lease. A fresh directory for this start; a descriptor of it, or
  * -1 with errno. */
-int cgroup_make(const struct warden_identity *identity, bool fenced);
+int cgroup_make(const struct process *process);
 /* A descriptor of it, or -1 with errno. */
-int cgroup_open_directory(const struct warden_identity *identity, bool fenced);
+int cgroup_open_directory(const struct process *process);
 /* Kills all that is in it. */
-void cgroup_kill(const struct warden_identity *identity, bool fenced);
+void cgroup_kill(const struct process *process);
 /* Whether it could be removed, which proves that nothing of it lives. */
-bool cgroup_remove(const struct warden_identity *identity, bool fenced);
+bool cgroup_remove(const struct process *process);
 /* A descriptor that reports EPOLLPRI when the population changes, or -1 with errno. */
-int cgroup_watch(const struct warden_identity *identity, bool fenced);
+int cgroup_watch(const struct process *process);
 /* Reads (and so rearms) the descriptor of cgroup_watch. */
 bool cgroup_is_populated(int watch);
 /* What stands in a file ("/memory.events") of it, cut to `size` and zero-terminated; false with
  * errno. */
-bool cgroup_read(const struct warden_identity *identity, bool fenced, const char *file, char *text,
-                 size_t size);
+bool cgroup_read(const struct process *process, const char *file, char *text, size_t size);
 /* Removes it with the directories that processes made in it; for one that is not populated. */
-bool cgroup_remove_tree(const struct warden_identity *identity, bool fenced);
+bool cgroup_remove_tree(const struct process *process);
 
 #endif

@@ -1,5 +1,6 @@
 #include "agent/warden/files.h"
 #include "agent/warden/log.h"
+#include "base/hash.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -88,10 +89,8 @@ void files_directory_id(char id[static 13])
 {
     struct stat status = {.st_ino = 0};
     fstat(lock, &status);
-    uint64_t hash = 14695981039346656037u;
     const uint64_t parts[2] = {status.st_dev, status.st_ino};
-    for (size_t i = 0; i < sizeof parts; i++)
-        hash = (hash ^ ((const uint8_t *)parts)[i]) * 1099511628211u;
+    uint64_t hash = hash_bytes(HASH_INIT, parts, sizeof parts);
     snprintf(id, 13, "%012llx", (unsigned long long)(hash >> 16));
 }
 

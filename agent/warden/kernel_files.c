@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define TREE_STEPS_MAX 200000 /* directories that one removal visits at most */
@@ -66,6 +67,22 @@ bool tree_remove(int at, const char *top)
         path[size] = '\0';
     }
     return false;
+}
+
+bool tree_make_fresh(int at, const char *path)
+{
+    if (mkdirat(at, path, 0755) == 0) return true;
+    return errno == EEXIST && tree_remove(at, path) && mkdirat(at, path, 0755) == 0;
+}
+
+bool kernel_file_read(int at, const char *path, char *text, size_t size)
+{
+    int file = openat(at, path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return false;
+    ssize_t got = read(file, text, size - 1);
+    text[got > 0 ? got : 0] = '\0';
+    close(file);
+    return got > 0;
 }
 
 bool kernel_file_write(int at, const char *path, const char *text)

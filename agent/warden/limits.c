@@ -29,64 +29,11 @@ static char bases[WARDEN_RESOURCES][BASE_SIZE]; /* of v1; "": there is none */
 
 /* ---- what there is */
 
-/* Is `word` in a list with commas? */
-static bool lists(const char *list, const char *word)
-{
-    size_t size = strlen(word);
-    for (const char *at = list; *at != '\0'; at += strcspn(at, ","), at += *at == ',')
-        if (strcspn(at, ",") == size && strncmp(at, word, size) == 0) return true;
-    return false;
-}
-
-/* Where the hierarchy of a controller is mounted, and which of its directories that mount shows. */
-static bool find_mount(const char *controller, char mount[static PATH_MAX],
-                       char root[static PATH_MAX])
-{
-    struct lines lines;
-    char line[3 * PATH_MAX], options[256];
-    bool found = false;
-    if (!lines_open(&lines, AT_FDCWD, "/proc/self/mountinfo")) return false;
-    while (!found && lines_next(&lines, line, sizeof line)) {
-        const char *separator = strstr(line, " - cgroup ");
-        found = separator != NULL && sscanf(separator, " - cgroup %*s %255s", options) == 1 &&
-                lists(options, controller) &&
-                sscanf(line, "%*s %*s %*s %4095s %4095s", root, mount) == 2;
-    }
-    lines_close(&lines);
-    return found;
-}
-
-static bool find_own(const char *controller, char own[static PATH_MAX])
-{
-    struct lines lines;
-    char line[PATH_MAX + 256];
-    bool found = false;
-    if (!lines_open(&lines, AT_FDCWD, "/proc/self/cgroup")) return false;
-    while (!found && lines_next(&lines, line, sizeof line)) {
-        char *list = strchr(line, ':');
-        char *path = list != NULL ? strchr(list + 1, ':') : NULL;
-        if (path == NULL || strlen(path + 1) >= PATH_MAX) continue;
-        *path = '\0';
-        found = lists(list + 1, controller);
-        if (found) strcpy(own, path + 1);
-    }
-    lines_close(&lines);
-    return found;
-}
-
 static void open_cgroup1(enum warden_resource resource, const char *id)
 {
-    char mount[PATH_MAX], root[PATH_MAX], own[PATH_MAX], proof[PLACE_SIZE];
+    char proof[PLACE_SIZE];
     char *base = bases[resource];
-    base[0] = '\0';
-    if (!find_mount(controllers[resource], mount, root) || !find_own(controllers[resource], own))
-        return;
-    const char *below = own;
-    size_t root_size = strlen(root);
-    if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
-    if (strcmp(below, "/") == 0) below = "";
-    int size = snprintf(base, BASE_SIZE, "%s%s/brood.%s", mount, below, id);
-    if (size < 0 || size >= BASE_SIZE) goto none;
+    if (!cgroup_find_base(controllers[resource], id, base, BASE_SIZE)) return;
     if (!tree_remove(AT_FDCWD, base)) log_line("clear %s: %s", base, log_why(errno));
     if (mkdir(base, 0755) != 0 && errno != EEXIST) {
         log_line("no limit of %s by cgroups: make %s: %s", controllers[resource], base,
@@ -184,11 +131,7 @@ static bool set_cgroup1(enum warden_resource resource, uint64_t limit,
 {
     char place[PLACE_SIZE];
     place_of(place, resource, identity, "");
-    /* One that could not be removed at its time is used only once it can be. */
-    if (mkdir(place, 0755) != 0 &&
-        (errno != EEXIST || !tree_remove(AT_FDCWD, place) || mkdir(place, 0755) != 0)) {
-        return false;
-    }
+    if (!tree_make_fresh(AT_FDCWD, place)) return false;
     switch (resource) {
     case WARDEN_MEMORY:
         place_of(place, resource, identity, "/memory.limit_in_bytes");
@@ -281,12 +224,7 @@ static bool read_cgroup1(const struct process *process, const char *file, char *
 {
     char place[PLACE_SIZE];
     place_of(place, WARDEN_MEMORY, &process->identity, file);
-    int opened = open(place, O_RDONLY | O_CLOEXEC);
-    if (opened < 0) return false;
-    ssize_t got = read(opened, text, size - 1);
-    text[got > 0 ? got : 0] = '\0';
-    close(opened);
-    return got > 0;
+    return kernel_file_read(AT_FDCWD, place, text, size);
 }
 
 static uint64_t read_number(const struct process *process, const char *file)
@@ -299,8 +237,7 @@ enum warden_oom limits_find_oom(const struct process *process)
 {
     char text[1024];
     if (process->limits[WARDEN_MEMORY] == WARDEN_CGROUP2) {
-        if (!cgroup_read(&process->identity, process->ends_with_lease, "/memory.events", text,
-                         sizeof text) ||
+        if (!cgroup_read(process, "/memory.events", text, sizeof text) ||
             number_of(text, "oom_kill") == 0) {
             return WARDEN_OOM_NONE;
         }

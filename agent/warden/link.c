@@ -10,9 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define RETRY_MS                                                                                   \
-    10 /* when the kernel holds too many descriptors in flight, which no event ends                \
-        */
+#define RETRY_MS 10 /* after ETOOMANYREFS: no event tells when that is over */
 
 /* What a new agent hears, in this order. */
 enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_NEWS };
@@ -74,15 +72,10 @@ static bool send_message(const void *message, size_t size, const struct process 
     return send_with(message, size, descriptors, process->channel < 0 ? 2 : 3);
 }
 
-static struct warden_header header_of(enum warden_message_kind kind, size_t size)
-{
-    return (struct warden_header){.kind = kind, .size = (uint32_t)size};
-}
-
 static bool send_child(struct process *process)
 {
     struct warden_child message = {
-        .header = header_of(WARDEN_CHILD, sizeof message),
+        .header = warden_header(WARDEN_CHILD, sizeof message),
         .identity = process->identity,
         .pid = process->pid,
         .exec_done = process->exec_done,
@@ -99,7 +92,7 @@ static bool send_child(struct process *process)
 static bool send_started(const struct process *process)
 {
     struct warden_started message = {
-        .header = header_of(WARDEN_STARTED, sizeof message),
+        .header = warden_header(WARDEN_STARTED, sizeof message),
         .identity = process->identity,
         .pid = process->pid,
         .started_ms = process->started_ms,
@@ -111,7 +104,7 @@ static bool send_started(const struct process *process)
 static bool send_not_started(const struct process *process)
 {
     struct warden_not_started message = {
-        .header = header_of(WARDEN_NOT_STARTED, sizeof message),
+        .header = warden_header(WARDEN_NOT_STARTED, sizeof message),
         .identity = process->identity,
         .step = process->failed_step,
         .error = process->failed_error,
@@ -122,7 +115,7 @@ static bool send_not_started(const struct process *process)
 static bool send_exited(const struct process *process, enum warden_message_kind kind)
 {
     struct warden_exited message = {
-        .header = header_of(kind, sizeof message),
+        .header = warden_header(kind, sizeof message),
         .identity = process->identity,
         .code = process->code,
         .signal = process->signal,
@@ -142,7 +135,7 @@ static bool send_exited(const struct process *process, enum warden_message_kind 
 static bool send_unkillable(const struct process *process)
 {
     struct warden_unkillable message = {
-        .header = header_of(WARDEN_UNKILLABLE, sizeof message),
+        .header = warden_header(WARDEN_UNKILLABLE, sizeof message),
         .identity = process->identity,
     };
     return send_message(&message, sizeof message, NULL);
@@ -152,7 +145,7 @@ static bool send_unkillable(const struct process *process)
 static bool send_notify(const struct process *process)
 {
     struct warden_notify message = {
-        .header = header_of(WARDEN_NOTIFY, sizeof message),
+        .header = warden_header(WARDEN_NOTIFY, sizeof message),
         .identity = process->identity,
     };
     return process->notify < 0 || send_with(&message, sizeof message, &process->notify, 1);
@@ -161,7 +154,7 @@ static bool send_notify(const struct process *process)
 static bool send_lost(struct process *process)
 {
     struct warden_lost message = {
-        .header = header_of(WARDEN_LOST, sizeof message),
+        .header = warden_header(WARDEN_LOST, sizeof message),
         .identity = process->identity,
         .bytes = process->lost,
     };
@@ -205,7 +198,7 @@ static bool introduce(void)
         agent.phase = PHASE_READY;
     }
     if (agent.phase == PHASE_READY) {
-        struct warden_header ready = header_of(WARDEN_READY, sizeof ready);
+        struct warden_header ready = warden_header(WARDEN_READY, sizeof ready);
         if (!send_message(&ready, sizeof ready, NULL)) return false;
         agent.phase = PHASE_NEWS;
     }
@@ -222,7 +215,7 @@ static bool send_refusal(void)
 
 static bool send_fenced(void)
 {
-    struct warden_header message = header_of(WARDEN_FENCED, sizeof message);
+    struct warden_header message = warden_header(WARDEN_FENCED, sizeof message);
     if (agent.fenced_unsent && !send_message(&message, sizeof message, NULL)) return false;
     agent.fenced_unsent = false;
     return true;
@@ -242,7 +235,7 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
     agent.phase = PHASE_HELLO;
     agent.blocked = agent.fenced_unsent = agent.refusal_unsent = false;
     agent.hello = (struct warden_hello){
-        .header = header_of(WARDEN_HELLO, sizeof agent.hello),
+        .header = warden_header(WARDEN_HELLO, sizeof agent.hello),
         .protocol = WARDEN_PROTOCOL,
         .weak = cgroup_is_weak(),
         .lease_end_ms = lease_end_ms,
@@ -294,7 +287,7 @@ void link_refuse(const struct warden_identity *identity, enum warden_step step, 
 {
     if (agent.socket < 0) return;
     agent.refusal = (struct warden_not_started){
-        .header = header_of(WARDEN_NOT_STARTED, sizeof agent.refusal),
+        .header = warden_header(WARDEN_NOT_STARTED, sizeof agent.refusal),
         .identity = *identity,
         .step = step,
         .error = error,
@@ -318,7 +311,7 @@ bool link_is_read(void)
 
 void link_ping(void)
 {
-    struct warden_header message = header_of(WARDEN_PING, sizeof message);
+    struct warden_header message = warden_header(WARDEN_PING, sizeof message);
     if (agent.socket >= 0 && !agent.blocked) send_message(&message, sizeof message, NULL);
 }
 

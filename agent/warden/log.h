@@ -11,6 +11,10 @@
 void log_open(void);
 /* A newline is added. errno is kept. */
 void log_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* A line that begins with "name epoch/incarnation: ". */
+#define log_about(identity, format, ...)                                                           \
+    log_line("%s %llu/%u: " format, (identity)->name, (unsigned long long)(identity)->epoch,       \
+             (identity)->incarnation, ##__VA_ARGS__)
 /* What an errno means, from a constant table: strerror asks for memory since glibc 2.41. */
 static inline const char *log_why(int error)
 {

@@ -9,9 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define MEMBERS_MAX                                                                                \
-    16384u           /* what lies above is killed when its time is over, without being asked */
-#define DEPTH_MAX 8u /* of cgroups that a child has made */
+#define MEMBERS_MAX 16384u /* any more get no stop signal, only the final kill */
+#define DEPTH_MAX 8u       /* of cgroups that a child has made */
 #define NAMED_MAX 3u
 
 static pid_t members[MEMBERS_MAX];
@@ -58,7 +57,7 @@ static void find(const struct process *process, unsigned depth)
 {
     count = 0;
     if (!cgroup_is_weak()) {
-        int directory = cgroup_open_directory(&process->identity, process->ends_with_lease);
+        int directory = cgroup_open_directory(process);
         if (directory >= 0) add_cgroup(directory, depth);
         return;
     }
@@ -72,14 +71,11 @@ static void find(const struct process *process, unsigned depth)
 /* The kernel tells it in hundredths of a second since the machine was started, rounded down. */
 static bool was_started_before(pid_t pid, uint64_t time_ms)
 {
-    struct lines lines;
-    char path[32], line[1024] = "";
+    char path[32], line[1024];
     unsigned long long start = 0;
     if (time_ms == NEVER_MS) return true;
     snprintf(path, sizeof path, "/proc/%d/stat", pid);
-    if (!lines_open(&lines, AT_FDCWD, path)) return false;
-    lines_next(&lines, line, sizeof line);
-    lines_close(&lines);
+    if (!kernel_file_read(AT_FDCWD, path, line, sizeof line)) return false;
     const char *name_end = strrchr(line, ')');
     return name_end != NULL &&
            sscanf(

@@ -51,9 +51,7 @@ void process_begin(struct process *process, pid_t pid)
 
 void process_fail(struct process *process, enum warden_step step, int error)
 {
-    log_line("%s %llu/%u: not started, step %d: %s", process->identity.name,
-             (unsigned long long)process->identity.epoch, process->identity.incarnation, (int)step,
-             log_why(error));
+    log_about(&process->identity, "not started, step %d: %s", (int)step, log_why(error));
     process_close(process);
     process->failed_step = (uint8_t)step;
     process->failed_error = error;
@@ -88,20 +86,16 @@ static bool has_emptied(struct process *process)
 {
     if (cgroup_is_weak()) return session_is_empty(process);
     if (process->events >= 0 && cgroup_is_populated(process->events)) return false;
-    if (cgroup_remove(&process->identity, process->ends_with_lease)) return true;
+    if (cgroup_remove(process)) return true;
     if (process->events < 0) return false; /* asked again by the tick */
-    if (!cgroup_remove_tree(&process->identity, process->ends_with_lease)) {
-        log_line("%s %llu/%u: its empty cgroup cannot be removed: %s", process->identity.name,
-                 (unsigned long long)process->identity.epoch, process->identity.incarnation,
-                 log_why(errno));
-    }
+    if (!cgroup_remove_tree(process))
+        log_about(&process->identity, "its empty cgroup cannot be removed: %s", log_why(errno));
     return true;
 }
 
 static void watch(struct process *process)
 {
-    if (!cgroup_is_weak())
-        process->events = cgroup_watch(&process->identity, process->ends_with_lease);
+    if (!cgroup_is_weak()) process->events = cgroup_watch(process);
     if (process->events >= 0 &&
         !loop_add(process->events, EPOLLPRI | EPOLLERR, SOURCE_EVENTS, process->identity.slot)) {
         process_close_one(&process->events);
@@ -145,11 +139,10 @@ bool process_on_end(pid_t pid, int code, int signal)
     process->state = PROCESS_EXITED;
     process->oom = (uint8_t)limits_find_oom(process);
     if (process->failed_step == 0) {
-        log_line("%s %llu/%u: ended %s %d%s%s", process->identity.name,
-                 (unsigned long long)process->identity.epoch, process->identity.incarnation,
-                 signal != 0 ? "by signal" : "with code", signal != 0 ? signal : code,
-                 process->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
-                 process->fenced ? " (the lease has ended)" : "");
+        log_about(&process->identity, "ended %s %d%s%s", signal != 0 ? "by signal" : "with code",
+                  signal != 0 ? signal : code,
+                  process->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
+                  process->fenced ? " (the lease has ended)" : "");
     }
     settle(process);
     return true;
@@ -189,8 +182,7 @@ void process_report_unkillable(struct process *process)
     if (process->state == PROCESS_EXITED && !cgroup_is_weak()) process_on_events(process);
     if (process->state == PROCESS_ENDED) return;
     process->unkillable = true;
-    log_line("%s %llu/%u: was killed and lives on: unkillable", process->identity.name,
-             (unsigned long long)process->identity.epoch, process->identity.incarnation);
+    log_about(&process->identity, "was killed and lives on: unkillable");
     link_tell(process, NEWS_UNKILLABLE);
 }
 
@@ -203,7 +195,7 @@ void process_kill(struct process *process)
      * (spawn_enter_cgroup_late), nor have made its session. */
     if (process->state < PROCESS_EXITED) kill(process->pid, SIGKILL);
     if (cgroup_is_weak()) kill(-process->pid, SIGKILL);
-    else cgroup_kill(&process->identity, process->ends_with_lease);
+    else cgroup_kill(process);
 }
 
 void process_forget(const struct warden_identity *identity)

@@ -22,6 +22,7 @@
 #ifndef BROOD_AGENT_WARDEN_PROTOCOL_H
 #define BROOD_AGENT_WARDEN_PROTOCOL_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 #define WARDEN_PROTOCOL 1u
@@ -95,6 +96,11 @@ struct warden_header {
     uint32_t kind;
     uint32_t size; /* of the whole message */
 };
+
+static inline struct warden_header warden_header(enum warden_message_kind kind, size_t size)
+{
+    return (struct warden_header){.kind = kind, .size = (uint32_t)size};
+}
 
 struct warden_identity {
     char name[WARDEN_NAME_SIZE];

@@ -33,9 +33,8 @@ void start_refuse_all(void)
 
 static void refuse(const struct warden_identity *identity, enum warden_step step, int error)
 {
-    log_line("%s %llu/%u: start refused: %s", identity->name, (unsigned long long)identity->epoch,
-             identity->incarnation,
-             step == WARDEN_STEP_LEASE ? "the lease is over or about to end" : log_why(error));
+    log_about(identity, "start refused: %s",
+              step == WARDEN_STEP_LEASE ? "the lease is over or about to end" : log_why(error));
     link_refuse(identity, step, error);
 }
 
@@ -45,12 +44,8 @@ static struct process *admit(const struct warden_start *start)
     const struct warden_identity *identity = &start->identity;
     struct process *former = table_find_name(identity->name);
     if (former != NULL && former->state != PROCESS_ENDED) {
-        if (former == table_find(identity)) {
-            log_line("%s %llu/%u: lives already", identity->name,
-                     (unsigned long long)identity->epoch, identity->incarnation);
-        } else {
-            refuse(identity, WARDEN_STEP_TABLE, EEXIST);
-        }
+        if (former == table_find(identity)) log_about(identity, "lives already");
+        else refuse(identity, WARDEN_STEP_TABLE, EEXIST);
         return NULL;
     }
     if (starts_refused) {
@@ -151,7 +146,7 @@ static bool open_pipes(struct pipes *pipes, struct process *process,
     if (!give_output(pipes, start)) return false;
     if (!cgroup_is_weak()) {
         *step = WARDEN_STEP_CGROUP;
-        pipes->cgroup = cgroup_make(&process->identity, process->ends_with_lease);
+        pipes->cgroup = cgroup_make(process);
         if (pipes->cgroup < 0) return false;
     }
     *step = WARDEN_STEP_LIMITS;
@@ -193,8 +188,8 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
     process->output[0] = raised(pipes->output[0]);
     process->output[1] = raised(pipes->error[0]);
     process->outcome = raised(pipes->outcome[0]);
-    if (process->pidfd >= 0) process->pidfd = raised(process->pidfd);
-    if (pipes->channel[0] >= 0) process->channel = raised(pipes->channel[0]);
+    process->pidfd = raised(process->pidfd);
+    process->channel = raised(pipes->channel[0]);
     pipes->output[0] = pipes->error[0] = pipes->outcome[0] = pipes->channel[0] = -1;
     if (spawn.shared) { /* it says when they may be closed here */
         process->given[0] = spawn.output;
@@ -226,7 +221,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
     bool made_cgroup = pipes.cgroup >= 0;
     close_pipes(&pipes);
     if (pid < 0) {
-        if (made_cgroup) cgroup_remove(&process->identity, process->ends_with_lease);
+        if (made_cgroup) cgroup_remove(process);
         limits_remove(process);
         process_fail(process, step, error);
         return;
@@ -272,9 +267,7 @@ void start_on_outcome(struct process *process, bool dead)
     process_close_one(&process->outcome);
     process->exec_done = true;
     process->state = PROCESS_RUNNING;
-    log_line("%s %llu/%u: started, pid %d", process->identity.name,
-             (unsigned long long)process->identity.epoch, process->identity.incarnation,
-             process->pid);
+    log_about(&process->identity, "started, pid %d", process->pid);
     link_tell(process, NEWS_STARTED);
     if (process->notify >= 0) link_tell(process, NEWS_NOTIFY);
 }

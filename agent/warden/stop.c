@@ -115,8 +115,7 @@ static struct process *find_live(const struct warden_identity *identity, const c
 {
     struct process *process = table_find(identity);
     if (process == NULL) {
-        log_line("%s %llu/%u: %s asked for, but it is not known", identity->name,
-                 (unsigned long long)identity->epoch, identity->incarnation, what);
+        log_about(identity, "%s asked for, but it is not known", what);
         return NULL;
     }
     return process_is_live(process) ? process : NULL; /* the news of its end are on their way */

@@ -1,4 +1,6 @@
 #include "agent/warden/table.h"
+#include "agent/warden/log.h"
+#include "base/hash.h"
 #include <string.h>
 
 #define BUCKETS 4096u
@@ -12,10 +14,8 @@ static unsigned used, freed;                       /* `used` first places were e
 
 static uint16_t *name_chain(const char *name)
 {
-    uint32_t hash = 2166136261u;
-    for (; *name != '\0'; name++)
-        hash = (hash ^ (uint8_t)*name) * 16777619u;
-    return &by_name[(hash ^ hash >> 16) % BUCKETS];
+    uint64_t hash = hash_string(HASH_INIT, name);
+    return &by_name[(hash ^ hash >> 32) % BUCKETS];
 }
 
 static uint16_t *pid_chain(pid_t pid)

@@ -70,27 +70,26 @@ static int any_descriptor(void)
     return open("/dev/null", O_RDONLY | O_CLOEXEC);
 }
 
-int cgroup_make(const struct warden_identity *identity, bool fenced)
+int cgroup_make(const struct process *process)
 {
-    (void)fenced;
-    g_assert(strchr(identity->name, '/') == NULL);
+    g_assert(strchr(process->identity.name, '/') == NULL);
     return any_descriptor();
 }
 
-void cgroup_kill(const struct warden_identity *identity, bool fenced)
+void cgroup_kill(const struct process *process)
 {
-    g_assert(identity->slot != 0 && (fenced || !fenced));
+    g_assert(process->identity.slot != 0);
 }
 
-bool cgroup_remove(const struct warden_identity *identity, bool fenced)
+bool cgroup_remove(const struct process *process)
 {
-    (void)identity, (void)fenced;
+    (void)process;
     return !populated;
 }
 
-int cgroup_watch(const struct warden_identity *identity, bool fenced)
+int cgroup_watch(const struct process *process)
 {
-    (void)identity, (void)fenced;
+    (void)process;
     return any_descriptor();
 }
 
@@ -100,9 +99,9 @@ bool cgroup_is_populated(int watch)
     return populated;
 }
 
-bool cgroup_remove_tree(const struct warden_identity *identity, bool fenced)
+bool cgroup_remove_tree(const struct process *process)
 {
-    return cgroup_remove(identity, fenced);
+    return cgroup_remove(process);
 }
 
 void members_signal(const struct process *child, int number, uint64_t before_ms)

@@ -310,11 +310,6 @@ static bool tell(struct warden_link *link, const void *message, size_t size, GEr
     return true;
 }
 
-static struct warden_header header_of(enum warden_message_kind kind, size_t size)
-{
-    return (struct warden_header){.kind = kind, .size = (uint32_t)size};
-}
-
 static uint32_t add_strings(GByteArray *bytes, char *const *strings)
 {
     uint32_t count = 0;
@@ -335,7 +330,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     message.argument_count = add_strings(bytes, order->arguments);
     message.variable_count = add_strings(bytes, order->variables);
     add_strings(bytes, directory);
-    message.header = header_of(WARDEN_START, bytes->len);
+    message.header = warden_header(WARDEN_START, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
     return tell(link, bytes->data, bytes->len, error);
 }
@@ -343,7 +338,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error)
 {
-    struct warden_signal message = {.header = header_of(WARDEN_SIGNAL, sizeof message),
+    struct warden_signal message = {.header = warden_header(WARDEN_SIGNAL, sizeof message),
                                     .identity = *identity,
                                     .signal = signal};
     return tell(link, &message, sizeof message, error);
@@ -352,7 +347,7 @@ bool warden_link_signal(struct warden_link *link, const struct warden_identity *
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
                       int64_t kill_after_ms, GError **error)
 {
-    struct warden_stop message = {.header = header_of(WARDEN_STOP, sizeof message),
+    struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .signal = signal,
                                   .kill_after_ms = kill_after_ms};
@@ -362,7 +357,7 @@ bool warden_link_stop(struct warden_link *link, const struct warden_identity *id
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
                         int64_t kill_after_ms, GError **error)
 {
-    struct warden_stop message = {.header = header_of(WARDEN_STOP, sizeof message),
+    struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .extend = 1,
                                   .kill_after_ms = kill_after_ms};
@@ -371,8 +366,9 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
 
 bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms, GError **error)
 {
-    struct warden_lease message = {
-        .header = header_of(WARDEN_LEASE, sizeof message), .end_ms = end_ms, .lease_ms = lease_ms};
+    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
+                                   .end_ms = end_ms,
+                                   .lease_ms = lease_ms};
     return tell(link, &message, sizeof message, error);
 }
 
@@ -385,8 +381,9 @@ static struct agent_node *node_of_socket(int socket)
 void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
 {
     struct agent_node *node = node_of_socket(socket);
-    struct warden_lease message = {
-        .header = header_of(WARDEN_LEASE, sizeof message), .end_ms = end_ms, .lease_ms = lease_ms};
+    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
+                                   .end_ms = end_ms,
+                                   .lease_ms = lease_ms};
     if (node->warden.alive) kernel_tell_warden(node->kernel, &message, sizeof message);
 }
 
@@ -405,7 +402,7 @@ void warden_tell_hanging(int socket)
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
                         GError **error)
 {
-    struct warden_forget message = {.header = header_of(WARDEN_FORGET, sizeof message),
+    struct warden_forget message = {.header = warden_header(WARDEN_FORGET, sizeof message),
                                     .identity = *identity};
     return tell(link, &message, sizeof message, error);
 }
@@ -419,7 +416,7 @@ bool warden_link_serving(struct warden_link *link, GError **error)
 
 bool warden_link_shutdown(struct warden_link *link, GError **error)
 {
-    struct warden_header message = header_of(WARDEN_SHUTDOWN, sizeof message);
+    struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
     return tell(link, &message, sizeof message, error);
 }
 

@@ -179,34 +179,29 @@ const char *cgroup_path(void)
     return "/simulated";
 }
 
-int cgroup_make(const struct warden_identity *identity, bool fenced)
+int cgroup_make(const struct process *process)
 {
-    (void)fenced;
-    return kernel.cgroup_make(kernel.machine, identity);
+    return kernel.cgroup_make(kernel.machine, &process->identity);
 }
 
-void cgroup_kill(const struct warden_identity *identity, bool fenced)
+void cgroup_kill(const struct process *process)
 {
-    (void)fenced;
-    kernel.cgroup_kill(kernel.machine, identity);
+    kernel.cgroup_kill(kernel.machine, &process->identity);
 }
 
-bool cgroup_remove(const struct warden_identity *identity, bool fenced)
+bool cgroup_remove(const struct process *process)
 {
-    (void)fenced;
-    return kernel.cgroup_remove(kernel.machine, identity);
+    return kernel.cgroup_remove(kernel.machine, &process->identity);
 }
 
-bool cgroup_remove_tree(const struct warden_identity *identity, bool fenced)
+bool cgroup_remove_tree(const struct process *process)
 {
-    (void)fenced;
-    return kernel.cgroup_remove(kernel.machine, identity);
+    return kernel.cgroup_remove(kernel.machine, &process->identity);
 }
 
-int cgroup_watch(const struct warden_identity *identity, bool fenced)
+int cgroup_watch(const struct process *process)
 {
-    (void)fenced;
-    return kernel.cgroup_watch(kernel.machine, identity);
+    return kernel.cgroup_watch(kernel.machine, &process->identity);
 }
 
 bool cgroup_is_populated(int watch)
