@@ -374,6 +374,7 @@ struct channel_call *channel_send(struct channels *channels, const struct channe
 struct channel_call *channel_ask(struct channels *channels, const struct channel_order *order,
                                  const char *const *answers, enum channel_outcome *refusal)
 {
+    g_assert(answers != NULL && order->done != NULL);
     return begin(channels, order, true, answers, refusal);
 }
 

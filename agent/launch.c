@@ -242,6 +242,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure)
 {
+    g_assert(account != NULL || assignment->spec->user == NULL);
     const Brood__ChildSpec *spec = assignment->spec;
     if (account == NULL) account = own_account(launch, failure);
     if (account == NULL) return false;

@@ -28,6 +28,7 @@ static void run(void *data)
 /* Signals are for the thread that was there before. */
 bool loop_thread_run(struct loop_thread *thread, GError **error)
 {
+    g_assert(!thread->runs);
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);

@@ -196,6 +196,7 @@ static bool read_head(struct message_request *request, const cJSON *tree, struct
 
 bool message_request_begin(struct message_request *request, struct fault *fault)
 {
+    g_assert(!request->begun);
     struct json_text whole = {request->body->str, request->body->len}, body;
     request->begun = true;
     if (whole.size > BODY_BYTES)
@@ -234,6 +235,7 @@ bool message_request_is_ready(const struct message_request *request)
 
 enum MHD_Result message_request_answer(struct message_request *request)
 {
+    g_assert(message_request_is_ready(request));
     GString *text = g_string_new("{\"replies\":[");
     for (size_t i = 0; i < request->count; i++) {
         if (i > 0) g_string_append_c(text, ',');

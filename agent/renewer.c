@@ -255,6 +255,7 @@ static void give_order(struct renewer *renewer, uint64_t session, const struct l
 
 void renewer_begin(struct renewer *renewer, uint64_t session, const struct lease *lease)
 {
+    g_assert(session != 0 && !renewer->closed);
     give_order(renewer, session, lease);
 }
 

@@ -505,6 +505,7 @@ fail:
 
 void session_start(struct session *session, const struct lease *lease)
 {
+    g_assert(session->id == 0);
     session->lease = *lease;
     exchange_later(&session->registering, 0);
 }

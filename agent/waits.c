@@ -31,6 +31,7 @@ unsigned waits_begin(const char *what, ...)
 
 void waits_end(unsigned number)
 {
+    g_assert(number <= WAITS_MAX);
     if (number == 0) return;
     g_mutex_lock(&mutex);
     waits[number - 1].since_ms = 0;

@@ -64,6 +64,7 @@ static void keep_failure(struct reports *reports, GList *link)
 
 void reports_put(struct reports *reports, const Brood__ChildStatus *status)
 {
+    g_assert(status->name != NULL);
     Brood__ChildStatus *copy = status_copy(status);
     GList *link = g_hash_table_lookup(reports->by_name, status->name);
     if (link != NULL && tells_failed_check(link->data)) {

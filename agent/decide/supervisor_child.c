@@ -113,6 +113,7 @@ bool child_is_checked(const struct child *child)
 
 void child_take_assignment(struct child *child, Brood__Assignment *assignment, uint32_t incarnation)
 {
+    g_assert(assignment != child->assignment && assignment->spec != NULL);
     Brood__ChildStatus *status = child->status;
     assignment_free(child->assignment);
     child->assignment = assignment;
@@ -241,6 +242,7 @@ void child_note_limit(struct child *child, const struct restart_decision *decisi
 
 void child_begin(struct child *child, uint64_t now_ms)
 {
+    g_assert(child->assignment != NULL && child->state == CHILD_STARTING);
     Brood__ChildStatus *status = child->status;
     status->has_incarnation = TRUE;
     status->incarnation += 1;

@@ -93,6 +93,7 @@ static enum life_event ask_after_check(struct supervisor *supervisor, struct chi
 enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
                                    const struct child_exit *exit)
 {
+    g_assert(child_state_is_alive(child->state));
     if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
     child_note_exit(child, exit, supervisor->wall_ms);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
@@ -117,6 +118,7 @@ enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct
 /* It was known to the agent before this one, and does not live. */
 enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child)
 {
+    g_assert(child->state == CHILD_RECALLED);
     const Brood__ChildStatus *status = child->status;
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (status->incarnation == 0) return restart_or_wait(supervisor, child);

@@ -311,6 +311,7 @@ int cgroup_open_directory(const struct process *process)
 
 void cgroup_kill(const struct process *process)
 {
+    warden_assert(!cgroup_is_weak());
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "/cgroup.kill");
     if (!kernel_file_write(base.directory, entry, "1") && errno != ENOENT)

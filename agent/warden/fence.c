@@ -57,6 +57,7 @@ void fence_extend(const struct warden_lease *message)
 
 void fence_enforce(struct process *process, uint64_t now_ms)
 {
+    warden_assert(process_is_live(process) && process->ends_with_lease);
     uint64_t stop_ms = lease_clock_stop_ms(&lease, process->shutdown_ms);
     uint64_t kill_ms = lease_clock_kill_ms(&lease);
     if (now_ms >= kill_ms) {

@@ -3,6 +3,7 @@
 #ifndef BROOD_AGENT_WARDEN_LOG_H
 #define BROOD_AGENT_WARDEN_LOG_H
 
+#include <stdlib.h>
 #include <string.h>
 
 #define LOG_LINE_SIZE 512 /* a longer line is cut */
@@ -15,6 +16,10 @@ void log_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
 #define log_about(identity, format, ...)                                                           \
     log_line("%s %llu/%u: " format, (identity)->name, (unsigned long long)(identity)->epoch,       \
              (identity)->incarnation, ##__VA_ARGS__)
+/* On in every build. Not assert(3), which allocates and can block on stderr. A warden that aborts
+ * takes all children with it, so this is only for mistakes that would break a guarantee. */
+#define warden_assert(condition)                                                                   \
+    ((condition) ? (void)0 : (log_line("%s: assertion failed: %s", __func__, #condition), abort()))
 /* What an errno means, from a constant table: strerror asks for memory since glibc 2.41. */
 static inline const char *log_why(int error)
 {

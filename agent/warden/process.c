@@ -43,6 +43,7 @@ unsigned process_live_count(void)
 
 void process_begin(struct process *process, pid_t pid)
 {
+    warden_assert(process->state == PROCESS_FREE && pid > 0);
     table_set_pid(process, pid);
     live_count++;
     process->state = PROCESS_STARTING;
@@ -51,6 +52,7 @@ void process_begin(struct process *process, pid_t pid)
 
 void process_fail(struct process *process, enum warden_step step, int error)
 {
+    warden_assert(!process_is_live(process) && step != 0);
     log_about(&process->identity, "not started, step %d: %s", (int)step, log_why(error));
     process_close(process);
     process->failed_step = (uint8_t)step;
@@ -63,6 +65,7 @@ void process_fail(struct process *process, enum warden_step step, int error)
 /* Nothing of it lives. */
 static void become_ended(struct process *process)
 {
+    warden_assert(process->state == PROCESS_EXITED && live_count > 0);
     process->state = PROCESS_ENDED;
     live_count--;
     process_close_one(&process->events);
@@ -188,6 +191,7 @@ void process_report_unkillable(struct process *process)
 
 void process_kill(struct process *process)
 {
+    warden_assert(process_is_live(process) && process->pid > 0);
     if (!process->kill_sent) process->killed_ms = clock_boot_ms();
     process->kill_sent = true;
     loop_wake_at(process->killed_ms + UNKILLABLE_MS);

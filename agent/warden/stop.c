@@ -61,6 +61,7 @@ static uint64_t last_call_ms(const struct process *process)
 
 void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t kill_ms)
 {
+    warden_assert(process_is_live(process) && number > 0);
     if (process->asked != number) {
         process->asked = number;
         process->asked_ms = now_ms;
@@ -92,6 +93,7 @@ static void name_left(struct process *process)
 
 void stop_rest(struct process *process)
 {
+    warden_assert(process->state == PROCESS_EXITED);
     int64_t limit_ms = process->shutdown_ms;
     if (process->kill_sent) {
         process_kill(process); /* what it had forked meanwhile too */

@@ -36,6 +36,7 @@ static struct process *oldest_ended(void)
 struct process *table_add(const struct warden_identity *identity,
                           void (*evict)(struct process *process))
 {
+    warden_assert(table_find_name(identity->name) == NULL);
     if (freed == 0 && used == LIMIT_NODE_CHILDREN) {
         struct process *oldest = oldest_ended();
         if (oldest == NULL) return NULL;
@@ -65,6 +66,7 @@ struct process *table_add(const struct warden_identity *identity,
 
 void table_remove(struct process *process)
 {
+    warden_assert(process->identity.slot != 0);
     table_unset_pid(process);
     uint16_t slot = (uint16_t)process->identity.slot;
     uint16_t *link = name_chain(process->identity.name);

@@ -118,6 +118,7 @@ static void start_later(void)
 
 void worker_start(void)
 {
+    warden_assert(!worker_is_alive());
     int pair[2], lease_pair[2];
     worker.restart_ms = NEVER_MS;
     if (!open_sockets(pair, lease_pair)) {
