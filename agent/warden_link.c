@@ -23,7 +23,7 @@ struct warden_link {
     uint8_t buffer[4096] __attribute__((aligned(8))); /* no message of the warden is larger */
 };
 
-G_DEFINE_QUARK(warden - link - error - quark, warden_link_error)
+G_DEFINE_QUARK(brood_warden_link, warden_link_error)
 
 static void on_poll(uv_poll_t *poll, int status, int events);
 

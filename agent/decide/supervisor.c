@@ -6,7 +6,7 @@
 #include <signal.h>
 #include <string.h>
 
-G_DEFINE_QUARK(brood - supervisor, supervisor_error)
+G_DEFINE_QUARK(brood_supervisor, supervisor_error)
 
 void supervisor_effects_open(struct supervisor_effects *effects)
 {
@@ -26,6 +26,15 @@ static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
     if (one->deadline_ms != other->deadline_ms)
         return one->deadline_ms < other->deadline_ms ? -1 : 1;
     return strcmp(one->name, other->name);
+}
+
+/* A copy of the list, for loops in which a transition may change the tree. */
+static GPtrArray *children_in(GTree *tree)
+{
+    GPtrArray *children = g_ptr_array_new();
+    for (GTreeNode *node = g_tree_node_first(tree); node != NULL; node = g_tree_node_next(node))
+        g_ptr_array_add(children, g_tree_node_value(node));
+    return children;
 }
 
 struct supervisor *supervisor_new(void)
@@ -68,8 +77,7 @@ bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *
 #define ENDED_EPOCHS_MAX 16384u
 #define UNHEALTHY_STOP_MS 30000
 
-static void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
-                                    uint64_t deadline_ms)
+static void set_deadline(struct supervisor *supervisor, struct child *child, uint64_t deadline_ms)
 {
     if (child->deadline_ms == deadline_ms) return;
     if (child->deadline_ms != NO_DEADLINE) g_tree_remove(supervisor->deadlines, child);
@@ -77,8 +85,8 @@ static void supervisor_set_deadline(struct supervisor *supervisor, struct child 
     if (deadline_ms != NO_DEADLINE) g_tree_insert(supervisor->deadlines, child, child);
 }
 
-void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
-                           enum supervisor_effect_kind kind, int signal, int64_t kill_after_ms)
+static void append_effect(struct supervisor *supervisor, const struct child *child,
+                          enum supervisor_effect_kind kind, int signal, int64_t kill_after_ms)
 {
     struct supervisor_effect effect = {
         .kind = kind,
@@ -91,18 +99,10 @@ void supervisor_add_effect(struct supervisor *supervisor, const struct child *ch
     g_array_append_val(supervisor->effects->items, effect);
 }
 
-/* Is there a limit of the control plane's? */
-static bool supervisor_stop_is_limited(const Brood__Assignment *assignment)
+void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
+                           enum supervisor_effect_kind kind)
 {
-    return assignment->has_stop_within_ms && assignment->stop_within_ms >= 0;
-}
-
-/* The spec's patience with a stop, or the control plane's when that is shorter; -1: for ever. */
-static int64_t supervisor_stop_limit_ms(const Brood__Assignment *assignment)
-{
-    int64_t limit_ms = assignment->spec->shutdown_ms;
-    if (!supervisor_stop_is_limited(assignment)) return limit_ms;
-    return limit_ms < 0 ? assignment->stop_within_ms : MIN(limit_ms, assignment->stop_within_ms);
+    append_effect(supervisor, child, kind, 0, 0);
 }
 
 /* Its core shows where it hangs, as under systemd; and who hangs may not hear anything else. */
@@ -116,13 +116,13 @@ static bool has_failed_its_watchdog(const struct child *child)
 
 static void add_stop(struct supervisor *supervisor, const struct child *child)
 {
-    int64_t limit_ms = supervisor_stop_limit_ms(child->assignment);
+    int64_t limit_ms = assignment_stop_ms(child->assignment);
     int signal = signal_from_name(child->assignment->spec->stop_signal);
     if (signal == 0) signal = SIGTERM; /* specs are checked before they get here */
     if (has_failed_its_watchdog(child)) signal = SIGABRT;
     /* What is broken would stay so for as long as its spec has patience with a stop. */
     if (child->state == CHILD_UNHEALTHY && limit_ms < 0) limit_ms = UNHEALTHY_STOP_MS;
-    supervisor_add_effect(supervisor, child, EFFECT_STOP, limit_ms == 0 ? 0 : signal, limit_ms);
+    append_effect(supervisor, child, EFFECT_STOP, limit_ms == 0 ? 0 : signal, limit_ms);
 }
 
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child)
@@ -147,14 +147,12 @@ static void act(struct supervisor *supervisor, struct child *child, unsigned act
 {
     if ((actions & ACTION_START) != 0) child_begin(child, supervisor->now_ms);
     child_show(child, supervisor->now_ms, supervisor->wall_ms);
-    if ((actions & ACTION_SAVE) != 0) supervisor_add_effect(supervisor, child, EFFECT_SAVE, 0, 0);
-    if ((actions & ACTION_FORGET) != 0)
-        supervisor_add_effect(supervisor, child, EFFECT_FORGET, 0, 0);
-    if ((actions & ACTION_START) != 0) supervisor_add_effect(supervisor, child, EFFECT_START, 0, 0);
+    if ((actions & ACTION_SAVE) != 0) supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    if ((actions & ACTION_FORGET) != 0) supervisor_add_effect(supervisor, child, EFFECT_FORGET);
+    if ((actions & ACTION_START) != 0) supervisor_add_effect(supervisor, child, EFFECT_START);
     if ((actions & ACTION_STOP) != 0) add_stop(supervisor, child);
-    if ((actions & ACTION_KILL) != 0) supervisor_add_effect(supervisor, child, EFFECT_STOP, 0, 0);
-    if ((actions & ACTION_REPORT) != 0)
-        supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+    if ((actions & ACTION_KILL) != 0) supervisor_add_effect(supervisor, child, EFFECT_STOP);
+    if ((actions & ACTION_REPORT) != 0) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
 static void remove_child(struct supervisor *supervisor, struct child *child)
@@ -178,14 +176,14 @@ static void supervisor_enter(struct supervisor *supervisor, struct child *child,
     child->state = rule->next;
     if (child_state_is_alive(child->state)) supervisor->alive += 1;
     if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
-    if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
+    if (child->state == CHILD_BACKOFF) set_deadline(supervisor, child, child->retry_ms);
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
-        supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+        set_deadline(supervisor, child, NO_DEADLINE);
     act(supervisor, child, rule->actions);
     bool lives = was_alive || child_state_is_alive(child->state);
     bool checked = child_is_checked(child);
     if (lives && (checked || child->watched))
-        supervisor_add_effect(supervisor, child, EFFECT_CHECK, 0, 0);
+        supervisor_add_effect(supervisor, child, EFFECT_CHECK);
     child->watched = checked;
     supervisor_follow_handoff(supervisor, child);
     if (child->state == CHILD_GONE) remove_child(supervisor, child);
@@ -198,16 +196,16 @@ static uint64_t stable_ms(const struct child *child)
 }
 
 /* When one that was started, and is not ready yet, will be by the time alone. */
-static void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
+static void await_ready(struct supervisor *supervisor, struct child *child)
 {
     bool checked = child_checks_readiness(child);
     if (child->state != CHILD_STARTING || !child->executed) return;
     uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
     bool waits = checked && child->passed_ms == 0;
-    supervisor_set_deadline(supervisor, child, waits ? NO_DEADLINE : since_ms + stable_ms(child));
+    set_deadline(supervisor, child, waits ? NO_DEADLINE : since_ms + stable_ms(child));
 }
 
-static struct child *supervisor_add_child(struct supervisor *supervisor, const char *name)
+static struct child *add_child(struct supervisor *supervisor, const char *name)
 {
     struct child *child = child_new(name);
     g_tree_insert(supervisor->children, child->name, child);
@@ -221,6 +219,11 @@ bool supervisor_refuse(GError **error, enum supervisor_error code, const char *n
     return false;
 }
 
+bool supervisor_stale(GError **error, const char *name, const char *why)
+{
+    return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name, why);
+}
+
 /* ---------------------------------------------------------------- assignments */
 
 /* The first event of an epoch of which nothing lives yet. */
@@ -232,7 +235,7 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
     bool resumed = ended_epoch != NULL && ended_epoch->epoch == assignment->epoch &&
                    ended_epoch->resume_after > 0;
     uint32_t incarnation = MAX(assignment->incarnation, resumed ? ended_epoch->resume_after : 0);
-    supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+    set_deadline(supervisor, child, NO_DEADLINE);
     if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
     child->state = CHILD_NEW;
     child_take_assignment(child, assignment_copy(assignment), incarnation);
@@ -244,7 +247,7 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
                       " is over on this node, which has seen %" G_GUINT64_FORMAT,
                       assignment->epoch, ended_epoch->epoch);
         supervisor_enter(supervisor, child, LIFE_REFUSED);
-    } else if (incarnation > 0 && supervisor_is_temporary(assignment)) {
+    } else if (incarnation > 0 && assignment_is_temporary(assignment)) {
         child_set_why(child, "its record was lost, and it is temporary");
         supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else {
@@ -269,7 +272,7 @@ static void replace_epoch(struct supervisor *supervisor, struct child *child,
 }
 
 /* A signal that came with an assignment, once, when a program is there to take it. */
-static void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child)
+static void deliver_signal(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
     if (assignment->signal_index <= child->signal_seen) return;
@@ -279,7 +282,7 @@ static void supervisor_deliver_signal(struct supervisor *supervisor, struct chil
     bool alive =
         child->executed && child_state_is_alive(child->state) && child->state != CHILD_DISOWNED;
     int signal = assignment->signal != NULL ? signal_from_name(assignment->signal) : 0;
-    if (alive && signal != 0) supervisor_add_effect(supervisor, child, EFFECT_SIGNAL, signal, 0);
+    if (alive && signal != 0) append_effect(supervisor, child, EFFECT_SIGNAL, signal, 0);
 }
 
 /* News of the epoch that is known. */
@@ -289,25 +292,25 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     Brood__Assignment *before = child->assignment;
     Brood__Assignment *now = assignment_copy(assignment);
     bool was_up = before->want == BROOD__ASSIGNMENT__WANT__UP;
-    int64_t limit_ms = supervisor_stop_limit_ms(before), patience_ms = before->spec->shutdown_ms;
+    int64_t limit_ms = assignment_stop_ms(before), patience_ms = before->spec->shutdown_ms;
     bool other_signal = g_strcmp0(before->spec->stop_signal, now->spec->stop_signal) != 0;
     if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop is not taken back */
     child->assignment = now;
     assignment_free(before);
-    int64_t tighter_ms = supervisor_stop_limit_ms(now);
+    int64_t tighter_ms = assignment_stop_ms(now);
     bool sooner = tighter_ms >= 0 && (limit_ms < 0 || tighter_ms < limit_ms);
-    bool later = patience_ms >= 0 && !supervisor_stop_is_limited(now) &&
+    bool later = patience_ms >= 0 && !assignment_limits_stop(now) &&
                  (now->spec->shutdown_ms < 0 || now->spec->shutdown_ms > patience_ms);
     if (!child_wants_up(child) &&
         (was_up || sooner || other_signal || child_state_is_final(child->state))) {
         supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
     } else {
         supervisor_enter(supervisor, child, LIFE_CHANGED);
-        supervisor_await_ready(supervisor, child); /* as its spec says now */
+        await_ready(supervisor, child); /* as its spec says now */
     }
     if (later && child->state == CHILD_STOPPING && !was_up)
-        supervisor_add_effect(supervisor, child, EFFECT_EXTEND, 0, tighter_ms);
-    supervisor_deliver_signal(supervisor, child);
+        append_effect(supervisor, child, EFFECT_EXTEND, 0, tighter_ms);
+    deliver_signal(supervisor, child);
 }
 
 static bool check_assignment(const Brood__Assignment *assignment, GError **error)
@@ -325,17 +328,16 @@ static bool check_assignment(const Brood__Assignment *assignment, GError **error
     return true;
 }
 
-static bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
-                                 GError **error)
+static bool step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
+                      GError **error)
 {
     if (!check_assignment(assignment, error)) return false;
     const char *name = assignment->spec->name;
     if (!supervisor->listed || supervisor->leaving)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name,
-                                 "not a time for new assignments");
+        return supervisor_stale(error, name, "not a time for new assignments");
     struct child *child = g_tree_lookup(supervisor->children, name);
     if (child == NULL) {
-        begin_epoch(supervisor, supervisor_add_child(supervisor, name), assignment);
+        begin_epoch(supervisor, add_child(supervisor, name), assignment);
         return true;
     }
     if (child->state == CHILD_DISOWNED && child->unrecorded && child->next == NULL &&
@@ -346,15 +348,13 @@ static bool supervisor_step_want(struct supervisor *supervisor, const Brood__Ass
     const Brood__Assignment *known = child->next != NULL ? child->next : child->assignment;
     uint64_t epoch = known != NULL ? known->epoch : child->live_epoch;
     if (assignment->epoch < epoch)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name,
-                                 "an epoch lower than one seen");
+        return supervisor_stale(error, name, "an epoch lower than one seen");
     if (assignment->epoch > epoch) {
         replace_epoch(supervisor, child, assignment);
         return true;
     }
     if (known != NULL && assignment->index < known->index)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name,
-                                 "an index lower than one seen");
+        return supervisor_stale(error, name, "an index lower than one seen");
     if (known != NULL && assignment->index == known->index && assignment->want == known->want)
         return true;
     if (child->state != CHILD_DISOWNED) change_epoch(supervisor, child, assignment);
@@ -362,8 +362,8 @@ static bool supervisor_step_want(struct supervisor *supervisor, const Brood__Ass
     return true;
 }
 
-static bool supervisor_step_disown(struct supervisor *supervisor,
-                                   const struct supervisor_event *event, GError **error)
+static bool step_disown(struct supervisor *supervisor, const struct supervisor_event *event,
+                        GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL)
@@ -380,8 +380,8 @@ static bool supervisor_step_disown(struct supervisor *supervisor,
     return true;
 }
 
-static bool supervisor_step_acknowledged(struct supervisor *supervisor,
-                                         const struct supervisor_event *event, GError **error)
+static bool step_acknowledged(struct supervisor *supervisor, const struct supervisor_event *event,
+                              GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child != NULL && child->conflict && child_has_told_conflict(child) &&
@@ -408,7 +408,7 @@ static gboolean leave_one(gpointer key, gpointer value, gpointer data)
     Brood__Assignment *assignment = child->assignment;
     assignment->has_want = TRUE;
     assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
-    int64_t limit_ms = supervisor_stop_limit_ms(assignment);
+    int64_t limit_ms = assignment_stop_ms(assignment);
     if (limit_ms < 0 || limit_ms > supervisor->leave_limit_ms) {
         assignment->has_stop_within_ms = TRUE;
         assignment->stop_within_ms = supervisor->leave_limit_ms;
@@ -417,7 +417,7 @@ static gboolean leave_one(gpointer key, gpointer value, gpointer data)
     return FALSE;
 }
 
-static void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms)
+static void step_leave(struct supervisor *supervisor, int64_t limit_ms)
 {
     supervisor->leaving = true;
     supervisor->leave_limit_ms = limit_ms;
@@ -454,16 +454,15 @@ static bool step_started(struct supervisor *supervisor, const struct supervisor_
 {
     struct child *child = find_process(supervisor, event, error);
     if (child == NULL) return false;
-    if (child->executed)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "started twice");
+    if (child->executed) return supervisor_stale(error, event->name, "started twice");
     note_started(child, event->pid, supervisor->now_ms, supervisor->wall_ms);
     limits_in_force_set(child->status, event->limits);
     bool checked = child_checks_readiness(child);
     uint64_t wait_ms = stable_ms(child);
     supervisor_enter(supervisor, child, checked || wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
-    supervisor_await_ready(supervisor, child);
+    await_ready(supervisor, child);
     if (child->state == CHILD_STARTING || child->state == CHILD_RUNNING)
-        supervisor_deliver_signal(supervisor, child);
+        deliver_signal(supervisor, child);
     return true;
 }
 
@@ -472,8 +471,7 @@ static bool step_not_started(struct supervisor *supervisor, const struct supervi
 {
     struct child *child = find_process(supervisor, event, error);
     if (child == NULL) return false;
-    if (child->executed)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "has been started");
+    if (child->executed) return supervisor_stale(error, event->name, "has been started");
     if (event->failure.unused) child_give_back(child);
     supervisor_enter(supervisor, child,
                      supervisor_ask_not_started(supervisor, child, &event->failure));
@@ -485,13 +483,12 @@ static bool step_exited(struct supervisor *supervisor, const struct supervisor_e
 {
     struct child *child = find_process(supervisor, event, error);
     if (child == NULL) return false;
-    if (child->ended_ms != 0)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "exited twice");
+    if (child->ended_ms != 0) return supervisor_stale(error, event->name, "exited twice");
     child->ended_ms = supervisor->now_ms;
     if (event->exit.left > 0) child_note_left(child, &event->exit);
     supervisor_enter(supervisor, child, LIFE_EXITED);
     if (child->state == CHILD_ENDING && child->left != NULL)
-        supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     return true;
 }
 
@@ -505,10 +502,9 @@ static bool step_extend(struct supervisor *supervisor, const struct supervisor_e
     bool stops = state == CHILD_STOPPING || state == CHILD_UNHEALTHY || state == CHILD_ENDING;
     int64_t left_ms =
         supervisor->leaving ? (int64_t)(supervisor->leave_end_ms - supervisor->now_ms) : INT64_MAX;
-    if (!stops || supervisor_stop_is_limited(child->assignment) || left_ms <= 0)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name,
-                                 "has no more time to stop");
-    supervisor_add_effect(supervisor, child, EFFECT_EXTEND, 0, MIN(event->limit_ms, left_ms));
+    if (!stops || assignment_limits_stop(child->assignment) || left_ms <= 0)
+        return supervisor_stale(error, event->name, "has no more time to stop");
+    append_effect(supervisor, child, EFFECT_EXTEND, 0, MIN(event->limit_ms, left_ms));
     return true;
 }
 
@@ -518,11 +514,11 @@ static bool step_ready(struct supervisor *supervisor, const struct supervisor_ev
     struct child *child = find_process(supervisor, event, error);
     if (child == NULL) return false;
     if (child->state != CHILD_STARTING || !child->executed || child->passed_ms != 0)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "is not awaited");
+        return supervisor_stale(error, event->name, "is not awaited");
     child->passed_ms = supervisor->now_ms;
     uint64_t wait_ms = stable_ms(child);
     supervisor_enter(supervisor, child, wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
-    supervisor_await_ready(supervisor, child);
+    await_ready(supervisor, child);
     return true;
 }
 
@@ -532,8 +528,7 @@ static bool step_unhealthy(struct supervisor *supervisor, const struct superviso
     struct child *child = find_process(supervisor, event, error);
     if (child == NULL) return false;
     bool judged = child->state == CHILD_RUNNING || child->state == CHILD_STARTING;
-    if (!judged || !child->executed)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "is not checked");
+    if (!judged || !child->executed) return supervisor_stale(error, event->name, "is not checked");
     child_note_failing(child, event->failure.class, event->failure.reason);
     supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
     return true;
@@ -544,11 +539,10 @@ static bool step_status_text(struct supervisor *supervisor, const struct supervi
 {
     struct child *child = find_process(supervisor, event, error);
     if (child == NULL) return false;
-    if (child->state == CHILD_DISOWNED)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "is not ours");
+    if (child->state == CHILD_DISOWNED) return supervisor_stale(error, event->name, "is not ours");
     child_set_text(child, event->text);
-    supervisor_add_effect(supervisor, child, EFFECT_SAVE, 0, 0);
-    supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+    supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     return true;
 }
 
@@ -560,8 +554,7 @@ static bool step_unkillable(struct supervisor *supervisor, const struct supervis
     if (child == NULL) return false;
     child->unkillable = true;
     child_show(child, supervisor->now_ms, supervisor->wall_ms);
-    if (child->state != CHILD_DISOWNED)
-        supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+    if (child->state != CHILD_DISOWNED) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     return true;
 }
 
@@ -610,30 +603,15 @@ static bool is_dealt_with(const struct child *child, const struct supervisor_eve
            (event->epoch == child->live_epoch && event->incarnation < child->live_incarnation);
 }
 
-/* What the agent before us had found out about a process that lives. */
-static void adopt_checked(struct supervisor *supervisor, struct child *child)
-{
-    bool was_ready = child->status->ready && child->executed;
-    if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE && child->executed) {
-        supervisor_enter(supervisor, child, LIFE_ADOPT_UNHEALTHY);
-    } else if (was_ready) {
-        supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
-    } else {
-        supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);
-        supervisor_await_ready(supervisor, child);
-    }
-}
-
 static bool step_alive(struct supervisor *supervisor, const struct supervisor_event *event,
                        GError **error)
 {
-    if (supervisor->listed)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name, "listed too late");
+    if (supervisor->listed) return supervisor_stale(error, event->name, "listed too late");
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (event->ended && is_dealt_with(child, event)) return true;
     bool known = child != NULL && child->state == CHILD_RECALLED && is_same(child, event);
     if (!known) {
-        if (child == NULL) child = supervisor_add_child(supervisor, event->name);
+        if (child == NULL) child = add_child(supervisor, event->name);
         adopt_to_kill(supervisor, child, event);
         return true;
     }
@@ -643,55 +621,41 @@ static bool step_alive(struct supervisor *supervisor, const struct supervisor_ev
     child->started_ms = event->started_ms;
     if (event->executed) note_started(child, event->pid, event->started_ms, started_at);
     limits_in_force_set(child->status, event->limits);
-    uint64_t stable_at_ms = event->started_ms + stable_ms(child);
+    /* The record says what the previous agent had found out by its checks. */
+    bool ready = child_checks_readiness(child)
+                     ? child->status->ready
+                     : event->started_ms + stable_ms(child) <= supervisor->now_ms;
     if (!child_wants_up(child)) {
         supervisor_enter(supervisor, child,
                          event->stopping ? LIFE_ADOPT_STOPPING : LIFE_ADOPT_STOP);
-    } else if (child_checks_readiness(child) ||
-               child->failing != BROOD__CHILD_STATUS__FAILURE__NONE) {
-        adopt_checked(supervisor, child);
-    } else if (event->executed && stable_at_ms <= supervisor->now_ms) {
+    } else if (event->executed && child->failing != BROOD__CHILD_STATUS__FAILURE__NONE) {
+        supervisor_enter(supervisor, child, LIFE_ADOPT_UNHEALTHY);
+    } else if (event->executed && ready) {
         supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
     } else {
         supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);
-        supervisor_await_ready(supervisor, child);
+        await_ready(supervisor, child);
     }
     return true;
 }
 
-static gboolean collect_recalled(gpointer key, gpointer value, gpointer data)
-{
-    struct child *child = value;
-    (void)key;
-    if (child->state == CHILD_RECALLED) g_ptr_array_add(data, child);
-    return FALSE;
-}
-
 static void step_listed(struct supervisor *supervisor)
 {
-    g_autoptr(GPtrArray) recalled = g_ptr_array_new();
     supervisor->listed = true;
-    g_tree_foreach(supervisor->children, collect_recalled, recalled);
-    for (guint i = 0; i < recalled->len; i++) {
-        struct child *child = g_ptr_array_index(recalled, i);
-        supervisor_enter(supervisor, child, supervisor_ask_missing(supervisor, child));
+    g_autoptr(GPtrArray) children = children_in(supervisor->children);
+    for (guint i = 0; i < children->len; i++) {
+        struct child *child = g_ptr_array_index(children, i);
+        if (child->state == CHILD_RECALLED)
+            supervisor_enter(supervisor, child, supervisor_ask_missing(supervisor, child));
     }
 }
 
 /* ---------------------------------------------------------------- time and lease */
 
-static gboolean collect_all(gpointer key, gpointer value, gpointer data)
-{
-    (void)key;
-    g_ptr_array_add(data, value);
-    return FALSE;
-}
-
 static void step_lease(struct supervisor *supervisor, const struct lease *lease)
 {
-    g_autoptr(GPtrArray) waiting = g_ptr_array_new();
     supervisor->lease = *lease;
-    g_tree_foreach(supervisor->waiting, collect_all, waiting);
+    g_autoptr(GPtrArray) waiting = children_in(supervisor->waiting);
     for (guint i = 0; i < waiting->len; i++) {
         struct child *child = g_ptr_array_index(waiting, i);
         supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
@@ -718,8 +682,8 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     supervisor->wall_ms = wall_ms;
     supervisor->effects = effects;
     switch (event->kind) {
-    case EVENT_WANT: return supervisor_step_want(supervisor, event->assignment, error);
-    case EVENT_DISOWN: return supervisor_step_disown(supervisor, event, error);
+    case EVENT_WANT: return step_want(supervisor, event->assignment, error);
+    case EVENT_DISOWN: return step_disown(supervisor, event, error);
     case EVENT_STARTED: return step_started(supervisor, event, error);
     case EVENT_NOT_STARTED: return step_not_started(supervisor, event, error);
     case EVENT_EXITED: return step_exited(supervisor, event, error);
@@ -729,7 +693,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_EXTEND: return step_extend(supervisor, event, error);
     case EVENT_UNKILLABLE: return step_unkillable(supervisor, event, error);
     case EVENT_EMPTY: return step_empty(supervisor, event, error);
-    case EVENT_ACKNOWLEDGED: return supervisor_step_acknowledged(supervisor, event, error);
+    case EVENT_ACKNOWLEDGED: return step_acknowledged(supervisor, event, error);
     case EVENT_ALIVE: return step_alive(supervisor, event, error);
     case EVENT_LISTED: step_listed(supervisor); return true;
     case EVENT_HANDOFF_ANSWERED: return supervisor_step_handoff_answered(supervisor, event, error);
@@ -738,7 +702,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
         return supervisor_step_conflict_answered(supervisor, event, error);
     case EVENT_HANDOFF_GIVEN: return supervisor_step_handoff_given(supervisor, event, error);
     case EVENT_LEASE: step_lease(supervisor, &event->lease); return true;
-    case EVENT_LEAVE: supervisor_step_leave(supervisor, event->limit_ms); return true;
+    case EVENT_LEAVE: step_leave(supervisor, event->limit_ms); return true;
     case EVENT_TIMER: step_timer(supervisor); return true;
     }
     g_assert_not_reached();
@@ -799,38 +763,28 @@ void supervisor_set_ports(struct supervisor *supervisor, const char *name,
     if (child != NULL) child_set_ports(child, ports, count);
 }
 
-struct visit {
-    void (*visit)(const struct supervisor_child_view *view, void *data);
-    void *data;
-};
-
-static gboolean visit_one(gpointer key, gpointer value, gpointer data)
-{
-    const struct child *child = value;
-    const struct visit *visit = data;
-    (void)key;
-    bool disowned = child->state == CHILD_DISOWNED;
-    struct supervisor_child_view view = {
-        .name = child->name,
-        .epoch = child->live_epoch,
-        .incarnation = child->live_incarnation,
-        .live = !child_state_is_final(child->state),
-        .idle = !child_state_is_alive(child->state) && child->state != CHILD_RECALLED,
-        .disowned = disowned,
-        .unkillable = child->unkillable && child_state_is_alive(child->state),
-        .conflict = child->conflict && !disowned,
-        .next_epoch = child->next != NULL ? child->next->epoch : 0,
-        .status = disowned ? NULL : child->status,
-    };
-    visit->visit(&view, visit->data);
-    return FALSE;
-}
-
 void supervisor_each(const struct supervisor *supervisor,
                      void (*visit)(const struct supervisor_child_view *view, void *data),
                      void *data)
 {
-    g_tree_foreach(supervisor->children, visit_one, &(struct visit){visit, data});
+    g_autoptr(GPtrArray) children = children_in(supervisor->children);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child *child = g_ptr_array_index(children, i);
+        bool disowned = child->state == CHILD_DISOWNED;
+        struct supervisor_child_view view = {
+            .name = child->name,
+            .epoch = child->live_epoch,
+            .incarnation = child->live_incarnation,
+            .live = !child_state_is_final(child->state),
+            .idle = !child_state_is_alive(child->state) && child->state != CHILD_RECALLED,
+            .disowned = disowned,
+            .unkillable = child->unkillable && child_state_is_alive(child->state),
+            .conflict = child->conflict && !disowned,
+            .next_epoch = child->next != NULL ? child->next->epoch : 0,
+            .status = disowned ? NULL : child->status,
+        };
+        visit(&view, data);
+    }
 }
 
 bool supervisor_any_alive(const struct supervisor *supervisor)

@@ -48,6 +48,23 @@ Brood__Assignment *assignment_copy(const Brood__Assignment *assignment)
     return copy;
 }
 
+bool assignment_limits_stop(const Brood__Assignment *assignment)
+{
+    return assignment->has_stop_within_ms && assignment->stop_within_ms >= 0;
+}
+
+int64_t assignment_stop_ms(const Brood__Assignment *assignment)
+{
+    int64_t limit_ms = assignment->spec->shutdown_ms;
+    if (!assignment_limits_stop(assignment)) return limit_ms;
+    return limit_ms < 0 ? assignment->stop_within_ms : MIN(limit_ms, assignment->stop_within_ms);
+}
+
+bool assignment_is_temporary(const Brood__Assignment *assignment)
+{
+    return assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+}
+
 static void set_reason(struct child *child, const char *reason)
 {
     g_free(child->status->reason);
@@ -279,10 +296,10 @@ static void show_end(struct child *child, Brood__ChildState state, const char *r
     set_reason(child, reason);
 }
 
-static void show_failure(struct child *child)
+static void show_failure(struct child *child, Brood__ChildStatus__Failure failure)
 {
-    child->status->failure = child->failure;
-    child->status->has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
+    child->status->failure = failure;
+    child->status->has_failure = failure != BROOD__CHILD_STATUS__FAILURE__NONE;
 }
 
 static void show_unkillable(struct child *child)
@@ -299,8 +316,7 @@ static void show_nothing(struct child *child)
     status->has_ready = TRUE;
     status->ready = FALSE;
     status->has_restart_at = FALSE;
-    status->has_failure = FALSE;
-    status->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+    show_failure(child, BROOD__CHILD_STATUS__FAILURE__NONE);
     status->has_ended = status->ended = FALSE;
     status->has_unkillable = status->unkillable = FALSE;
     status->has_limit_reached = status->limit_reached = FALSE;
@@ -314,7 +330,7 @@ static void show_nothing(struct child *child)
 static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 {
     show_state(child->status, BROOD__CHILD_STATE__BACKOFF);
-    show_failure(child);
+    show_failure(child, child->failure);
     child->status->has_restart_at = TRUE;
     child->status->restart_at = wall_ms + (child->retry_ms > now_ms ? child->retry_ms - now_ms : 0);
     set_reason(child, child->why != NULL ? child->why : "waiting to be started again");
@@ -323,8 +339,7 @@ static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 static void show_unhealthy(struct child *child)
 {
     show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-    child->status->has_failure = TRUE;
-    child->status->failure = child->failing;
+    show_failure(child, child->failing);
     g_autofree char *reason = g_strdup_printf("being stopped: %s", child->failing_why);
     set_reason(child, reason);
 }
@@ -335,10 +350,8 @@ static void show_stopped(struct child *child)
                                   ? g_strdup_printf("stopped as asked (%s)", child->why)
                                   : g_strdup("stopped as asked");
     show_end(child, BROOD__CHILD_STATE__STOPPED, reason);
-    if (child->status->stop_trouble != NULL) {
-        child->status->has_failure = TRUE;
-        child->status->failure = BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT;
-    }
+    if (child->status->stop_trouble != NULL)
+        show_failure(child, BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT);
 }
 
 /* Its name is free again once the rest has ended as well. */
@@ -401,16 +414,16 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
     case CHILD_COMPLETED: show_end(child, BROOD__CHILD_STATE__COMPLETED, why); break;
     case CHILD_FAILED:
         show_end(child, BROOD__CHILD_STATE__FAILED, why);
-        show_failure(child);
+        show_failure(child, child->failure);
         break;
     case CHILD_EXHAUSTED:
         show_end(child, BROOD__CHILD_STATE__BACKOFF, why);
-        show_failure(child);
+        show_failure(child, child->failure);
         child->status->has_limit_reached = child->status->limit_reached = TRUE;
         break;
     case CHILD_FENCED:
         show_end(child, BROOD__CHILD_STATE__LOST, why);
-        show_failure(child);
+        show_failure(child, child->failure);
         break;
     }
     if (child->unkillable && child_state_is_alive(child->state)) show_unkillable(child);

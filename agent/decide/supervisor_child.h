@@ -49,6 +49,11 @@ void child_free(struct child *child);
 void child_take_assignment(struct child *child, Brood__Assignment *assignment,
                            uint32_t incarnation);
 Brood__Assignment *assignment_copy(const Brood__Assignment *assignment);
+bool assignment_is_temporary(const Brood__Assignment *assignment);
+/* Has the control plane set a time limit for the stop? */
+bool assignment_limits_stop(const Brood__Assignment *assignment);
+/* The shorter of that limit and the spec's shutdown_ms; -1: none. */
+int64_t assignment_stop_ms(const Brood__Assignment *assignment);
 Brood__ChildStatus *status_copy(const Brood__ChildStatus *status);
 /* NULL is taken. */
 void assignment_free(Brood__Assignment *assignment);

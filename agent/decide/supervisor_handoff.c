@@ -28,8 +28,8 @@ static void keep_answer(struct supervisor *supervisor, struct child *child,
 {
     drop_answer(child->status);
     child->status->handoff = answer_copy(answer);
-    supervisor_add_effect(supervisor, child, EFFECT_SAVE, 0, 0);
-    supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+    supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
 /* A state that its process is to be given, once, when it is ready. */
@@ -41,7 +41,7 @@ static void follow_delivery(struct supervisor *supervisor, struct child *child)
     if (child->handoff_given == waiting->index || waiting->index == 0) return;
     if (child->status->handoff_delivered == waiting->index) return;
     child->handoff_given = waiting->index;
-    supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_GIVE, 0, 0);
+    supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_GIVE);
 }
 
 static void follow_question(struct supervisor *supervisor, struct child *child)
@@ -56,7 +56,7 @@ static void follow_question(struct supervisor *supervisor, struct child *child)
     if (child->handoff_asked == assignment->handoff || child->state == CHILD_RECALLED) return;
     child->handoff_asked = assignment->handoff;
     if (child->state == CHILD_RUNNING) {
-        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_ASK, 0, 0);
+        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_ASK);
         return;
     }
     Brood__HandoffAnswer nothing = BROOD__HANDOFF_ANSWER__INIT;
@@ -101,8 +101,8 @@ static void keep_conflict(struct supervisor *supervisor, struct child *child,
     if (status->conflict != NULL) brood__handoff_answer__free_unpacked(status->conflict, NULL);
     status->conflict = answer_copy(answer);
     status->conflict->index = answered;
-    supervisor_add_effect(supervisor, child, EFFECT_SAVE, 0, 0);
-    if (answered) supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+    supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    if (answered) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
 bool supervisor_step_conflict(struct supervisor *supervisor, const struct supervisor_event *event,
@@ -115,10 +115,10 @@ bool supervisor_step_conflict(struct supervisor *supervisor, const struct superv
     nothing.reason = (char *)"the older one was not running";
     child->conflict = true;
     if (child_has_told_conflict(child)) {
-        supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     } else if (child->state == CHILD_RUNNING) {
         keep_conflict(supervisor, child, &nothing, false);
-        supervisor_add_effect(supervisor, child, EFFECT_CONFLICT_ASK, 0, 0);
+        supervisor_add_effect(supervisor, child, EFFECT_CONFLICT_ASK);
     } else {
         keep_conflict(supervisor, child, &nothing, true);
     }
@@ -131,8 +131,7 @@ bool supervisor_step_conflict_answered(struct supervisor *supervisor,
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || !child->conflict || child->live_epoch != event->epoch ||
         child_has_told_conflict(child) || child->state == CHILD_DISOWNED)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name,
-                                 "was not told of another");
+        return supervisor_stale(error, event->name, "was not told of another");
     keep_conflict(supervisor, child, event->answer, true);
     return true;
 }
@@ -146,8 +145,7 @@ bool supervisor_step_handoff_answered(struct supervisor *supervisor,
     const Brood__HandoffAnswer *answer = event->answer;
     if (child == NULL || child->state == CHILD_DISOWNED || child->handoff_asked != answer->index ||
         child->assignment->handoff != answer->index || child->status->handoff != NULL)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name,
-                                 "was not asked for its state");
+        return supervisor_stale(error, event->name, "was not asked for its state");
     keep_answer(supervisor, child, answer);
     return true;
 }
@@ -166,8 +164,7 @@ bool supervisor_step_handoff_given(struct supervisor *supervisor,
         child->handoff_given != event->handoff_state_index || child->live_epoch != event->epoch ||
         child->live_incarnation != event->incarnation || child->assignment->handoff_state == NULL ||
         child->assignment->handoff_state->index != event->handoff_state_index)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, event->name,
-                                 "another state, or process, is known");
+        return supervisor_stale(error, event->name, "another state, or process, is known");
     Brood__ChildStatus *status = child->status;
     g_clear_pointer(&status->handoff_trouble, g_free);
     if (event->trouble != NULL) {
@@ -176,8 +173,8 @@ bool supervisor_step_handoff_given(struct supervisor *supervisor,
         status->has_handoff_delivered = TRUE;
         status->handoff_delivered = event->handoff_state_index;
         drop_text(child);
-        supervisor_add_effect(supervisor, child, EFFECT_SAVE, 0, 0);
+        supervisor_add_effect(supervisor, child, EFFECT_SAVE);
     }
-    supervisor_add_effect(supervisor, child, EFFECT_REPORT, 0, 0);
+    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     return true;
 }

@@ -29,10 +29,11 @@ struct supervisor {
 };
 
 void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
-                           enum supervisor_effect_kind kind, int signal, int64_t kill_after_ms);
+                           enum supervisor_effect_kind kind);
 /* Remembers that the child's epoch is over on this node. */
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
-bool supervisor_is_temporary(const Brood__Assignment *assignment);
+/* Both set `error` and return false. */
+bool supervisor_stale(GError **error, const char *name, const char *why);
 bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
                        const char *why);
 

@@ -3,121 +3,115 @@
 
 /* A table is read by its columns. */
 /* clang-format off */
-#define TO(state, ...) {true, CHILD_##state, 0 __VA_ARGS__}
-#define START | ACTION_START
-#define STOP | ACTION_STOP
-#define KILL | ACTION_KILL
-#define SAVE | ACTION_SAVE
-#define FORGET | ACTION_FORGET
-#define REPORT | ACTION_REPORT
+#define TO(state, actions) {true, CHILD_##state, actions}
 
 /* How any life that runs by policy goes on once nothing of a process lives any more. */
-#define ENDS_BY_POLICY                                   \
-    [LIFE_END_RETRY]     = TO(BACKOFF, SAVE REPORT),     \
-    [LIFE_END_RESTART]   = TO(STARTING, START REPORT),   \
-    [LIFE_END_WAIT]      = TO(WAITING, SAVE REPORT),     \
-    [LIFE_END_COMPLETED] = TO(COMPLETED, SAVE REPORT),   \
-    [LIFE_END_FAILED]    = TO(FAILED, SAVE REPORT),      \
-    [LIFE_END_EXHAUSTED] = TO(EXHAUSTED, SAVE REPORT),   \
-    [LIFE_END_FENCED]    = TO(FENCED, SAVE REPORT)
+#define ENDS_BY_POLICY                                                  \
+    [LIFE_END_RETRY]     = TO(BACKOFF, ACTION_SAVE | ACTION_REPORT),    \
+    [LIFE_END_RESTART]   = TO(STARTING, ACTION_START | ACTION_REPORT),  \
+    [LIFE_END_WAIT]      = TO(WAITING, ACTION_SAVE | ACTION_REPORT),    \
+    [LIFE_END_COMPLETED] = TO(COMPLETED, ACTION_SAVE | ACTION_REPORT),  \
+    [LIFE_END_FAILED]    = TO(FAILED, ACTION_SAVE | ACTION_REPORT),     \
+    [LIFE_END_EXHAUSTED] = TO(EXHAUSTED, ACTION_SAVE | ACTION_REPORT),  \
+    [LIFE_END_FENCED]    = TO(FENCED, ACTION_SAVE | ACTION_REPORT)
 
 /* What has ended for good stays until the control plane knows it, and tells it again when asked. */
-#define ENDED(state)                                     \
-    [CHILD_##state] = {                                  \
-        [LIFE_CHANGED]      = TO(state, REPORT),         \
-        [LIFE_WANT_DOWN]    = TO(state, REPORT),         \
-        [LIFE_DISOWNED]     = TO(GONE, FORGET),          \
-        [LIFE_ACKNOWLEDGED] = TO(GONE, FORGET),          \
+#define ENDED(state)                                                    \
+    [CHILD_##state] = {                                                 \
+        [LIFE_CHANGED]      = TO(state, ACTION_REPORT),                 \
+        [LIFE_WANT_DOWN]    = TO(state, ACTION_REPORT),                 \
+        [LIFE_DISOWNED]     = TO(GONE, ACTION_FORGET),                  \
+        [LIFE_ACKNOWLEDGED] = TO(GONE, ACTION_FORGET),                  \
     }
 
 static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
     [CHILD_NEW] = {
-        [LIFE_START]           = TO(STARTING, START REPORT),
-        [LIFE_WAIT]            = TO(WAITING, SAVE REPORT),
-        [LIFE_WANT_DOWN]       = TO(STOPPED, SAVE REPORT),
-        [LIFE_REFUSED]         = TO(STOPPED, SAVE REPORT),
-        [LIFE_ADOPT_KILL]      = TO(DISOWNED, KILL),
+        [LIFE_START]           = TO(STARTING, ACTION_START | ACTION_REPORT),
+        [LIFE_WAIT]            = TO(WAITING, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_WANT_DOWN]       = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_REFUSED]         = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_ADOPT_KILL]      = TO(DISOWNED, ACTION_KILL),
     },
     [CHILD_RECALLED] = {
-        [LIFE_CHANGED]         = TO(RECALLED, SAVE),
-        [LIFE_WANT_DOWN]       = TO(RECALLED, SAVE),
-        [LIFE_DISOWNED]        = TO(GONE, FORGET),
-        [LIFE_ADOPT_STARTING]  = TO(STARTING, REPORT),
-        [LIFE_ADOPT_RUNNING]   = TO(RUNNING, SAVE REPORT),
-        [LIFE_ADOPT_STOPPING]  = TO(STOPPING, REPORT),
-        [LIFE_ADOPT_UNHEALTHY] = TO(UNHEALTHY, STOP REPORT),
-        [LIFE_ADOPT_STOP]      = TO(STOPPING, STOP REPORT),
-        [LIFE_ADOPT_KILL]      = TO(DISOWNED, FORGET KILL),
-        [LIFE_END_STOPPED]     = TO(STOPPED, SAVE REPORT),
+        [LIFE_CHANGED]         = TO(RECALLED, ACTION_SAVE),
+        [LIFE_WANT_DOWN]       = TO(RECALLED, ACTION_SAVE),
+        [LIFE_DISOWNED]        = TO(GONE, ACTION_FORGET),
+        [LIFE_ADOPT_STARTING]  = TO(STARTING, ACTION_REPORT),
+        [LIFE_ADOPT_RUNNING]   = TO(RUNNING, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_ADOPT_STOPPING]  = TO(STOPPING, ACTION_REPORT),
+        [LIFE_ADOPT_UNHEALTHY] = TO(UNHEALTHY, ACTION_STOP | ACTION_REPORT),
+        [LIFE_ADOPT_STOP]      = TO(STOPPING, ACTION_STOP | ACTION_REPORT),
+        [LIFE_ADOPT_KILL]      = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
+        [LIFE_END_STOPPED]     = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
         ENDS_BY_POLICY,
     },
     [CHILD_WAITING] = {
-        [LIFE_START]           = TO(STARTING, START REPORT),
-        [LIFE_WAIT]            = TO(WAITING),
-        [LIFE_CHANGED]         = TO(WAITING, SAVE),
-        [LIFE_WANT_DOWN]       = TO(STOPPED, SAVE REPORT),
-        [LIFE_DISOWNED]        = TO(GONE, FORGET),
+        [LIFE_START]           = TO(STARTING, ACTION_START | ACTION_REPORT),
+        [LIFE_WAIT]            = TO(WAITING, 0),
+        [LIFE_CHANGED]         = TO(WAITING, ACTION_SAVE),
+        [LIFE_WANT_DOWN]       = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_DISOWNED]        = TO(GONE, ACTION_FORGET),
     },
     [CHILD_STARTING] = {
-        [LIFE_CHANGED]         = TO(STARTING, SAVE),
-        [LIFE_WANT_DOWN]       = TO(STOPPING, SAVE STOP REPORT),
-        [LIFE_DISOWNED]        = TO(DISOWNED, FORGET KILL),
-        [LIFE_EXECUTED]        = TO(STARTING, SAVE REPORT),
-        [LIFE_READY]           = TO(RUNNING, SAVE REPORT),
-        [LIFE_UNHEALTHY]       = TO(UNHEALTHY, SAVE STOP REPORT),
-        [LIFE_EXITED]          = TO(ENDING),
+        [LIFE_CHANGED]         = TO(STARTING, ACTION_SAVE),
+        [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
+        [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
+        [LIFE_EXECUTED]        = TO(STARTING, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_READY]           = TO(RUNNING, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_UNHEALTHY]       = TO(UNHEALTHY, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
+        [LIFE_EXITED]          = TO(ENDING, 0),
         ENDS_BY_POLICY,
     },
     [CHILD_RUNNING] = {
-        [LIFE_CHANGED]         = TO(RUNNING, SAVE),
-        [LIFE_WANT_DOWN]       = TO(STOPPING, SAVE STOP REPORT),
-        [LIFE_DISOWNED]        = TO(DISOWNED, FORGET KILL),
-        [LIFE_UNHEALTHY]       = TO(UNHEALTHY, SAVE STOP REPORT),
-        [LIFE_EXITED]          = TO(ENDING),
+        [LIFE_CHANGED]         = TO(RUNNING, ACTION_SAVE),
+        [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
+        [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
+        [LIFE_UNHEALTHY]       = TO(UNHEALTHY, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
+        [LIFE_EXITED]          = TO(ENDING, 0),
         ENDS_BY_POLICY,
     },
     [CHILD_UNHEALTHY] = {
-        [LIFE_CHANGED]         = TO(UNHEALTHY, SAVE),
-        [LIFE_WANT_DOWN]       = TO(STOPPING, SAVE STOP REPORT),
-        [LIFE_DISOWNED]        = TO(DISOWNED, FORGET KILL),
-        [LIFE_EXITED]          = TO(ENDING),
+        [LIFE_CHANGED]         = TO(UNHEALTHY, ACTION_SAVE),
+        [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
+        [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
+        [LIFE_EXITED]          = TO(ENDING, 0),
         ENDS_BY_POLICY,
     },
     [CHILD_STOPPING] = {
-        [LIFE_CHANGED]         = TO(STOPPING), /* an epoch that was to end does not come back */
-        [LIFE_WANT_DOWN]       = TO(STOPPING, SAVE STOP),
-        [LIFE_DISOWNED]        = TO(DISOWNED, FORGET KILL),
-        [LIFE_EXECUTED]        = TO(STOPPING),
-        [LIFE_READY]           = TO(STOPPING),
-        [LIFE_EXITED]          = TO(STOPPING),
-        [LIFE_END_STOPPED]     = TO(STOPPED, SAVE REPORT),
+        [LIFE_CHANGED]         = TO(STOPPING, 0), /* an epoch that was to end does not come back */
+        [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP),
+        [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
+        [LIFE_EXECUTED]        = TO(STOPPING, 0),
+        [LIFE_READY]           = TO(STOPPING, 0),
+        [LIFE_EXITED]          = TO(STOPPING, 0),
+        [LIFE_END_STOPPED]     = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
     },
     [CHILD_ENDING] = {
-        [LIFE_CHANGED]         = TO(ENDING, SAVE),
-        [LIFE_WANT_DOWN]       = TO(STOPPING, SAVE STOP REPORT),
-        [LIFE_DISOWNED]        = TO(DISOWNED, FORGET KILL),
-        [LIFE_EXECUTED]        = TO(ENDING),
-        [LIFE_READY]           = TO(ENDING),
+        [LIFE_CHANGED]         = TO(ENDING, ACTION_SAVE),
+        [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
+        [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
+        [LIFE_EXECUTED]        = TO(ENDING, 0),
+        [LIFE_READY]           = TO(ENDING, 0),
         ENDS_BY_POLICY,
     },
     [CHILD_BACKOFF] = {
-        [LIFE_START]           = TO(STARTING, START REPORT),
-        [LIFE_WAIT]            = TO(WAITING, SAVE REPORT),
-        [LIFE_CHANGED]         = TO(BACKOFF, SAVE),
-        [LIFE_WANT_DOWN]       = TO(STOPPED, SAVE REPORT),
-        [LIFE_DISOWNED]        = TO(GONE, FORGET),
+        [LIFE_START]           = TO(STARTING, ACTION_START | ACTION_REPORT),
+        [LIFE_WAIT]            = TO(WAITING, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_CHANGED]         = TO(BACKOFF, ACTION_SAVE),
+        [LIFE_WANT_DOWN]       = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_DISOWNED]        = TO(GONE, ACTION_FORGET),
     },
     [CHILD_DISOWNED] = {
-        [LIFE_CHANGED]         = TO(DISOWNED),
-        [LIFE_WANT_DOWN]       = TO(DISOWNED),
-        [LIFE_DISOWNED]        = TO(DISOWNED),
-        [LIFE_EXECUTED]        = TO(DISOWNED),
-        [LIFE_READY]           = TO(DISOWNED),
-        [LIFE_EXITED]          = TO(DISOWNED),
-        [LIFE_END_RESTART]     = TO(STARTING, START REPORT),
-        [LIFE_END_WAIT]        = TO(WAITING, SAVE REPORT),
-        [LIFE_END_STOPPED]     = TO(STOPPED, SAVE REPORT),
-        [LIFE_END_GONE]        = TO(GONE),
+        [LIFE_CHANGED]         = TO(DISOWNED, 0),
+        [LIFE_WANT_DOWN]       = TO(DISOWNED, 0),
+        [LIFE_DISOWNED]        = TO(DISOWNED, 0),
+        [LIFE_EXECUTED]        = TO(DISOWNED, 0),
+        [LIFE_READY]           = TO(DISOWNED, 0),
+        [LIFE_EXITED]          = TO(DISOWNED, 0),
+        [LIFE_END_RESTART]     = TO(STARTING, ACTION_START | ACTION_REPORT),
+        [LIFE_END_WAIT]        = TO(WAITING, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_END_STOPPED]     = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
+        [LIFE_END_GONE]        = TO(GONE, 0),
     },
     ENDED(STOPPED),
     ENDED(COMPLETED),

@@ -3,11 +3,6 @@
 
 #define INCARNATION_MAX 65535u /* a fence token holds the incarnation in sixteen bits */
 
-bool supervisor_is_temporary(const Brood__Assignment *assignment)
-{
-    return assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-}
-
 static bool may_start(const struct supervisor *supervisor, const struct child *child)
 {
     bool ends_with_lease = spec_ends_with_lease(child->assignment->spec);
@@ -68,14 +63,14 @@ static enum life_event ask_next(struct supervisor *supervisor, struct child *chi
     bool unwanted = child->unwanted;
     child->unwanted = false;
     if (child->next == NULL) {
-        if (unwanted) supervisor_add_effect(supervisor, child, EFFECT_REPORT_DEAD, 0, 0);
+        if (unwanted) supervisor_add_effect(supervisor, child, EFFECT_REPORT_DEAD);
         return LIFE_END_GONE;
     }
     uint32_t incarnation = child->next_incarnation;
     supervisor_note_ended_epoch(supervisor, child);
     child_take_assignment(child, g_steal_pointer(&child->next), incarnation);
     child->next_incarnation = 0;
-    if (incarnation > 0 && supervisor_is_temporary(child->assignment)) {
+    if (incarnation > 0 && assignment_is_temporary(child->assignment)) {
         child_set_why(child, "its record was lost, and it is temporary");
         return LIFE_END_STOPPED;
     }
@@ -133,8 +128,7 @@ enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct chi
     }
     if (!child->had_been_up) {
         child_set_why(child, "its node was restarted");
-        if (child->assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
-            return LIFE_END_FAILED;
+        if (assignment_is_temporary(child->assignment)) return LIFE_END_FAILED;
         return child->assignment->ordered ? LIFE_END_EXHAUSTED : restart_or_wait(supervisor, child);
     }
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
