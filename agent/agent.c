@@ -2,6 +2,7 @@
 #include "agent/log.h"
 #include "agent/stop_signal.h"
 #include "base/clock.h"
+#include "base/message.h"
 #include "client/endpoints.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -30,8 +31,7 @@ struct described {
 
 static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view)
 {
-    Brood__LiveChild *child = g_new0(Brood__LiveChild, 1);
-    brood__live_child__init(child);
+    Brood__LiveChild *child = message_new(&brood__live_child__descriptor);
     child->name = g_strdup(view->name);
     child->has_epoch = TRUE;
     child->epoch = view->epoch;
@@ -52,8 +52,7 @@ static void describe_children(const struct agent *agent, Brood__AgentRegistratio
     struct described described = {.children = g_ptr_array_new(),
                                   .idle = g_ptr_array_new(),
                                   .newest_index = session_newest_index(agent->session)};
-    Brood__AgentPast *past = registration->past = g_new(Brood__AgentPast, 1);
-    brood__agent_past__init(past);
+    Brood__AgentPast *past = registration->past = message_new(&brood__agent_past__descriptor);
     supervisor_each(agent->supervisor, describe_child, &described);
     registration->n_children = described.children->len;
     registration->children = (Brood__LiveChild **)g_ptr_array_free(described.children, FALSE);
@@ -65,14 +64,11 @@ static void describe_children(const struct agent *agent, Brood__AgentRegistratio
 
 static void describe_labels(Brood__AgentRegistration *registration, const char *const *labels)
 {
-    size_t count = 0;
-    while (labels != NULL && labels[count] != NULL)
-        count++;
+    size_t count = labels != NULL ? g_strv_length((char **)labels) : 0;
     registration->labels = g_new0(Brood__StringEntry *, count + 1);
     for (size_t i = 0; i < count; i++) {
         const char *equals = strchr(labels[i], '=');
-        Brood__StringEntry *label = g_new0(Brood__StringEntry, 1);
-        brood__string_entry__init(label);
+        Brood__StringEntry *label = message_new(&brood__string_entry__descriptor);
         label->key = equals != NULL ? g_strndup(labels[i], (gsize)(equals - labels[i]))
                                     : g_strdup(labels[i]);
         label->value = g_strdup(equals != NULL ? equals + 1 : "");
@@ -107,8 +103,7 @@ static char *agent_address(const struct agent *agent)
 static Brood__AgentRegistration *agent_describe(void *data)
 {
     struct agent *agent = data;
-    Brood__AgentRegistration *registration = g_new0(Brood__AgentRegistration, 1);
-    brood__agent_registration__init(registration);
+    Brood__AgentRegistration *registration = message_new(&brood__agent_registration__descriptor);
     describe_identity(registration, store_identity(agent->store));
     registration->address = agent_address(agent);
     registration->http = g_strdup(agent_http_address(agent->http));

@@ -126,21 +126,16 @@ static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
 
 static void watch(struct connection *connection);
 
-static gboolean resume(gpointer key, gpointer value, gpointer now)
-{
-    struct connection *connection = key;
-    (void)value;
-    if (connection->window_ms + CHANNEL_READ_MS > *(uint64_t *)now) return FALSE;
-    connection->window_bytes = 0;
-    return TRUE;
-}
-
 static void resume_paused(struct channels *channels, uint64_t now_ms)
 {
     g_autoptr(GList) paused = g_hash_table_get_keys(channels->paused);
-    g_hash_table_foreach_remove(channels->paused, resume, &now_ms);
-    for (GList *link = paused; link != NULL; link = link->next)
-        watch(link->data);
+    for (GList *link = paused; link != NULL; link = link->next) {
+        struct connection *connection = link->data;
+        if (connection->window_ms + CHANNEL_READ_MS > now_ms) continue;
+        connection->window_bytes = 0;
+        g_hash_table_remove(channels->paused, connection);
+        watch(connection);
+    }
 }
 
 static void on_timer(void *data)

@@ -61,8 +61,8 @@ bool answer_has_status(const struct client_answer *answer, unsigned status)
     return answer->outcome == CLIENT_ANSWERED && answer->status == status;
 }
 
-ProtobufCMessage *answer_decode(const struct client_answer *answer,
-                                const ProtobufCMessageDescriptor *type, struct fault *fault)
+void *answer_decode(const struct client_answer *answer, const ProtobufCMessageDescriptor *type,
+                    struct fault *fault)
 {
     fault->code = FAULT_NONE;
     if (!answer_has_status(answer, 200)) return NULL;

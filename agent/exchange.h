@@ -37,8 +37,8 @@ void exchange_later(struct exchange *exchange, uint64_t wait_ms);
 bool answer_has_status(const struct client_answer *answer, unsigned status);
 /* The message in an answer with status 200; NULL with a fault when that is not understood, and
  * without one when the answer is another. */
-ProtobufCMessage *answer_decode(const struct client_answer *answer,
-                                const ProtobufCMessageDescriptor *type, struct fault *fault);
+void *answer_decode(const struct client_answer *answer, const ProtobufCMessageDescriptor *type,
+                    struct fault *fault);
 /* Why it is not what was wanted: the `detail` of a problem document, or that none came. */
 char *answer_describe_fault(const struct client_answer *answer);
 

@@ -284,10 +284,10 @@ static void advance(struct handoff_request *request, uint64_t now_ms)
 {
     request->due_ms = UINT64_MAX;
     if (request->over || request->call != NULL) return;
-    if (request->begun != CHANNEL_DONE)
-        if (request->gives) retry_send(request);
-        else answer_nothing(request, request->begun);
+    bool refused = request->begun != CHANNEL_DONE;
+    if (request->gives && refused) retry_send(request);
     else if (request->gives) poll_read(request, now_ms);
+    else if (refused) answer_nothing(request, request->begun);
 }
 
 static void on_handoff_timer(void *data)

@@ -4,6 +4,7 @@
 #include "agent/decide/environment.h"
 #include "agent/decide/restart_policy.h"
 #include "agent/port_owner.h"
+#include "base/message.h"
 #include "model/signals.h"
 #include "model/spec.h"
 #include <errno.h>
@@ -74,7 +75,7 @@ static uint32_t port_in_status(const Brood__ChildStatus *status, const char *lab
 void launch_free_ports(Brood__PortEntry **ports, size_t count)
 {
     for (size_t i = 0; ports != NULL && i < count; i++)
-        brood__port_entry__free_unpacked(ports[i], NULL);
+        message_free(ports[i]);
     g_free(ports);
 }
 
@@ -130,8 +131,7 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
         }
         g_hash_table_replace(launch->ports, GUINT_TO_POINTER(number),
                              g_strjoin("/", spec->name, spec->ports[i]->key, NULL));
-        ports[i] = g_new0(Brood__PortEntry, 1);
-        brood__port_entry__init(ports[i]);
+        ports[i] = message_new(&brood__port_entry__descriptor);
         ports[i]->key = g_strdup(spec->ports[i]->key);
         ports[i]->value = number;
     }

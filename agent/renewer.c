@@ -6,6 +6,7 @@
 #include "agent/waits.h"
 #include "agent/warden_link.h"
 #include "base/clock.h"
+#include "base/message.h"
 
 #define TOLD_MS 1000 /* what takes longer is worth a word */
 
@@ -55,7 +56,7 @@ struct renewer {
 
 static void news_clear(struct news *news)
 {
-    if (news->grant != NULL) brood__lease_grant__free_unpacked(news->grant, NULL);
+    message_free(news->grant);
     g_free(news->failed);
     g_free(news->server);
     *news = (struct news){.session = 0};
@@ -141,8 +142,7 @@ static void on_renewed(const struct client_answer *answer, void *data)
     struct fault fault;
     if (answer->outcome == CLIENT_CANCELLED) return;
     exchange->call = NULL;
-    Brood__LeaseGrant *grant =
-        (Brood__LeaseGrant *)answer_decode(answer, &brood__lease_grant__descriptor, &fault);
+    Brood__LeaseGrant *grant = answer_decode(answer, &brood__lease_grant__descriptor, &fault);
     if (grant != NULL && grant->lease_ms > 0) {
         take_grant(renewer, exchange, g_steal_pointer(&grant));
     } else if (answer_has_status(answer, 409)) {
@@ -152,7 +152,7 @@ static void on_renewed(const struct client_answer *answer, void *data)
     } else {
         take_failure(renewer, exchange, answer);
     }
-    if (grant != NULL) brood__lease_grant__free_unpacked(grant, NULL);
+    message_free(grant);
     if (renewer->session != 0)
         deadline_set(&renewer->first.next, lease_renew_at_ms(&renewer->lease));
 }

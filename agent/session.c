@@ -4,6 +4,7 @@
 #include "agent/renewer.h"
 #include "agent/session.h"
 #include "base/clock.h"
+#include "base/message.h"
 #include "model/json.h"
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -34,7 +35,7 @@ struct session {
     uint64_t report_sequence; /* of the last report in this session */
     uint64_t polled_ms;       /* when assignments were last asked for */
     uint64_t conflict_logged_ms, silence_logged_ms;
-    bool holding, leaving, closing;
+    bool holding, leaving;
     bool report_failed; /* the last one: it waits for another try */
     bool told;          /* that we leave */
 };
@@ -61,8 +62,8 @@ static uint64_t exchange_failed(struct exchange *exchange, const char *what,
 }
 
 /* The message in an answer with status 200, or NULL. */
-static ProtobufCMessage *exchange_decode(const struct client_answer *answer,
-                                         const ProtobufCMessageDescriptor *type)
+static void *exchange_decode(const struct client_answer *answer,
+                             const ProtobufCMessageDescriptor *type)
 {
     struct fault fault;
     ProtobufCMessage *message = answer_decode(answer, type, &fault);
@@ -71,20 +72,14 @@ static ProtobufCMessage *exchange_decode(const struct client_answer *answer,
     return message;
 }
 
-/* Nothing is asked or told any more. */
-static void fall_silent(struct session *session)
-{
-    exchange_cancel(&session->registering);
-    renewer_stop(session->renewer);
-    exchange_cancel(&session->polling);
-    exchange_cancel(&session->reporting);
-}
-
 /* The last word has been said, or cannot be: nothing follows it. */
 static void session_finish_leave(struct session *session)
 {
     deadline_set(&session->leave_limit, UINT64_MAX);
-    fall_silent(session); /* a refused renewal would register the node that has just left */
+    exchange_cancel(&session->registering);
+    renewer_stop(session->renewer); /* a refused renewal would register the node again */
+    exchange_cancel(&session->polling);
+    exchange_cancel(&session->reporting);
     session->hooks.left(session->told, session->hooks.data);
 }
 
@@ -149,8 +144,7 @@ static void on_assignments(const struct client_answer *answer, void *data)
     struct session *session = exchange->owner;
     if (answer->outcome == CLIENT_CANCELLED) return;
     exchange->call = NULL;
-    Brood__Assignments *assignments =
-        (Brood__Assignments *)exchange_decode(answer, &brood__assignments__descriptor);
+    Brood__Assignments *assignments = exchange_decode(answer, &brood__assignments__descriptor);
     bool whole = session->index == 0;
     if (assignments == NULL) {
         exchange_later(exchange, exchange_failed(exchange, "fetching assignments", answer));
@@ -173,7 +167,7 @@ static void on_assignments(const struct client_answer *answer, void *data)
     }
     if (assignments == NULL) return;
     bool was_large = assignments->n_assignments > LARGE_COUNT;
-    brood__assignments__free_unpacked(assignments, NULL);
+    message_free(assignments);
     if (was_large) malloc_trim(0); /* megabytes of text have passed through */
 }
 
@@ -256,12 +250,6 @@ static uint64_t index_of(const struct client_answer *answer)
     return value;
 }
 
-static void ended_known(const Brood__ChildStatus *status, void *data)
-{
-    struct session *session = data;
-    session->hooks.ended_known(status, session->hooks.data);
-}
-
 static void reported(struct session *session, const struct client_answer *answer)
 {
     uint64_t index = index_of(answer);
@@ -269,7 +257,7 @@ static void reported(struct session *session, const struct client_answer *answer
     session->report_failed = false;
     if (index > session->min_index) session->min_index = index;
     if (session->leaving) session->told = true;
-    reports_arrived(session->reports, ended_known, session);
+    reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
 }
 
 static void on_reported(const struct client_answer *answer, void *data)
@@ -418,7 +406,7 @@ static void on_registered(const struct client_answer *answer, void *data)
     if (answer->outcome == CLIENT_CANCELLED) return;
     exchange->call = NULL;
     Brood__AgentRegistered *registered =
-        (Brood__AgentRegistered *)exchange_decode(answer, &brood__agent_registered__descriptor);
+        exchange_decode(answer, &brood__agent_registered__descriptor);
     if (registered != NULL && registered->session != 0 && registered->lease_ms > 0) {
         endpoints_answered(exchange->endpoints);
         take_registration(session, registered);
@@ -428,7 +416,7 @@ static void on_registered(const struct client_answer *answer, void *data)
     } else {
         exchange_later(exchange, exchange_failed(exchange, "registration", answer));
     }
-    if (registered != NULL) brood__agent_registered__free_unpacked(registered, NULL);
+    message_free(registered);
 }
 
 static void send_registration(void *data)
@@ -437,7 +425,7 @@ static void send_registration(void *data)
     struct session *session = exchange->owner;
     Brood__AgentRegistration *registration = session->hooks.describe(session->hooks.data);
     exchange_send(exchange, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS, on_registered);
-    brood__agent_registration__free_unpacked(registration, NULL);
+    message_free(registration);
 }
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -537,7 +525,6 @@ static void client_closed(void *data)
 void session_close(struct session *session)
 {
     if (session == NULL) return;
-    session->closing = true;
     renewer_close(session->renewer);
     exchange_close(&session->registering);
     exchange_close(&session->polling);

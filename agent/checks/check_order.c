@@ -1,5 +1,6 @@
 #include "agent/checks/check_order.h"
 #include "agent/decide/supervisor_child.h"
+#include "base/message.h"
 
 struct check_order {
     uv_loop_t *loop;
@@ -19,8 +20,8 @@ struct check_order {
 static void dispose(struct check_order *order)
 {
     if (order->is_good) launch_order_clear(&order->order);
-    assignment_free(order->assignment);
-    brood__child_status__free_unpacked(order->status, NULL);
+    message_free(order->assignment);
+    message_free(order->status);
     account_clear(&order->account);
     g_free(order);
 }
@@ -87,7 +88,7 @@ check_order_begin(uv_loop_t *loop, struct launch *launch, struct account_lookups
     order->loop = loop;
     order->launch = launch;
     order->assignment = with_command(assignment, command, count);
-    order->status = status_copy(status);
+    order->status = message_copy(&status->base);
     order->found = found;
     order->data = data;
     order->work.data = order;

@@ -171,14 +171,9 @@ static struct check_decision fail_watchdog(struct check *check, bool triggered)
     return decision;
 }
 
-static bool is_text_due(const struct check *check, uint64_t now_ms)
-{
-    return check->text_due_ms <= now_ms;
-}
-
 struct check_decision check_due(struct check *check, uint64_t now_ms)
 {
-    if (is_text_due(check, now_ms)) {
+    if (check->text_due_ms <= now_ms) {
         check->text_due_ms = NEVER;
         check->text_paid_ms = MAX(check->text_paid_ms, now_ms) + CHECK_TEXT_STEP_MS;
         g_strlcpy(check->told, check->text, sizeof check->told);

@@ -36,8 +36,7 @@ static char *substitute(const char *text, char *const *variables, size_t count)
     return g_string_free(result, FALSE);
 }
 
-static void add(GPtrArray *variables, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+G_GNUC_PRINTF(2, 3)
 static void add(GPtrArray *variables, const char *format, ...)
 {
     va_list arguments;
@@ -105,15 +104,12 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         add_own(variables, given, spec->env[i]);
     }
     g_ptr_array_add(variables, NULL);
-    g_ptr_array_set_free_func(variables, NULL);
     return (char **)g_ptr_array_free(variables, FALSE);
 }
 
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables)
 {
-    size_t count = 0;
-    while (variables[count] != NULL)
-        count++;
+    size_t count = g_strv_length((char **)variables);
     char **arguments = g_new0(char *, spec->n_command + 1);
     for (size_t i = 0; i < spec->n_command; i++)
         arguments[i] = substitute(spec->command[i], variables, count);

@@ -1,4 +1,5 @@
 #include "agent/decide/reports.h"
+#include "base/message.h"
 #include "model/limits.h"
 #include <glib.h>
 
@@ -9,28 +10,13 @@ struct reports {
     GPtrArray *under_way; /* Brood__ChildStatus, owned */
 };
 
-static void status_free(Brood__ChildStatus *status)
-{
-    brood__child_status__free_unpacked(status, NULL);
-}
-
-static Brood__ChildStatus *status_copy(const Brood__ChildStatus *status)
-{
-    size_t size = brood__child_status__get_packed_size(status);
-    g_autofree uint8_t *bytes = g_malloc(size + 1);
-    brood__child_status__pack(status, bytes);
-    Brood__ChildStatus *copy = brood__child_status__unpack(NULL, size, bytes);
-    g_assert(copy != NULL); /* what was packed can be unpacked */
-    return copy;
-}
-
 struct reports *reports_new(void)
 {
     struct reports *reports = g_new0(struct reports, 1);
     g_queue_init(&reports->queue);
     reports->by_name = g_hash_table_new(g_str_hash, g_str_equal);
     reports->failures = g_hash_table_new(g_str_hash, g_str_equal);
-    reports->under_way = g_ptr_array_new_with_free_func((GDestroyNotify)status_free);
+    reports->under_way = g_ptr_array_new_with_free_func(message_free);
     return reports;
 }
 
@@ -58,14 +44,14 @@ static void keep_failure(struct reports *reports, GList *link)
     GList *older = g_hash_table_lookup(reports->failures, status->name);
     g_hash_table_replace(reports->failures, status->name, link);
     if (older == NULL) return;
-    status_free(older->data);
+    message_free(older->data);
     g_queue_delete_link(&reports->queue, older);
 }
 
 void reports_put(struct reports *reports, const Brood__ChildStatus *status)
 {
     g_assert(status->name != NULL);
-    Brood__ChildStatus *copy = status_copy(status);
+    Brood__ChildStatus *copy = message_copy(&status->base);
     GList *link = g_hash_table_lookup(reports->by_name, status->name);
     if (link != NULL && tells_failed_check(link->data)) {
         g_hash_table_remove(reports->by_name, status->name);
@@ -80,7 +66,7 @@ void reports_put(struct reports *reports, const Brood__ChildStatus *status)
     Brood__ChildStatus *older = link->data;
     link->data = copy;
     g_hash_table_replace(reports->by_name, copy->name, link); /* the key is the status's own */
-    status_free(older);
+    message_free(older);
 }
 
 bool reports_ready(const struct reports *reports)
@@ -116,7 +102,7 @@ void reports_arrived(struct reports *reports,
 {
     /* `ended` may put a new status: the batch must be over before. */
     g_autoptr(GPtrArray) batch = reports->under_way;
-    reports->under_way = g_ptr_array_new_with_free_func((GDestroyNotify)status_free);
+    reports->under_way = g_ptr_array_new_with_free_func(message_free);
     for (guint i = 0; i < batch->len; i++) {
         const Brood__ChildStatus *status = g_ptr_array_index(batch, i);
         bool told = status->conflict != NULL && status->conflict->index != 0;
@@ -133,7 +119,7 @@ void reports_failed(struct reports *reports)
         bool newer = g_hash_table_contains(reports->by_name, status->name);
         if (newer && (!tells_failed_check(status) ||
                       g_hash_table_contains(reports->failures, status->name))) {
-            status_free(status);
+            message_free(status);
             continue;
         }
         g_queue_push_head(&reports->queue, status);
@@ -141,13 +127,13 @@ void reports_failed(struct reports *reports)
                             reports->queue.head);
     }
     g_ptr_array_set_size(batch, 0);
-    g_ptr_array_set_free_func(batch, (GDestroyNotify)status_free);
+    g_ptr_array_set_free_func(batch, message_free);
 }
 
 void reports_clear(struct reports *reports)
 {
     g_hash_table_remove_all(reports->by_name);
     g_hash_table_remove_all(reports->failures);
-    g_queue_clear_full(&reports->queue, (GDestroyNotify)status_free);
+    g_queue_clear_full(&reports->queue, message_free);
     g_ptr_array_set_size(reports->under_way, 0);
 }

@@ -1,4 +1,5 @@
 #include "agent/decide/restart_policy.h"
+#include "base/hash.h"
 #include "model/signals.h"
 #include "model/spec.h"
 
@@ -72,19 +73,11 @@ static uint64_t backoff_ms(const Brood__Backoff *backoff, uint32_t streak, uint6
     return wait > 0.0 ? (uint64_t)wait : 0;
 }
 
-static bool policy_restarts(Brood__RestartPolicy policy, bool success)
-{
-    switch (policy) {
-    case BROOD__RESTART_POLICY__PERMANENT: return true;
-    case BROOD__RESTART_POLICY__TRANSIENT: return !success;
-    case BROOD__RESTART_POLICY__TEMPORARY:
-    default: return false;
-    }
-}
-
 bool restart_is_wanted(const Brood__ChildSpec *spec, const struct child_exit *exit)
 {
-    return policy_restarts(spec->restart, restart_exit_is_success(spec, exit));
+    return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
+           (spec->restart == BROOD__RESTART_POLICY__TRANSIENT &&
+            !restart_exit_is_success(spec, exit));
 }
 
 struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struct child_exit *exit,
@@ -98,7 +91,7 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
     bool success = restart_exit_is_success(spec, exit);
     struct restart_decision decision = {.at_ms = now_ms, .within_ms = limit->within_ms};
 
-    if (!policy_restarts(spec->restart, success)) {
+    if (!restart_is_wanted(spec, exit)) {
         decision.verdict = success ? RESTART_COMPLETED : RESTART_FAILED;
         return decision;
     }
@@ -125,11 +118,8 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
 
 uint64_t restart_seed(const char *name, uint64_t epoch, uint32_t incarnation)
 {
-    uint64_t hash = UINT64_C(0xcbf29ce484222325) ^ epoch; /* FNV-1a over the name … */
-    for (const char *at = name; *at != '\0'; at++)
-        hash = (hash ^ (unsigned char)*at) * UINT64_C(0x100000001b3);
-    hash ^= (uint64_t)incarnation << 32;
-    hash = (hash ^ (hash >> 30)) * UINT64_C(0xbf58476d1ce4e5b9); /* … and splitmix64's finish */
+    uint64_t hash = hash_string(HASH_INIT ^ epoch, name) ^ (uint64_t)incarnation << 32;
+    hash = (hash ^ (hash >> 30)) * UINT64_C(0xbf58476d1ce4e5b9); /* splitmix64's finaliser */
     hash = (hash ^ (hash >> 27)) * UINT64_C(0x94d049bb133111eb);
     return hash ^ (hash >> 31);
 }

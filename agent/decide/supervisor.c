@@ -1,6 +1,7 @@
 #include "agent/decide/supervisor_child.h"
 #include "agent/decide/supervisor_internal.h"
 #include "base/compare.h"
+#include "base/message.h"
 #include "model/signals.h"
 #include "model/spec.h"
 #include <signal.h>
@@ -265,7 +266,7 @@ static void replace_epoch(struct supervisor *supervisor, struct child *child,
         return;
     }
     if (child->state != CHILD_DISOWNED) supervisor_enter(supervisor, child, LIFE_DISOWNED);
-    assignment_free(child->next);
+    message_free(child->next);
     child->next = assignment_copy(assignment);
     bool same = child->live_epoch == assignment->epoch;
     child->next_incarnation = MAX(assignment->incarnation, same ? child->live_incarnation : 0);
@@ -296,7 +297,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     bool other_signal = g_strcmp0(before->spec->stop_signal, now->spec->stop_signal) != 0;
     if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop is not taken back */
     child->assignment = now;
-    assignment_free(before);
+    message_free(before);
     int64_t tighter_ms = assignment_stop_ms(now);
     bool sooner = tighter_ms >= 0 && (limit_ms < 0 || tighter_ms < limit_ms);
     bool later = patience_ms >= 0 && !assignment_limits_stop(now) &&
@@ -369,7 +370,7 @@ static bool step_disown(struct supervisor *supervisor, const struct supervisor_e
     if (child == NULL)
         return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "not known");
     if (child->next != NULL && event->epoch == child->next->epoch) {
-        g_clear_pointer(&child->next, assignment_free);
+        g_clear_pointer(&child->next, message_free);
         return true;
     }
     if (event->epoch != child->live_epoch)
@@ -402,7 +403,7 @@ static gboolean leave_one(gpointer key, gpointer value, gpointer data)
     (void)key;
     if (child_state_is_final(child->state)) return FALSE;
     if (child->state == CHILD_DISOWNED) {
-        g_clear_pointer(&child->next, assignment_free);
+        g_clear_pointer(&child->next, message_free);
         return FALSE;
     }
     Brood__Assignment *assignment = child->assignment;

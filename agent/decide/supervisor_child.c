@@ -1,6 +1,7 @@
 #include "agent/decide/supervisor_child.h"
 #include "agent/decide/exit_reason.h"
 #include "agent/decide/supervisor_child.h"
+#include "base/message.h"
 #include "model/signals.h"
 #include "model/spec.h"
 #include <glib.h>
@@ -13,23 +14,17 @@ struct child *child_new(const char *name)
     struct child *child = g_malloc0(sizeof *child + size);
     memcpy(child->name, name, size);
     child->deadline_ms = NO_DEADLINE;
-    child->status = g_new0(Brood__ChildStatus, 1);
-    brood__child_status__init(child->status);
+    child->status = message_new(&brood__child_status__descriptor);
     child->status->name = g_strdup(name);
     return child;
-}
-
-void assignment_free(Brood__Assignment *assignment)
-{
-    if (assignment != NULL) brood__assignment__free_unpacked(assignment, NULL);
 }
 
 void child_free(struct child *child)
 {
     if (child == NULL) return;
-    assignment_free(child->assignment);
-    assignment_free(child->next);
-    brood__child_status__free_unpacked(child->status, NULL);
+    message_free(child->assignment);
+    message_free(child->next);
+    message_free(child->status);
     restart_history_clear(&child->history);
     g_free(child->failing_why);
     g_free(child->why);
@@ -39,11 +34,7 @@ void child_free(struct child *child)
 
 Brood__Assignment *assignment_copy(const Brood__Assignment *assignment)
 {
-    size_t size = brood__assignment__get_packed_size(assignment);
-    g_autofree uint8_t *bytes = g_malloc(size + 1);
-    brood__assignment__pack(assignment, bytes);
-    Brood__Assignment *copy = brood__assignment__unpack(NULL, size, bytes);
-    g_assert(copy != NULL);                                /* what was packed can be unpacked */
+    Brood__Assignment *copy = message_copy(&assignment->base);
     if (copy->spec != NULL) spec_canonicalise(copy->spec); /* a third of the memory */
     return copy;
 }
@@ -80,7 +71,7 @@ static void hide_pid(Brood__ChildStatus *status)
 static void free_ports(Brood__ChildStatus *status)
 {
     for (size_t i = 0; i < status->n_ports; i++)
-        brood__port_entry__free_unpacked(status->ports[i], NULL);
+        message_free(status->ports[i]);
     g_free(status->ports);
     status->ports = NULL;
     status->n_ports = 0;
@@ -91,13 +82,8 @@ void child_set_ports(struct child *child, Brood__PortEntry *const *ports, size_t
     free_ports(child->status);
     if (count == 0) return;
     child->status->ports = g_new0(Brood__PortEntry *, count);
-    for (size_t i = 0; i < count; i++) {
-        Brood__PortEntry *port = g_new0(Brood__PortEntry, 1);
-        brood__port_entry__init(port);
-        port->key = g_strdup(ports[i]->key);
-        port->value = ports[i]->value;
-        child->status->ports[i] = port;
-    }
+    for (size_t i = 0; i < count; i++)
+        child->status->ports[i] = message_copy(&ports[i]->base);
     child->status->n_ports = count;
 }
 
@@ -132,7 +118,7 @@ void child_take_assignment(struct child *child, Brood__Assignment *assignment, u
 {
     g_assert(assignment != child->assignment && assignment->spec != NULL);
     Brood__ChildStatus *status = child->status;
-    assignment_free(child->assignment);
+    message_free(child->assignment);
     child->assignment = assignment;
     g_clear_pointer(&child->why, g_free);
     forget_checks(child);
@@ -140,8 +126,7 @@ void child_take_assignment(struct child *child, Brood__Assignment *assignment, u
     restart_history_clear(&child->history);
     child->history.streak = assignment->streak;
     free_ports(status);
-    if (status->last_exit != NULL) brood__last_exit__free_unpacked(status->last_exit, NULL);
-    status->last_exit = NULL;
+    g_clear_pointer(&status->last_exit, message_free);
     hide_pid(status);
     limits_in_force_clear(status);
     status->has_started_at = status->has_restart_at = status->has_good_ends = FALSE;
@@ -203,10 +188,7 @@ void child_note_exit(struct child *child, const struct child_exit *exit, uint64_
     child->why = exit_reason(child->assignment->spec, exit, &child->failure);
     note_stop(child, exit);
     if (!exit->known) return;
-    if (status->last_exit == NULL) {
-        status->last_exit = g_new0(Brood__LastExit, 1);
-        brood__last_exit__init(status->last_exit);
-    }
+    if (status->last_exit == NULL) status->last_exit = message_new(&brood__last_exit__descriptor);
     Brood__LastExit *last = status->last_exit;
     g_clear_pointer(&last->signal, g_free);
     last->has_code = exit->signal == 0;
@@ -447,9 +429,7 @@ uint8_t *child_pack_record(const struct child *child, size_t *size)
     record.failing_reason = child->failing_why;
     record.has_passed_ms = child->passed_ms != 0;
     record.passed_ms = child->passed_ms;
-    uint8_t *bytes = g_malloc(brood__agent_record__get_packed_size(&record) + 1);
-    *size = brood__agent_record__pack(&record, bytes);
-    return bytes;
+    return message_pack(&record.base, size);
 }
 
 static enum child_state state_of_record(const Brood__ChildStatus *status)
@@ -464,16 +444,6 @@ static enum child_state state_of_record(const Brood__ChildStatus *status)
     }
 }
 
-Brood__ChildStatus *status_copy(const Brood__ChildStatus *status)
-{
-    size_t size = brood__child_status__get_packed_size(status);
-    g_autofree uint8_t *bytes = g_malloc(size + 1);
-    brood__child_status__pack(status, bytes);
-    Brood__ChildStatus *copy = brood__child_status__unpack(NULL, size, bytes);
-    g_assert(copy != NULL);
-    return copy;
-}
-
 struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot)
 {
     const Brood__Assignment *assignment = record->assignment;
@@ -485,8 +455,8 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
 
     struct child *child = child_new(name);
     child_take_assignment(child, assignment_copy(assignment), status->incarnation);
-    brood__child_status__free_unpacked(child->status, NULL);
-    child->status = status_copy(status);
+    message_free(child->status);
+    child->status = message_copy(&status->base);
     child->state = state_of_record(status);
     child->failure = status->failure;
     child->conflict = status->conflict != NULL;

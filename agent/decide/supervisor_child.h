@@ -54,9 +54,6 @@ bool assignment_is_temporary(const Brood__Assignment *assignment);
 bool assignment_limits_stop(const Brood__Assignment *assignment);
 /* The shorter of that limit and the spec's shutdown_ms; -1: none. */
 int64_t assignment_stop_ms(const Brood__Assignment *assignment);
-Brood__ChildStatus *status_copy(const Brood__ChildStatus *status);
-/* NULL is taken. */
-void assignment_free(Brood__Assignment *assignment);
 /* Has one whose place another has taken answered, or ended? (supervisor_handoff.c) */
 bool child_has_told_conflict(const struct child *child);
 /* Of an epoch that is over. (supervisor_handoff.c) */

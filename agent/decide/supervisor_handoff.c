@@ -2,31 +2,22 @@
  * and its next process, elsewhere or here, is given it once that is ready. The control plane keeps
  * the state in between. */
 #include "agent/decide/supervisor_internal.h"
+#include "base/message.h"
 #include <string.h>
 
 static Brood__HandoffAnswer *answer_copy(const Brood__HandoffAnswer *answer)
 {
-    Brood__HandoffAnswer *copy = g_new0(Brood__HandoffAnswer, 1);
-    brood__handoff_answer__init(copy);
+    Brood__HandoffAnswer *copy = message_copy(&answer->base);
     copy->has_index = copy->has_kind = TRUE;
     copy->index = answer->index;
     copy->kind = answer->kind;
-    copy->state = g_strdup(answer->state);
-    copy->reason = g_strdup(answer->reason);
     return copy;
-}
-
-static void drop_answer(Brood__ChildStatus *status)
-{
-    if (status->handoff == NULL) return;
-    brood__handoff_answer__free_unpacked(status->handoff, NULL);
-    status->handoff = NULL;
 }
 
 static void keep_answer(struct supervisor *supervisor, struct child *child,
                         const Brood__HandoffAnswer *answer)
 {
-    drop_answer(child->status);
+    g_clear_pointer(&child->status->handoff, message_free);
     child->status->handoff = answer_copy(answer);
     supervisor_add_effect(supervisor, child, EFFECT_SAVE);
     supervisor_add_effect(supervisor, child, EFFECT_REPORT);
@@ -48,7 +39,8 @@ static void follow_question(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
     uint64_t answered = child->status->handoff != NULL ? child->status->handoff->index : 0;
-    if (answered != assignment->handoff) drop_answer(child->status); /* its answer is known */
+    if (answered != assignment->handoff)
+        g_clear_pointer(&child->status->handoff, message_free); /* its answer is known */
     if (assignment->handoff == 0 || answered == assignment->handoff || !child_wants_up(child))
         return;
     /* Whatever becomes of a process that was asked, what it says, or that it says nothing, comes.
@@ -75,15 +67,14 @@ void supervisor_follow_handoff(struct supervisor *supervisor, struct child *chil
 void child_forget_handoff(struct child *child)
 {
     Brood__ChildStatus *status = child->status;
-    drop_answer(status);
+    g_clear_pointer(&status->handoff, message_free);
     g_clear_pointer(&status->handoff_trouble, g_free);
     status->has_handoff_delivered = FALSE;
     status->handoff_delivered = 0;
     child->handoff_asked = 0;
     child->handoff_given = 0;
     child->conflict = false;
-    if (status->conflict != NULL) brood__handoff_answer__free_unpacked(status->conflict, NULL);
-    status->conflict = NULL;
+    g_clear_pointer(&status->conflict, message_free);
 }
 
 /* ---------------------------------------------------------------- two that live at once */
@@ -98,7 +89,7 @@ static void keep_conflict(struct supervisor *supervisor, struct child *child,
                           const Brood__HandoffAnswer *answer, bool answered)
 {
     Brood__ChildStatus *status = child->status;
-    if (status->conflict != NULL) brood__handoff_answer__free_unpacked(status->conflict, NULL);
+    message_free(status->conflict);
     status->conflict = answer_copy(answer);
     status->conflict->index = answered;
     supervisor_add_effect(supervisor, child, EFFECT_SAVE);
@@ -150,12 +141,6 @@ bool supervisor_step_handoff_answered(struct supervisor *supervisor,
     return true;
 }
 
-/* The text is of no use any more, and need not be in each record. */
-static void drop_text(struct child *child)
-{
-    g_clear_pointer(&child->assignment->handoff_state->text, g_free);
-}
-
 bool supervisor_step_handoff_given(struct supervisor *supervisor,
                                    const struct supervisor_event *event, GError **error)
 {
@@ -172,7 +157,8 @@ bool supervisor_step_handoff_given(struct supervisor *supervisor,
     } else {
         status->has_handoff_delivered = TRUE;
         status->handoff_delivered = event->handoff_state_index;
-        drop_text(child);
+        /* Delivered: keep it out of later records. */
+        g_clear_pointer(&child->assignment->handoff_state->text, g_free);
         supervisor_add_effect(supervisor, child, EFFECT_SAVE);
     }
     supervisor_add_effect(supervisor, child, EFFECT_REPORT);
