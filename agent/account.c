@@ -8,6 +8,8 @@
 
 #define ENTRY_BYTES 16384u
 #define ENTRY_BYTES_MAX (1u << 22) /* a group has all its members in its entry */
+/* Of their own: look-ups that are stuck take no thread from anybody else. */
+#define THREADS_MAX 4
 
 static bool read_number(const char *text, uint32_t *number)
 {
@@ -123,9 +125,6 @@ void account_clear(struct account *account)
 }
 
 /* ---------------------------------------------------------------- in other threads */
-
-/* Of their own: look-ups that are stuck take no thread from anybody else. */
-#define THREADS_MAX 4
 
 struct account_lookups {
     gatomicrefcount references; /* the loop's, and one of each look-up */

@@ -21,6 +21,9 @@
 /* Where all of a service's processes are signalled at once, the warden's order comes meanwhile. */
 #define RESTART_MS 500
 #define OUTPUT_KEPT_S (UINT64_C(7) * 24 * 3600) /* of children that are not here any more */
+#define SLACK_MS 1000 /* for the kills at the end of what the children may take */
+#define REPORT_MS 3000
+#define FLUSH_MS 50
 
 /* ---------------------------------------------------------------- the registration */
 
@@ -146,10 +149,6 @@ static void on_ended_known(const Brood__ChildStatus *status, void *data)
 }
 
 /* ---------------------------------------------------------------- leaving */
-
-#define SLACK_MS 1000 /* for the kills at the end of what the children may take */
-#define REPORT_MS 3000
-#define FLUSH_MS 50
 
 static void agent_finish(struct agent *agent)
 {

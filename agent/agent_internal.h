@@ -28,8 +28,9 @@ struct agent {
     struct reports *reports;
     struct launch *launch;
     struct account_lookups *accounts;
-    GHashTable *awaited; /* of agent_start.c: names whose user is being looked up */
-    bool looks_up_self;  /* the agent's own user is */
+    GHashTable *awaited;  /* of agent_start.c: names whose user is being looked up */
+    uv_work_t own_lookup; /* of the agent's own user */
+    bool looks_up_self;   /* that is in progress */
     struct child_checks *checks;
     struct logs *logs;
     struct channels *channels;
@@ -71,9 +72,6 @@ void agent_save_again(void *agent);
 /* From the disk, before the warden has spoken. */
 bool agent_recall(struct agent *agent, GError **error);
 
-/* Finds out more about what the warden says, and then tells it. */
-void agent_not_started(struct agent *agent, const struct warden_not_started *message);
-
 /* handoff.c: over the child's channel. What comes of it is fed to the supervisor later. */
 void agent_handoff_open(struct agent *agent);
 void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect);
@@ -83,12 +81,10 @@ void agent_handoff_close(struct agent *agent);
 
 /* warden_events.c: what the warden says. */
 extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set */
-/* `missing`: what its program lacks, as interpreter_missing says it; or NULL. */
-void agent_tell_not_started(struct agent *agent, const struct warden_not_started *message,
-                            const char *missing);
 /* After the warden's death: nothing that it left may live on. True when that is so. */
 bool agent_empty_leftovers(struct agent *agent);
 
+/* agent.c */
 void agent_leave_await(struct agent *agent, int64_t limit_ms); /* a child that is stopping */
 void agent_leave_check(struct agent *agent);                   /* something has ended */
 

@@ -3,7 +3,6 @@
 #include "agent/agent_internal.h"
 #include "agent/decide/assignment_events.h"
 #include "agent/log.h"
-#include "agent/start_diagnosis.h"
 #include "base/clock.h"
 #include "model/json.h"
 #include <errno.h>
@@ -75,11 +74,6 @@ static void awaited_start_free(void *data)
     g_free(awaited);
 }
 
-static void agent_starts_open(struct agent *agent)
-{
-    agent->awaited = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, awaited_start_free);
-}
-
 /* Everything from the choice of ports to the warden; false with the reason. */
 static bool try_start(struct agent *agent, const struct supervisor_effect *effect,
                       const struct account *account, struct start_failure *failure)
@@ -141,15 +135,10 @@ static void on_account(const struct account *account, const struct start_failure
 
 /* ---------------------------------------------------------------- the agent's own user */
 
-struct own_lookup {
-    uv_work_t work;
-    struct agent *agent;
-};
-
 static void look_up_own(uv_work_t *work)
 {
-    const struct own_lookup *lookup = work->data;
-    launch_look_up_own(lookup->agent->launch);
+    const struct agent *agent = work->data;
+    launch_look_up_own(agent->launch);
 }
 
 static gboolean start_as_own(gpointer name, gpointer value, gpointer data)
@@ -163,10 +152,8 @@ static gboolean start_as_own(gpointer name, gpointer value, gpointer data)
 
 static void on_own(uv_work_t *work, int status)
 {
-    struct own_lookup *lookup = work->data;
-    struct agent *agent = lookup->agent;
+    struct agent *agent = work->data;
     (void)status;
-    g_free(lookup);
     agent->looks_up_self = false;
     if (agent->warden_lost || agent->link == NULL) return; /* it ends */
     g_hash_table_foreach_remove(agent->awaited, start_as_own, agent);
@@ -177,15 +164,13 @@ static void begin_own_lookup(struct agent *agent)
 {
     if (agent->looks_up_self) return;
     agent->looks_up_self = true;
-    struct own_lookup *lookup = g_new0(struct own_lookup, 1);
-    lookup->agent = agent;
-    lookup->work.data = lookup;
-    uv_queue_work(&agent->loop, &lookup->work, look_up_own, on_own);
+    agent->own_lookup.data = agent;
+    uv_queue_work(&agent->loop, &agent->own_lookup, look_up_own, on_own);
 }
 
 /* ---------------------------------------------------------------- starts */
 
-static void agent_start(struct agent *agent, const struct supervisor_effect *effect)
+static void carry_out_start(struct agent *agent, const struct supervisor_effect *effect)
 {
     const char *user = supervisor_assignment(agent->supervisor, effect->name)->spec->user;
     if (user == NULL && launch_knows_own(agent->launch)) {
@@ -217,49 +202,7 @@ static bool agent_give_up_start(struct agent *agent, const struct supervisor_eff
     return true;
 }
 
-/* ---------------------------------------------------------------- a program that is not found */
-
-/* Its file is opened to see what it names in its turn; it may lie on a file server. */
-struct search {
-    uv_work_t work;
-    struct agent *agent;
-    struct warden_not_started message;
-    char *command, *missing;
-};
-
-static void search_interpreter(uv_work_t *work)
-{
-    struct search *search = work->data;
-    search->missing = interpreter_missing(search->command);
-}
-
-static void on_searched(uv_work_t *work, int status)
-{
-    struct search *search = work->data;
-    (void)status;
-    if (search->agent->link != NULL)
-        agent_tell_not_started(search->agent, &search->message, search->missing);
-    g_free(search->command);
-    g_free(search->missing);
-    g_free(search);
-}
-
-void agent_not_started(struct agent *agent, const struct warden_not_started *message)
-{
-    const Brood__Assignment *assignment =
-        supervisor_assignment(agent->supervisor, message->identity.name);
-    if (message->step != WARDEN_STEP_EXEC || message->error != ENOENT || assignment == NULL ||
-        assignment->spec->n_command == 0) {
-        agent_tell_not_started(agent, message, NULL);
-        return;
-    }
-    struct search *search = g_new0(struct search, 1);
-    search->agent = agent;
-    search->message = *message;
-    search->command = g_strdup(assignment->spec->command[0]);
-    search->work.data = search;
-    uv_queue_work(&agent->loop, &search->work, search_interpreter, on_searched);
-}
+/* ---------------------------------------------------------------- carrying out */
 
 static void carry_out_stop(struct agent *agent, const struct supervisor_effect *effect)
 {
@@ -391,7 +334,7 @@ static void agent_report_dead(struct agent *agent, const char *name, uint64_t ep
 static void carry_out(struct agent *agent, const struct supervisor_effect *effect)
 {
     switch (effect->kind) {
-    case EFFECT_START: agent_start(agent, effect); break;
+    case EFFECT_START: carry_out_start(agent, effect); break;
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
@@ -496,7 +439,7 @@ bool agent_recall(struct agent *agent, GError **error)
 {
     agent->failed_starts = g_ptr_array_new_with_free_func(failed_start_free);
     agent->not_started = g_hash_table_new(g_str_hash, g_str_equal);
-    agent_starts_open(agent);
+    agent->awaited = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, awaited_start_free);
     agent->unsaved = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     if (!store_each(agent->store, recall_one, agent, error)) return false;
     log_info("recalled children=%zu same_boot=%d", supervisor_count(agent->supervisor),

@@ -13,6 +13,13 @@
 #define REGISTER_TIMEOUT_MS 5000
 #define CONFLICT_RETRY_MS 1000
 #define LOG_AGAIN_MS 10000
+#define POLL_WAIT_MAX_MS 30000
+#define SLACK_MIN_MS 1000
+#define WHOLE_MS 10000    /* for all assignments, which may be megabytes */
+#define LARGE_COUNT 100   /* assignments in one answer */
+#define POLL_PAUSE_MS 100 /* after an answer that was of no use */
+#define REPORT_TIMEOUT_MS 2000
+#define REFUSED_RETRY_MS 1000
 
 struct session {
     uv_loop_t *loop;
@@ -110,12 +117,6 @@ static void session_take_servers(struct session *session, char **servers, size_t
 }
 
 /* ---------------------------------------------------------------- assignments */
-
-#define POLL_WAIT_MAX_MS 30000
-#define SLACK_MIN_MS 1000
-#define WHOLE_MS 10000    /* for all assignments, which may be megabytes */
-#define LARGE_COUNT 100   /* assignments in one answer */
-#define POLL_PAUSE_MS 100 /* after an answer that was of no use */
 
 static void take_assignments(struct session *session, const Brood__Assignments *answer, bool whole)
 {
@@ -235,9 +236,6 @@ static void session_note_newest(struct session *session, uint64_t index)
 }
 
 /* ---------------------------------------------------------------- reports */
-
-#define REPORT_TIMEOUT_MS 2000
-#define REFUSED_RETRY_MS 1000
 
 /* The revision at which the reports were applied: older states know less than we have told. */
 static uint64_t index_of(const struct client_answer *answer)

@@ -1,3 +1,5 @@
+/* warden_events.c — turns the warden's messages into events for the supervisor, and cleans up
+ * after a warden that has died. */
 #include "agent/agent_internal.h"
 #include "agent/log.h"
 #include "agent/start_diagnosis.h"
@@ -113,8 +115,9 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
     if (agent->leaving) agent_leave_check(agent);
 }
 
-void agent_tell_not_started(struct agent *agent, const struct warden_not_started *message,
-                            const char *missing)
+/* `missing`: what its program lacks, as interpreter_missing says it; or NULL. */
+static void feed_not_started(struct agent *agent, const struct warden_not_started *message,
+                             const char *missing)
 {
     const Brood__Assignment *assignment =
         supervisor_assignment(agent->supervisor, message->identity.name);
@@ -133,9 +136,47 @@ void agent_tell_not_started(struct agent *agent, const struct warden_not_started
     forget_end(agent, &message->identity);
 }
 
+/* Its file is opened to see what it names in its turn; it may lie on a file server. */
+struct search {
+    uv_work_t work;
+    struct agent *agent;
+    struct warden_not_started message;
+    char *command, *missing;
+};
+
+static void search_interpreter(uv_work_t *work)
+{
+    struct search *search = work->data;
+    search->missing = interpreter_missing(search->command);
+}
+
+static void on_searched(uv_work_t *work, int status)
+{
+    struct search *search = work->data;
+    (void)status;
+    if (search->agent->link != NULL)
+        feed_not_started(search->agent, &search->message, search->missing);
+    g_free(search->command);
+    g_free(search->missing);
+    g_free(search);
+}
+
 static void on_not_started(const struct warden_not_started *message, void *data)
 {
-    agent_not_started(data, message);
+    struct agent *agent = data;
+    const Brood__Assignment *assignment =
+        supervisor_assignment(agent->supervisor, message->identity.name);
+    if (message->step != WARDEN_STEP_EXEC || message->error != ENOENT || assignment == NULL ||
+        assignment->spec->n_command == 0) {
+        feed_not_started(agent, message, NULL);
+        return;
+    }
+    struct search *search = g_new0(struct search, 1);
+    search->agent = agent;
+    search->message = *message;
+    search->command = g_strdup(assignment->spec->command[0]);
+    search->work.data = search;
+    uv_queue_work(&agent->loop, &search->work, search_interpreter, on_searched);
 }
 
 static struct child_exit exit_of(const struct warden_exited *message)

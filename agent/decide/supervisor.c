@@ -7,6 +7,9 @@
 #include <signal.h>
 #include <string.h>
 
+#define ENDED_EPOCHS_MAX 16384u
+#define UNHEALTHY_STOP_MS 30000
+
 G_DEFINE_QUARK(brood_supervisor, supervisor_error)
 
 void supervisor_effects_open(struct supervisor_effects *effects)
@@ -74,9 +77,6 @@ bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *
 }
 
 /* ---------------------------------------------------------------- transitions */
-
-#define ENDED_EPOCHS_MAX 16384u
-#define UNHEALTHY_STOP_MS 30000
 
 static void set_deadline(struct supervisor *supervisor, struct child *child, uint64_t deadline_ms)
 {

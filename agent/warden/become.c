@@ -16,6 +16,7 @@
 
 #define NOFILE_DEFAULT 1024u /* programs that use select() break above it */
 #define IOPRIO_WHO_PROCESS 1 /* of linux/ioprio.h, which older headers do not have */
+#define PATH_DEFAULT "/usr/local/bin:/usr/bin:/bin"
 
 /* An operator protects the agent from the kernel's out-of-memory killer, gives it a real-time
  * priority, or a processor of its own; that is for the agent. An ordinary user may not undo all of
@@ -100,8 +101,6 @@ bool process_become(const struct warden_start *start, const char *directory, pid
 }
 
 /* ---------------------------------------------------------------- exec */
-
-#define PATH_DEFAULT "/usr/local/bin:/usr/bin:/bin"
 
 /* A file without #! is for the shell, as execvp has it. */
 static void exec_file(const char *path, char *const *given, char *const *variables)

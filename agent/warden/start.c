@@ -15,6 +15,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#define NOTIFY_PREFIX "NOTIFY_SOCKET=@"
+
 static int null_input = -1;
 static pid_t warden;
 static bool starts_refused;
@@ -64,8 +66,6 @@ static struct process *admit(const struct warden_start *start)
     if (process == NULL) refuse(identity, WARDEN_STEP_TABLE, ENOSPC);
     return process;
 }
-
-#define NOTIFY_PREFIX "NOTIFY_SOCKET=@"
 
 static const char *find_notify_name(char *const *variables)
 {
