@@ -8,7 +8,7 @@
 
 #define ENTRY_BYTES 16384u
 #define ENTRY_BYTES_MAX (1u << 22) /* a group has all its members in its entry */
-/* Of their own: look-ups that are stuck take no thread from anybody else. */
+/* A private pool, so that stuck look-ups do not use up libuv's threads. */
 #define THREADS_MAX 4
 
 static bool read_number(const char *text, uint32_t *number)
@@ -19,7 +19,7 @@ static bool read_number(const char *text, uint32_t *number)
     return true;
 }
 
-/* Some name services answer so for what is not there. */
+/* Some name services report a missing entry with these errors. */
 static bool is_absent(int result)
 {
     return result == ENOENT || result == ESRCH;
@@ -130,7 +130,7 @@ struct account_lookups {
     gatomicrefcount references; /* the loop's, and one of each look-up */
     GThreadPool *threads;
     uv_async_t done;
-    GMutex mutex;    /* never held while anything is waited for */
+    GMutex mutex;    /* never held across a blocking call */
     GQueue finished; /* struct account_lookup * */
     bool closed;
 };

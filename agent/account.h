@@ -1,5 +1,5 @@
-/* account.h — who a child runs as: a spec's `user`, looked up. The name service may have to ask a
- * directory server, and waits for it as long as that takes. */
+/* account.h — looks up the user that a child runs as. account_find may block on a directory server;
+ * account_lookup_* run it in other threads, and are called from the loop thread only. */
 #ifndef BROOD_AGENT_ACCOUNT_H
 #define BROOD_AGENT_ACCOUNT_H
 
@@ -24,13 +24,11 @@ void account_clear(struct account *account);
 
 struct account_lookups;
 struct account_lookups *account_lookups_open(uv_loop_t *loop);
-/* Waits for no look-up that is under way. NULL is taken. */
+/* Does not wait for look-ups in progress. Accepts NULL. */
 void account_lookups_close(struct account_lookups *lookups);
 
 struct account_lookup;
-/* `found` is called once, from the loop: `account` is NULL when there is none, because of
- * `failure`.
- */
+/* Calls `found` once, from the loop. If `account` is NULL, `failure` says why. */
 struct account_lookup *account_lookup_begin(struct account_lookups *lookups, const char *user,
                                             void (*found)(const struct account *account,
                                                           const struct start_failure *failure,

@@ -18,10 +18,10 @@
 #define LOCK_TRIES 20
 #define LOCK_PAUSE_MS 10
 #define PRUNE_MS (UINT64_C(3600) * 1000)
-/* Where all of a service's processes are signalled at once, the warden's order comes meanwhile. */
+/* A service manager may signal all our processes at once: wait for the warden's order to leave. */
 #define RESTART_MS 500
-#define OUTPUT_KEPT_S (UINT64_C(7) * 24 * 3600) /* of children that are not here any more */
-#define SLACK_MS 1000 /* for the kills at the end of what the children may take */
+#define OUTPUT_KEPT_S (UINT64_C(7) * 24 * 3600) /* for children that have left this node */
+#define SLACK_MS 1000 /* for the final kills, after the children's time limits */
 #define REPORT_MS 3000
 #define FLUSH_MS 50
 
@@ -122,7 +122,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
 
 /* ---------------------------------------------------------------- what the servers say */
 
-/* The settings go to the disk when they change; the end itself only when the warden dies. */
+/* Called when the lease's settings change and when the warden dies, not at each renewal. */
 static void keep_lease(struct agent *agent)
 {
     g_autoptr(GError) error = NULL;
@@ -171,9 +171,8 @@ void agent_leave_check(struct agent *agent)
     if (agent->finished || agent->telling || supervisor_any_alive(agent->supervisor)) return;
     agent->telling = true;
     deadline_set(&agent->leave_limit, UINT64_MAX);
-    /* A lease that nothing uses any more must not let a successor start what others run by now:
-     * while that cannot be written down, the leave is not told, and the names move when the lease
-     * ends. */
+    /* Erase the stored lease first, or the next agent could start children that run elsewhere by
+     * then. If that fails, do not report the leave: the children move when the lease ends. */
     struct store_lease none = {.lease_ms = agent->lease.lease_ms,
                                .kill_budget_ms = agent->lease.kill_budget_ms};
     g_autoptr(GError) error = NULL;
@@ -186,7 +185,7 @@ void agent_leave_check(struct agent *agent)
     session_leave(agent->session, REPORT_MS);
 }
 
-/* One is being stopped that may take so long from now. */
+/* Extends the leave for a child that may take `limit_ms` more to stop. */
 void agent_leave_await(struct agent *agent, int64_t limit_ms)
 {
     if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
@@ -248,7 +247,7 @@ static void add_name(const struct supervisor_child_view *view, void *data)
     g_hash_table_add(data, g_strdup(view->name));
 }
 
-/* Names come and go; what the last one of a name has said is kept for a while. */
+/* Removes old logs of children that are no longer here. */
 static void on_prune(void *data)
 {
     struct agent *agent = data;
@@ -271,8 +270,8 @@ static void on_exit_soon(void *data)
     uv_stop(&agent->loop);
 }
 
-/* Who leaves says so to the warden. A signal that somebody else sent is for this process alone: it
- * ends, the warden starts another one, and the children notice neither. */
+/* Only the warden's signal makes the node leave. Anyone else's ends just this process: the warden
+ * starts another agent, and the children keep running. */
 static void on_stop_signal(bool from_warden, void *data)
 {
     struct agent *agent = data;
@@ -317,8 +316,7 @@ static void open_timers(struct agent *agent)
     stop_signal_open(&agent->loop, on_stop_signal, agent);
 }
 
-/* A warden that is older than this agent, which was updated under it, has one socket for all; then
- * the number is of something that was opened since. */
+/* An older warden has no lease socket. Its descriptor number may then belong to another file. */
 static int find_lease_socket(void)
 {
     int type = 0;
@@ -334,12 +332,12 @@ static void on_servers(const char *servers, void *data)
 {
     struct agent *agent = data;
     g_autoptr(GError) error = NULL;
-    /* Otherwise it will ask those that it was given. */
+    /* If this fails, the next agent has only the configured servers. */
     if (!store_save_servers(agent->store, agent->options->servers, servers, &error))
         log_warning("the servers are not kept why=%s", error->message);
 }
 
-/* Those that it was given, and those that the cluster had last. For g_free. */
+/* The configured servers and the last known ones. For g_free. */
 static char *all_servers(const struct agent *agent)
 {
     g_autofree char *kept = store_read_servers(agent->store, agent->options->servers);
@@ -404,8 +402,7 @@ static bool open_link(struct agent *agent, GError **error)
     return agent->link != NULL;
 }
 
-/* Each part stands on those before it. What was opened before a failure is closed by agent_close.
- */
+/* Each part depends on those before it. After a failure, agent_close closes what was opened. */
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error)
 {
     g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
@@ -444,7 +441,7 @@ void agent_close(struct agent *agent)
     account_lookups_close(agent->accounts);
     session_close(agent->session);
     agent_http_close(agent->http);
-    agent_handoff_close(agent); /* nobody waits for what the channels end */
+    agent_handoff_close(agent); /* first: closing the channels would call it back */
     channels_close(agent->channels);
     deadline_close(&agent->timer);
     deadline_close(&agent->prune);
@@ -479,8 +476,8 @@ static void become_warden(const struct agent_options *options)
     log_warning("run '%s': %s", options->warden_argv[0], g_strerror(errno));
 }
 
-/* Of the data directory; -1 with errno, EWOULDBLOCK when a living warden has it. The dead one's may
- * be held for a moment by what it had just forked. */
+/* -1 with errno; EWOULDBLOCK if a live warden holds the lock. Retries, because a process that the
+ * dead warden had just forked may hold it briefly. */
 static int take_wardens_lock(const char *data_dir)
 {
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
@@ -500,8 +497,7 @@ void agent_outlive_warden(struct agent *agent)
 {
     int lock = take_wardens_lock(agent->options->data_dir);
     if (lock < 0 && errno == EWOULDBLOCK) {
-        /* This agent was halted, and another one was started meanwhile: what lives is that one's.
-         */
+        /* Another warden was started while this agent was paused. The processes are its own. */
         log_warning("nothing is ended: the data directory belongs to another warden");
         return;
     }
@@ -516,7 +512,7 @@ int agent_main(const struct agent_options *options)
     struct agent agent = {.ready = false};
     g_autoptr(GError) error = NULL;
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGXFSZ, SIG_IGN); /* a file that may not grow is a failed write, not an end */
+    signal(SIGXFSZ, SIG_IGN); /* at the file size limit, fail the write and keep running */
     raise_descriptor_limit();
     uv_loop_init(&agent.loop);
     bool opened = agent_open(&agent, options, &error);
@@ -527,7 +523,7 @@ int agent_main(const struct agent_options *options)
         log_warning("start the agent: %s", error->message);
     }
     if (agent.restarting && !agent.warden_lost) {
-        logs_close(agent.logs); /* writes what it has read; all else is the next agent's */
+        logs_close(agent.logs); /* flushes; the next agent takes over the rest */
         _exit(0);
     }
     bool clean = agent.leaving && !agent.warden_lost;

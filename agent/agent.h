@@ -15,15 +15,13 @@ struct agent_options {
     unsigned weight;           /* of the node, 1 … LIMIT_NODE_WEIGHT */
     int64_t stop_within_ms;    /* how long a child may take to stop when the agent leaves */
     const char *version;
-    const char *pid_file; /* NULL: <data_dir>/agent.pid */
-    char *const
-        *warden_argv; /* how to start a warden anew when this one dies; NULL: exit instead */
+    const char *pid_file;     /* NULL: <data_dir>/agent.pid */
+    char *const *warden_argv; /* replaces a warden that dies; NULL: exit instead */
 };
 
-/* Runs until the warden's SIGTERM or SIGINT (a clean leave: 0), or until it cannot go on (1); who
- * else sends them ends this process alone. The warden's socket is descriptor WARDEN_SOCKET_FD. When
- * the warden dies, the process empties what it left and becomes a warden itself. One for each
- * process. */
+/* Runs until the warden sends SIGTERM or SIGINT (a clean leave: 0), or until a fatal error (1).
+ * From anyone else those signals end only this process. The warden's socket is WARDEN_SOCKET_FD. If
+ * the warden dies, this process kills its leftovers and becomes the new warden. Call it once. */
 int agent_main(const struct agent_options *options);
 
 #endif

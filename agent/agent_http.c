@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #define CONNECTIONS_MAX 1024u
-#define MESSAGE_REQUESTS_MAX 512u /* the rest is for output, and for servers that keep theirs */
+#define MESSAGE_REQUESTS_MAX 512u /* the rest is for logs and idle connections */
 #define IDLE_S 60u
-#define CHECK_MS 1000 /* how often it looks for followers that have gone */
+#define CHECK_MS 1000 /* how often to look for clients that have disconnected */
 #define PATH_BEGIN "/v1/children/"
 #define PATH_END "/logs"
 #define PATH_MESSAGES "/v1/messages"
@@ -27,7 +27,7 @@ struct agent_http {
     struct MHD_Daemon *daemon;
     uv_poll_t poll;   /* of the daemon's epoll descriptor */
     uv_timer_t timer; /* the daemon's next time limit */
-    uv_idle_t again;  /* it has more to do. A timer of 0 would leave others no turn (libuv 1.44) */
+    uv_idle_t again;  /* more work is ready. A timer of 0 would starve the loop (libuv 1.44) */
     uv_timer_t check;
     unsigned handles;
     char *address;
@@ -37,7 +37,7 @@ struct agent_http {
     unsigned message_requests;
 };
 
-/* What a connection is busy with: one of these. */
+/* The request in progress on a connection: `log` or `message`. */
 struct pending {
     struct log_request *log;
     bool is_known; /* `log` is of a child that is here */
@@ -83,7 +83,7 @@ static enum MHD_Result answer_fault(struct MHD_Connection *connection, enum faul
 
 static void on_again(uv_idle_t *idle);
 
-/* A connection has been resumed: the daemon must look at it, though its descriptor says nothing. */
+/* A resumed connection needs a run of the daemon, but does not make its descriptor readable. */
 static void wake(void *data)
 {
     struct agent_http *http = data;
@@ -299,8 +299,8 @@ static int listen_on(const char *address, GError **error)
     return -1;
 }
 
-/* Where the port is taken, on another one: each registration tells the servers which. An agent that
- * did not start would cost the node its children, and it may be one of them that has the port. */
+/* Falls back to any free port; the registration tells the servers which. If the agent failed to
+ * start, the node would lose its children, and one of them may be holding the port. */
 static int listen_anyway(const char *address, GError **error)
 {
     g_autoptr(GError) problem = NULL;

@@ -22,7 +22,7 @@ struct agent_http_hooks {
     bool (*knows)(const char *name, void *data); /* is there such a child? */
     /* Does this epoch of the name run here? */
     bool (*runs)(const char *name, uint64_t epoch, void *data);
-    /* Can nothing of the name that is as old as this epoch run here any more? */
+    /* Are this epoch and all earlier ones over on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
 };

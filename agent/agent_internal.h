@@ -1,4 +1,5 @@
-/* agent_internal.h — what the parts of the agent share; inside of agent*.c. */
+/* agent_internal.h — the state that agent.c, effects.c, handoff.c and warden_events.c share. Loop
+ * thread only. */
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
@@ -28,7 +29,7 @@ struct agent {
     struct reports *reports;
     struct launch *launch;
     struct account_lookups *accounts;
-    GHashTable *awaited;  /* of agent_start.c: names whose user is being looked up */
+    GHashTable *awaited;  /* name → struct awaited_start: its user is being looked up */
     uv_work_t own_lookup; /* of the agent's own user */
     bool looks_up_self;   /* that is in progress */
     struct child_checks *checks;
@@ -46,20 +47,19 @@ struct agent {
     struct deadline save_again; /* while there are unsaved records */
     struct lease lease;
     char *pid_file;
-    bool weak;                       /* containment, as the warden says */
-    char cgroup[WARDEN_CGROUP_SIZE]; /* where the children's are */
-    bool ready;                      /* the warden has told what lives */
+    bool weak;                       /* the warden has no cgroups */
+    char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
+    bool ready;                      /* the warden has listed its processes */
     bool leaving, telling;           /* a clean leave; its last report is under way */
-    bool restarting;                 /* it ends alone: the warden starts another one */
+    bool restarting;                 /* only the agent exits; the warden starts another */
     bool warden_lost, finished;
 };
 
-/* agent.c: what agent_main does around its loop, which the caller has initialised. A failed
- * opening is to be closed as well. */
+/* agent.c. The caller initialises the loop first, and calls agent_close even if agent_open
+ * fails. */
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error);
 void agent_close(struct agent *agent);
-/* After the warden's death, before closing: keeps the lease for the next one, empties what is left.
- */
+/* After the warden's death: saves the lease for the next warden and kills leftover processes. */
 void agent_outlive_warden(struct agent *agent);
 
 /* effects.c: feeds the supervisor and carries its effects out. */
@@ -69,19 +69,20 @@ void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *ag
 void agent_report_all(struct agent *agent);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
-/* From the disk, before the warden has spoken. */
+/* Loads the children's records. Call it before the warden's first message. */
 bool agent_recall(struct agent *agent, GError **error);
 
-/* handoff.c: over the child's channel. What comes of it is fed to the supervisor later. */
+/* handoff.c: requests over a child's channel. Their results reach the supervisor later, as
+ * events. */
 void agent_handoff_open(struct agent *agent);
 void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect);
 void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *effect);
 void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect);
 void agent_handoff_close(struct agent *agent);
 
-/* warden_events.c: what the warden says. */
+/* warden_events.c */
 extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set */
-/* After the warden's death: nothing that it left may live on. True when that is so. */
+/* Kills the processes of a dead warden. False if some survive. */
 bool agent_empty_leftovers(struct agent *agent);
 
 /* agent.c */

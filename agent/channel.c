@@ -12,7 +12,7 @@
 
 #define READ_BYTES (64u * 1024) /* from one child in one turn of the loop */
 #define LAST_WORDS_READS 8      /* of a process that has ended */
-#define IDS_PER_MS_BITS 12 /* ids go on from those of a former agent: no answer meets another */
+#define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
 
 struct channels {
     uv_loop_t *loop;
@@ -73,7 +73,7 @@ static void outgoing_drop(struct connection *connection, struct outgoing *outgoi
     g_free(outgoing);
 }
 
-/* Takes it out of everything; what was begun is written to its end all the same. */
+/* Unlinks the call. A line that is partly written is still written to its end. */
 static void call_remove(struct channel_call *call)
 {
     struct connection *connection = call->connection;
@@ -206,7 +206,7 @@ static bool is_answer(const struct channel_call *call, const struct channel_line
 
 static void complain(struct connection *connection, const char *what)
 {
-    if (connection->complained) return; /* once for each process: it may go on for ever */
+    if (connection->complained) return; /* once per process, or it could flood the log */
     connection->complained = true;
     log_warning("channel name=%s epoch=%" PRIu64 ": a line is skipped: %s", connection->name,
                 connection->epoch, what);
@@ -244,7 +244,7 @@ static enum got read_once(struct connection *connection)
     return GOT_BYTES;
 }
 
-/* A child that says more than anyone can want is listened to again after a while. */
+/* Pauses reading from a child that exceeds its rate. */
 static void limit_rate(struct connection *connection)
 {
     uint64_t now_ms = clock_boot_ms();

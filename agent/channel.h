@@ -22,14 +22,14 @@
 
 struct channels;
 struct channels *channels_open(uv_loop_t *loop);
-/* Ends what is under way with CHANNEL_ENDED; freed by the loop's later turns. NULL is taken. */
+/* Ends what is under way with CHANNEL_ENDED; freed by the loop's later turns. Accepts NULL. */
 void channels_close(struct channels *channels);
 
-/* The channel of a process that lives: takes `fd` over (-1: it has none, nothing happens). A
- * former one of the name ends. `adopted`: it lived before this agent did. */
+/* Takes ownership of `fd`, a live process's channel (-1: does nothing), and closes an earlier
+ * channel of that name. `adopted`: the process was started before this agent. */
 void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
                      uint32_t incarnation, int fd, bool adopted);
-/* That process has ended: its last words are read, then its calls end. */
+/* The process has ended: reads what is left, then ends its calls. */
 void channels_end(struct channels *channels, const char *name, uint64_t epoch,
                   uint32_t incarnation);
 
@@ -82,7 +82,7 @@ enum channel_unread {
 enum channel_unread channel_unread(struct channels *channels, const char *name, uint64_t epoch,
                                    uint32_t incarnation);
 
-/* Nobody waits for it any more: not sent unless begun; `done` is not called. */
+/* Drops the line unless it is partly written. `done` is not called. */
 void channel_cancel(struct channel_call *call);
 
 #endif

@@ -11,7 +11,7 @@
 
 #define STARTING_REPORT_MS 20
 #define SAVE_AGAIN_MS 1000
-#define FAILED_STARTS_MS 50 /* of the loop's time, and then as much for others */
+#define FAILED_STARTS_MS 50 /* the longest that failed starts may hold the loop */
 
 struct failed_start {
     char *name;
@@ -45,7 +45,7 @@ static bool agent_save_record(struct agent *agent, const char *name, GError **er
     return bytes == NULL || store_save(agent->store, name, bytes, size, error);
 }
 
-/* The warden was not even asked for it; fed to the supervisor by finish_turn. */
+/* The start failed before it reached the warden. finish_turn tells the supervisor. */
 static void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
                              const struct start_failure *failure)
 {
@@ -90,8 +90,7 @@ static bool try_start(struct agent *agent, const struct supervisor_effect *effec
     const Brood__ChildStatus__Failure other = BROOD__CHILD_STATUS__FAILURE__START_FAILED;
     struct launch_order order;
     g_autoptr(GError) error = NULL;
-    /* Before the child's directory is made, on the same disk: this does not wait for it for long.
-     */
+    /* Save first: this has a timeout, while making the child's directory on that disk has none. */
     if (!agent_save_record(agent, effect->name, &error)) {
         *failure = start_failure_of(other, true, "its record cannot be kept: %s", error->message);
         return false;
@@ -123,7 +122,7 @@ static void on_account(const struct account *account, const struct start_failure
     struct agent *agent = awaited->agent;
     g_hash_table_steal(agent->awaited, awaited->name);
     if (agent->warden_lost) {
-        /* its successor starts it */
+        /* the next agent starts it */
     } else if (account != NULL) {
         start_as(agent, &awaited->effect, account);
     } else {
@@ -188,7 +187,8 @@ static void carry_out_start(struct agent *agent, const struct supervisor_effect 
     else begin_own_lookup(agent);
 }
 
-/* Was it still to be started? Then the warden knows nothing of it. */
+/* Cancels a start that waits for its user, and so is unknown to the warden. False if there is
+ * none. */
 static bool agent_give_up_start(struct agent *agent, const struct supervisor_effect *effect)
 {
     struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, effect->name);
@@ -244,9 +244,9 @@ static void note_unsaved(struct agent *agent, const char *name, const char *why)
     deadline_set(&agent->save_again, clock_boot_ms() + SAVE_AGAIN_MS);
 }
 
-/* A record that cannot be written is tried again. True: none says what is not so (any more). One
- * that stays although its child has ended would make this agent's successor start that again; none
- * at all would make it start the same incarnation again. So the end is said in the old one. */
+/* Saves the record, or schedules a retry. True if the disk is not misleading now. With a stale
+ * record the next agent would restart an ended child, and with none it would reuse an incarnation.
+ * So if saving fails, the end is marked in the old record. */
 static bool save_or_note(struct agent *agent, const char *name)
 {
     g_autoptr(GError) unsaved = NULL;
@@ -268,9 +268,8 @@ static void carry_out_save(struct agent *agent, const char *name)
     save_or_note(agent, name);
 }
 
-/* That an epoch has ended is told only once no record says otherwise: the control plane may place
- * the name elsewhere at once, and this agent's successor, reading the old record, would start it
- * here as well. */
+/* Report the end of an epoch only after the disk has it. The leader may place the child elsewhere
+ * at once, and with the old record the next agent would start it here too. */
 static bool may_tell(struct agent *agent, const Brood__ChildStatus *status)
 {
     return !status->ended || !g_hash_table_contains(agent->unsaved, status->name) ||
@@ -290,9 +289,8 @@ static void carry_out_forget(struct agent *agent, const char *name)
     forget_record(agent, name);
 }
 
-/* The incarnation of a start that has failed already, which is yet to be worked off, is free again,
- * and that of one whose user is being looked up may be soon: told now, it would make what follows
- * look older. No record has it yet either. */
+/* A start that has not reached the warden may give its incarnation back. Reporting that number now
+ * would make later reports look stale. */
 static void put_report(struct agent *agent, const Brood__ChildStatus *status)
 {
     Brood__ChildStatus told = *status;
@@ -311,14 +309,13 @@ static void carry_out_report(struct agent *agent, const char *name)
              status->incarnation, status->pid, status->reason != NULL ? status->reason : "");
     if (!may_tell(agent, status)) return;
     put_report(agent, status);
-    /* A start is followed by its outcome within a few milliseconds, and one report does for both.
-     */
+    /* The outcome of a start follows within milliseconds: wait, and send one report for both. */
     bool passing = status->state == BROOD__CHILD_STATE__STARTING && !status->has_pid;
     session_report(agent->session, passing ? STARTING_REPORT_MS : 0);
 }
 
-/* Nothing lives of it, and it will not be started again here. After a recovery from an older copy
- * the name is not started elsewhere before that is known. */
+/* Reports that the epoch has no process here and will get none. After a recovery from an older
+ * copy, the leader waits for this before it starts the child elsewhere. */
 static void agent_report_dead(struct agent *agent, const char *name, uint64_t epoch)
 {
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
@@ -360,8 +357,7 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
         carry_out(agent, &g_array_index(agent->effects.items, struct supervisor_effect, i));
 }
 
-/* A start that the warden was not even asked for ends in the same turn; its retry may too, and so
- * on: after a while others have their turn. */
+/* A failed start may be retried and fail again at once, so limit the time that this takes. */
 static void feed_failed_starts(struct agent *agent)
 {
     uint64_t until_ms = clock_boot_ms() + FAILED_STARTS_MS;
@@ -383,7 +379,7 @@ static void feed_failed_starts(struct agent *agent)
 
 void agent_feed(struct agent *agent, const struct supervisor_event *event)
 {
-    if (agent->warden_lost) return; /* its successor does what is to be done */
+    if (agent->warden_lost) return; /* left to the next agent */
     feed_one(agent, event);
     finish_turn(agent);
 }

@@ -30,16 +30,16 @@ void exchange_close(struct exchange *exchange);
 void exchange_send(struct exchange *exchange, const char *method, const char *path,
                    const ProtobufCMessage *body, uint64_t timeout_ms,
                    void (*done)(const struct client_answer *answer, void *exchange));
-/* Without an answer: `done` is not called. */
+/* Cancels the request and the timer. `done` gets CLIENT_CANCELLED. */
 void exchange_cancel(struct exchange *exchange);
 void exchange_later(struct exchange *exchange, uint64_t wait_ms);
 
 bool answer_has_status(const struct client_answer *answer, unsigned status);
-/* The message in an answer with status 200; NULL with a fault when that is not understood, and
- * without one when the answer is another. */
+/* Decodes a 200 answer, for message_free. NULL for another status, or with `fault` for a bad
+ * body. */
 void *answer_decode(const struct client_answer *answer, const ProtobufCMessageDescriptor *type,
                     struct fault *fault);
-/* Why it is not what was wanted: the `detail` of a problem document, or that none came. */
+/* The status and problem `detail`, or the transport error. For g_free. */
 char *answer_describe_fault(const struct client_answer *answer);
 
 #endif

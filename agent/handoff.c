@@ -5,9 +5,9 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define READ_STEP_MS 20        /* looks so often whether what was given has been read */
+#define READ_STEP_MS 20        /* how often to poll whether the state has been read */
 #define READ_STEP_LATE_MS 1000 /* once it has taken too long */
-#define GIVE_WITHIN_MS 5000    /* of a spec that gives no time of its own */
+#define GIVE_WITHIN_MS 5000    /* if the spec has no handoff_timeout_ms */
 
 struct handoff_request {
     struct agent *agent;
@@ -17,11 +17,11 @@ struct handoff_request {
     uint64_t index; /* of the question, or of the state */
     bool gives;
     bool conflicts;             /* it is asked because another has taken its place */
-    bool over;                  /* nothing more comes of it: to be freed */
+    bool over;                  /* finished: to be freed */
     struct channel_call *call;  /* NULL: refused, or written */
     enum channel_outcome begun; /* when it was refused: why */
-    uint64_t due_ms;            /* when to look at it next */
-    uint64_t limit_ms;          /* given: when it should have been read; 0: that was said */
+    uint64_t due_ms;            /* when to call advance */
+    uint64_t limit_ms;          /* by when the state should be read; 0: trouble was reported */
     uint64_t within_ms;
 };
 
@@ -57,7 +57,7 @@ static void wake_again(struct agent *agent)
     deadline_set(&agent->handoff_timer, due_ms);
 }
 
-/* What to do about it is decided in the loop, not while effects are being carried out. */
+/* A refusal is handled by the timer: no event may be fed while effects are being carried out. */
 static void begun(struct handoff_request *request, struct channel_call *call,
                   enum channel_outcome refusal)
 {
@@ -206,7 +206,7 @@ static void send_state(struct handoff_request *request)
     begun(request, call, refusal);
 }
 
-/* Said once; one that reads late is given its state late. */
+/* Reports once. Delivery goes on, so a slow reader still gets its state. */
 static void report_trouble(struct handoff_request *request, enum channel_outcome outcome)
 {
     if (request->limit_ms == 0) return;
@@ -233,7 +233,8 @@ static void on_written(enum channel_outcome outcome, const struct channel_line *
     wake_again(request->agent);
 }
 
-/* What is in the socket but was not read dies with the process: so it does not count as given. */
+/* Bytes in the socket are lost with the process, so the state counts as given only once it is
+ * read. */
 static void poll_read(struct handoff_request *request, uint64_t now_ms)
 {
     enum channel_unread unread = channel_unread(request->agent->channels, request->name,
@@ -251,7 +252,7 @@ static void poll_read(struct handoff_request *request, uint64_t now_ms)
     }
 }
 
-/* It could not be sent: said, and tried again while the process lives. */
+/* Reports a failed send, then retries while the process lives. */
 static void retry_send(struct handoff_request *request)
 {
     bool again = request->limit_ms == 0;
@@ -294,7 +295,7 @@ static void on_handoff_timer(void *data)
 {
     struct agent *agent = data;
     uint64_t now_ms = clock_boot_ms();
-    for (guint i = 0; i < agent->handoff_requests->len; i++) { /* it may grow on the way */
+    for (guint i = 0; i < agent->handoff_requests->len; i++) { /* it may grow meanwhile */
         struct handoff_request *request = agent->handoff_requests->pdata[i];
         if (request->due_ms <= now_ms) advance(request, now_ms);
     }

@@ -61,7 +61,7 @@ struct place {
     uintmax_t inode, device;
 };
 
-/* Devices are numbered anew at each boot. */
+/* Device numbers may change at a reboot. */
 static bool is_here(const struct place *place, const struct identity *identity,
                     const struct stat *status)
 {

@@ -1,11 +1,9 @@
-/* identity.h — who the agent of a data directory is, and who it was before.
+/* identity.h — the id of a data directory's agent, and of its recent starts.
  *
- * An agent's id is made once, and holds only where it was made: with it stand the machine and the
- * inode of its file. A copy of the directory, on this machine or another one, or one that came out
- * of a backup, finds that it is somewhere else: it becomes another agent, and forgets what it holds
- * of the first one's children. A machine that was cloned as a whole cannot see that by itself; the
- * servers can (see raft_fsm/commands/nodes.c), with the help of `instance` and `former`: each start
- * has an id of its own, and tells those before it. */
+ * The id is stored with the machine's id and the inode of its own file. A copied or restored
+ * directory does not match them: its agent takes a new id and drops the original's records. A clone
+ * of a whole machine does match; the servers detect it by `instance` and `former`
+ * (raft_fsm/commands/nodes.c). */
 #ifndef BROOD_AGENT_IDENTITY_H
 #define BROOD_AGENT_IDENTITY_H
 
@@ -18,14 +16,14 @@ struct identity {
     char *machine;     /* a digest of /etc/machine-id; "none" where there is none */
     char *instance;    /* of this start */
     GPtrArray *former; /* the starts before it, newest first; at most LIMIT_AGENT_STARTS */
-    bool is_new;       /* the id was made just now: what else is in the directory is another's */
+    bool is_new;       /* the id is new, so other files in the directory are not ours */
     bool was_copied;   /* … because the one that was there belongs somewhere else */
     bool same_boot;    /* the last start was on this boot */
 };
 
 /* Reads and makes what is missing, in a directory that exists. */
 bool identity_open(struct identity *identity, const char *directory, GError **error);
-/* Writes down an id that is new, once what was another's is gone from the directory. */
+/* Stores a new id. Call it after removing the other agent's records. */
 bool identity_settle(const struct identity *identity, const char *directory, GError **error);
 void identity_close(struct identity *identity);
 

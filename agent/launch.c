@@ -21,7 +21,7 @@ struct launch {
     GHashTable *ports; /* number → the name of the child that has it, a slash, its label */
     struct port_owners *owners;
     GMutex mutex;       /* of `own` */
-    struct account own; /* whoever this process runs as; without a name: not looked up yet */
+    struct account own; /* the agent's own user; no name: not looked up yet */
 };
 
 struct launch *launch_new(const char *node, const char *data_dir)
@@ -49,8 +49,8 @@ void launch_free(struct launch *launch)
 
 /* ---------------------------------------------------------------- ports */
 
-/* Begins at a place that follows from the names, so that agents on one machine rarely meet. One
- * that was chosen for a start that came to nothing is chosen again. */
+/* Starts at a hash of the names, so that agents on one machine rarely collide. After a failed start
+ * the child gets the same port again. */
 static unsigned choose_port(struct launch *launch, const char *name, const char *label)
 {
     g_autofree char *whole = g_strjoin("/", launch->node, name, label, NULL);
@@ -95,8 +95,8 @@ char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *st
     return NULL;
 }
 
-/* The number for one port of a spec, or 0 with `failure`. One that was picked stays the same while
- * it can be had. */
+/* The number for one port of a spec, or 0 with `failure`. A dynamic port is kept while it is
+ * free. */
 static uint32_t choose_number(struct launch *launch, const Brood__ChildSpec *spec, size_t i,
                               const Brood__ChildStatus *status, struct start_failure *failure)
 {
@@ -157,7 +157,7 @@ static bool make_directory(const char *path, const struct warden_start *start,
                            struct start_failure *failure)
 {
     struct stat status;
-    /* Only what is not there yet needs a disk that can be written to. */
+    /* stat first: mkdir can block on a frozen disk even if the directory exists. */
     if (stat(path, &status) != 0 && mkdir(path, 0700) != 0 && errno == ENOENT) {
         g_autofree char *parent = g_path_get_dirname(path);
         if (g_mkdir_with_parents(parent, 0711) == 0) mkdir(path, 0700);
@@ -175,7 +175,7 @@ static bool make_directory(const char *path, const struct warden_start *start,
     return false;
 }
 
-/* Abstract: it needs no directory, and goes with its last user. Nobody can have taken it before. */
+/* An abstract socket needs no clean-up. The name is random so that nobody can bind it first. */
 static char *name_notify_socket(void)
 {
     return g_strdup_printf("@brood-notify/%08x%08x%08x%08x", g_random_int(), g_random_int(),
@@ -207,7 +207,7 @@ static void take_spec(struct warden_start *start, const Brood__ChildSpec *spec)
     start->limits[WARDEN_PIDS] = limits->pids;
 }
 
-/* An agent that is not root's can be nobody else, and is itself already. */
+/* Must the process change its user? Not if an unprivileged agent is that user already. */
 static bool is_another(const char *user, const struct account *account)
 {
     if (user == NULL) return false;
@@ -215,7 +215,7 @@ static bool is_another(const char *user, const struct account *account)
            (strchr(user, ':') != NULL && account->gid != getegid());
 }
 
-/* Not before it is needed: children that live already must not wait for a name service. */
+/* Looked up lazily: adopting running children must not wait for a name service. */
 static const struct account *own_account(struct launch *launch, struct start_failure *failure)
 {
     g_mutex_lock(&launch->mutex);
@@ -226,7 +226,7 @@ static const struct account *own_account(struct launch *launch, struct start_fai
 
 void launch_look_up_own(struct launch *launch)
 {
-    struct start_failure failure; /* the next one to ask is told */
+    struct start_failure failure; /* launch_prepare tries again, and reports it */
     own_account(launch, &failure);
 }
 

@@ -1,5 +1,5 @@
-/* launch.h — from a spec to what the warden is asked: arguments, environment, ports, user ids.
- * Asks the system for users and free ports. Loop thread only. */
+/* launch.h — turns a spec into a start message for the warden: arguments, environment, ports, user,
+ * limits. Loop thread only, unless noted. */
 #ifndef BROOD_AGENT_LAUNCH_H
 #define BROOD_AGENT_LAUNCH_H
 
@@ -22,19 +22,17 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
                                        const Brood__ChildStatus *status, size_t *count,
                                        struct start_failure *failure);
 void launch_free_ports(Brood__PortEntry **ports, size_t count);
-/* After its end: which of its ports another program has, at whatever address, and who that is; for
- * g_free, NULL: none. */
+/* After a child's end: says which of its ports another program holds. For g_free; NULL if none. */
 char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status);
 /* The child is gone: others may have its ports. */
 void launch_release(struct launch *launch, const char *name);
 
-/* From an assignment, which the order borrows from, a status that has incarnation and ports, and
- * the spec's user, looked up; NULL: as this process. Makes the child's directory. From any thread.
- */
+/* Fills `order`, which borrows from `assignment`, and makes the child's directory. `status` gives
+ * incarnation and ports; `account` is NULL if the spec names no user. Any thread. */
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure);
-/* Whoever this process runs as: that is looked up once, which may have to wait. From any thread. */
+/* Looks up the agent's own user, once. May block. Any thread. */
 void launch_look_up_own(struct launch *launch);
 /* Waits for nothing. */
 bool launch_knows_own(struct launch *launch);

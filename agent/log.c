@@ -9,9 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Whoever reads our stderr may stand still, and an agent that waited for him would renew no lease.
- * O_NONBLOCK belongs to the open file, which we share with whoever started us: so pipes and
- * terminals are opened a second time. */
+/* The reader of stderr may stall, and must not block the agent. O_NONBLOCK would also affect our
+ * parent, which shares the open file, so pipes and terminals are reopened. */
 static int open_output(void)
 {
     struct stat status;
@@ -21,7 +20,7 @@ static int open_output(void)
     return again >= 0 ? again : STDERR_FILENO;
 }
 
-/* False: nobody takes it now. */
+/* False if it would block, or fails. */
 static bool write_all(const char *text, size_t size)
 {
     static int output = -1;

@@ -25,7 +25,7 @@ static void run(void *data)
     uv_run(&thread->loop, UV_RUN_DEFAULT);
 }
 
-/* Signals are for the thread that was there before. */
+/* The new thread blocks all signals; the main thread handles them. */
 bool loop_thread_run(struct loop_thread *thread, GError **error)
 {
     g_assert(!thread->runs);

@@ -10,10 +10,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* 127.255.255.254, which is this machine as all of 127.0.0.0/8 is, and which nobody listens at. */
+/* 127.255.255.254: a loopback address that no program binds by itself. */
 #define UNUSED_ADDRESS 0x7ffffffeu
 #define LINKS_READ_MAX 100000 /* descriptors of all processes that are looked at */
-#define FRESH_TIMES 20        /* as long as a look takes: what it found is used for that time */
+#define FRESH_TIMES 20        /* a scan is cached for this many times its duration */
 
 static int bind_there(const void *address, socklen_t size, int reuse)
 {
@@ -36,7 +36,7 @@ static int try_ip4(in_addr_t address, unsigned number, int reuse)
     return bind_there(&four, sizeof four, reuse);
 }
 
-/* A machine may do without it. */
+/* The machine may have no IPv6. */
 static int try_ip6(unsigned number, int reuse)
 {
     struct sockaddr_in6 six = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)number)};
@@ -158,7 +158,7 @@ static char *describe(unsigned pid)
                          : g_strdup_printf("pid %u (%s)", pid, program);
 }
 
-/* 0: nobody that can be seen. A socket that was not there at the last look is worth another. */
+/* 0: no visible process. Scans again for a socket that the cache does not have. */
 static unsigned pid_of(struct port_owners *owners, gpointer inode)
 {
     if (g_get_monotonic_time() >= owners->fresh_until_us ||
@@ -168,7 +168,7 @@ static unsigned pid_of(struct port_owners *owners, gpointer inode)
     return GPOINTER_TO_UINT(g_hash_table_lookup(owners->pids, inode));
 }
 
-/* One that listens comes before one that only has the port. */
+/* Prefers a listening socket. */
 static gpointer socket_of(struct port_owners *owners, unsigned number)
 {
     unsigned long listening = listener_socket(number);

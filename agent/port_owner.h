@@ -1,5 +1,4 @@
-/* port_owner.h — whether a TCP port of this machine can be had, and who has it. Loop thread only.
- */
+/* port_owner.h — whether a local TCP port is free, and which process holds it. Loop thread only. */
 #ifndef BROOD_AGENT_PORT_OWNER_H
 #define BROOD_AGENT_PORT_OWNER_H
 
@@ -7,21 +6,18 @@
 
 /* Does nobody use it, at any address? */
 bool port_is_free(unsigned number);
-/* Could a server have it at every address, one that takes over (SO_REUSEADDR) what a former one has
- * left? */
+/* Could a server with SO_REUSEADDR bind it at every address? */
 bool port_is_whole(unsigned number);
-/* Is it taken at every IPv4 address, so that no server could have it? What another program has at
- * one address alone, as a resolver at 127.0.0.53, need not be in the way. A port that this process
- * itself may not bind does not count as taken. */
+/* Is it bound at the IPv4 wildcard address? A port that is bound at one address only (a resolver at
+ * 127.0.0.53), or that we lack the right to bind, does not count. */
 bool port_is_taken(unsigned number);
 
-/* Who has which port. To look takes milliseconds where there are many processes, and a thousand
- * children may find their ports taken at once: so what was seen is used again, for twenty times as
- * long as it took to see it. */
+/* A cache of which process holds which port. Scanning /proc takes milliseconds, and a thousand
+ * children may find their ports taken at once. */
 struct port_owners;
 struct port_owners *port_owners_new(void);
 void port_owners_free(struct port_owners *owners);
-/* Can it be seen? Not what has ended and left a connection that closes still. */
+/* Does a visible process hold the port? False for a connection that lingers after its process. */
 bool port_owners_know(struct port_owners *owners, unsigned number);
 /* "child 'web' (pid 4711, nginx)", "pid 4711 (nginx)" or "a process that cannot be seen from here";
  * for g_free. */

@@ -22,8 +22,8 @@ char *process_owner_cgroup(const struct process_owner *owner)
     return g_strconcat(owner->cgroup, entry, NULL);
 }
 
-/* "0::/a/b/brood/fenced/web.812.2/inner", of which ours is the directory before "/inner". What
- * stands before it depends on where the hierarchy is mounted: it is the end of what we know. */
+/* In "/a/b/brood/fenced/web.812.2/inner" the child's entry is "/fenced/web.812.2". The part before
+ * it lacks the mount point, so it must be a suffix of our base path. */
 bool process_owner_has_cgroup(const struct process_owner *owner, const char *path)
 {
     g_autofree char *entry = entry_of(owner);

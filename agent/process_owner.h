@@ -1,5 +1,5 @@
-/* process_owner.h — which child is a process of: by the cgroup that it is in, or where there are no
- * cgroups by its session and its ancestors. */
+/* process_owner.h — whether a process belongs to a child: by its cgroup or, without cgroups, by its
+ * session and ancestors. */
 #ifndef BROOD_AGENT_PROCESS_OWNER_H
 #define BROOD_AGENT_PROCESS_OWNER_H
 

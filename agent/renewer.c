@@ -8,9 +8,9 @@
 #include "base/clock.h"
 #include "base/message.h"
 
-#define TOLD_MS 1000 /* what takes longer is worth a word */
+#define TOLD_MS 1000 /* longer stalls are reported to the leader */
 
-/* What the owner wants; the newest order counts. */
+/* From the owner to the thread. A newer order replaces an older one. */
 struct order {
     bool given;
     uint64_t session; /* 0: nothing is to be renewed */
@@ -19,7 +19,7 @@ struct order {
     bool close;
 };
 
-/* What the owner has not heard yet; newer news replace older ones. */
+/* From the thread to the owner. A newer result replaces an older one. */
 struct news {
     uint64_t session; /* that they are about */
     struct lease lease;
@@ -35,7 +35,7 @@ struct renewer {
     /* The thread's. */
     struct client *client;
     struct endpoints *servers;
-    struct exchange first, second; /* the second is sent beside a slow one, to another server */
+    struct exchange first, second; /* the second hedges a slow first, to another server */
     struct lease lease;
     uint64_t session;
     int socket;
@@ -45,8 +45,8 @@ struct renewer {
     uint64_t begun; /* the session of the last order */
     bool closed;
     uv_async_t heard;
-    /* Both's. */
-    GMutex mutex; /* never held while anything is waited for */
+    /* Shared. */
+    GMutex mutex; /* never held across a blocking call */
     struct order order;
     struct news news;
     struct pulse pulse; /* of the owner's loop */
@@ -120,7 +120,7 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
          (struct news){.grant = grant, .server = g_strdup(endpoints_current(renewer->servers))});
 }
 
-/* One that fails while the other is under way changes nothing yet. */
+/* No retry is scheduled while the other request is still in flight. */
 static void take_failure(struct renewer *renewer, const struct exchange *exchange,
                          const struct client_answer *answer)
 {
@@ -157,7 +157,7 @@ static void on_renewed(const struct client_answer *answer, void *data)
         deadline_set(&renewer->first.next, lease_renew_at_ms(&renewer->lease));
 }
 
-/* Asks the main loop whether it comes round, and says for how long it has not. */
+/* Pings the main loop, and reports how long it has been stalled. */
 static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
 {
     uint64_t now_ms = clock_boot_ms();
@@ -244,7 +244,7 @@ static void give_order(struct renewer *renewer, uint64_t session, const struct l
 {
     renewer->begun = session;
     if (session != 0) uv_ref((uv_handle_t *)&renewer->heard);
-    else uv_unref((uv_handle_t *)&renewer->heard); /* nothing is to be heard any more */
+    else uv_unref((uv_handle_t *)&renewer->heard); /* let the owner's loop end */
     g_mutex_lock(&renewer->mutex);
     renewer->order.given = true;
     renewer->order.session = session;

@@ -1,10 +1,8 @@
 /* renewer.h — renews the node's lease, and does nothing else.
  *
- * Its loop has a thread of its own, so that the lease hangs on nothing that the agent may have to
- * wait for: no disk, no name service, no child, no log. It tells the warden itself how long the
- * lease goes on, over a socket that carries nothing else. Its owner, the agent's main loop, hears
- * of it when it comes round; while it does not, the renewals go on, and say so
- * (pulse.h), with what is waited for (waits.h). */
+ * It has its own thread and its own socket to the warden, so the lease never waits for a disk, a
+ * name service or a log. Its owner is the agent's main loop. While that is stalled, renewals go on
+ * and report the stall (pulse.h) and its cause (waits.h). */
 #ifndef BROOD_AGENT_RENEWER_H
 #define BROOD_AGENT_RENEWER_H
 
@@ -19,7 +17,7 @@
 /* Called in the owner's loop, about the session that was begun last. Arguments are borrowed. */
 struct renewer_hooks {
     void *data;
-    /* The lease has moved, which the warden knows. `server` granted it ("http://host:port"). */
+    /* `server` ("http://host:port") has extended the lease. The warden has been told. */
     void (*granted)(const struct lease *lease, const Brood__LeaseGrant *grant, const char *server,
                     void *data);
     void (*refused)(void *data); /* the session is over; nothing more is asked for it */
@@ -31,7 +29,7 @@ struct renewer;
  * -1. */
 struct renewer *renewer_open(uv_loop_t *owner, const char *servers, const char *node, int socket,
                              const struct renewer_hooks *hooks, GError **error);
-/* Ends the thread; freed by the owner's loop. No hook is called any more. NULL is taken. */
+/* Ends the thread; freed by the owner's loop. No hook is called any more. Accepts NULL. */
 void renewer_close(struct renewer *renewer);
 
 /* Renews for this session from now on, beginning at once. `lease` is what is known of it. */

@@ -24,8 +24,8 @@
 struct session {
     uv_loop_t *loop;
     struct client *client;
-    struct endpoints *servers;      /* for what the leader answers */
-    struct endpoints *poll_servers; /* for what any server does */
+    struct endpoints *servers;      /* for requests to the leader */
+    struct endpoints *poll_servers; /* for polls, which any server answers */
     char *known_servers;            /* as the cluster said last; NULL: it has not */
     char *node;
     struct reports *reports;
@@ -33,7 +33,7 @@ struct session {
     struct lease lease;
     struct renewer *renewer;
     struct exchange registering, polling, reporting;
-    struct deadline poll_begins; /* the answer with assignments, at the latest */
+    struct deadline poll_begins; /* by when the answer to a poll must begin */
     struct deadline leave_limit;
     uint64_t id;              /* of the session; 0: not registered */
     uint64_t index;           /* of the assignments that were taken; 0: none in this session */
@@ -44,7 +44,7 @@ struct session {
     uint64_t conflict_logged_ms, silence_logged_ms;
     bool holding, leaving;
     bool report_failed; /* the last one: it waits for another try */
-    bool told;          /* that we leave */
+    bool told;          /* the leader knows of the leave */
 };
 
 /* ---------------------------------------------------------------- exchanges */
@@ -59,7 +59,7 @@ static void log_silence(struct session *session, const char *what, const char *s
     log_warning("%s failed server=%s why=%s", what, server, why);
 }
 
-/* The server did not help: the next one, after a wait. Returns the wait. */
+/* Logs the failure and switches to the next server. Returns how long to wait, in ms. */
 static uint64_t exchange_failed(struct exchange *exchange, const char *what,
                                 const struct client_answer *answer)
 {
@@ -79,7 +79,7 @@ static void *exchange_decode(const struct client_answer *answer,
     return message;
 }
 
-/* The last word has been said, or cannot be: nothing follows it. */
+/* The final report has arrived, or its time is up. */
 static void session_finish_leave(struct session *session)
 {
     deadline_set(&session->leave_limit, UINT64_MAX);
@@ -125,14 +125,14 @@ static void take_assignments(struct session *session, const Brood__Assignments *
     session->hooks.assignments(answer, whole, session->hooks.data);
 }
 
-/* The time was up, and there was nothing new. */
+/* The long poll timed out with no change. */
 static bool is_quiet(const struct session *session, const Brood__Assignments *answer)
 {
     return answer->session == session->id && session->index > 0 &&
            answer->index == session->index && answer->n_assignments == 0;
 }
 
-/* Not of another registration of this node, nor older than what we know? */
+/* Is it for this session, and at least as new as what we know? */
 static bool is_usable(const struct session *session, const Brood__Assignments *answer)
 {
     return answer->session == session->id && answer->index >= session->min_index &&
@@ -153,7 +153,7 @@ static void on_assignments(const struct client_answer *answer, void *data)
         session_lost(session, "another registration has taken its place");
     } else if (is_quiet(session, assignments)) {
         endpoints_answered(exchange->endpoints);
-        /* A server that does not wait is not asked without a pause. */
+        /* Do not spin on a server that answers at once. */
         exchange_later(exchange,
                        clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
     } else if (!is_usable(session, assignments)) {
@@ -172,9 +172,8 @@ static void on_assignments(const struct client_answer *answer, void *data)
     if (was_large) malloc_trim(0); /* megabytes of text have passed through */
 }
 
-/* A server that was lost with another node must be noticed before that node's names are placed
- * anew, which is 0.8 T later at the soonest. So it is asked to wait for half of a lease, and taken
- * for dead a fifth after that. */
+/* Our server may die together with another node, whose children are reassigned after 0.8 T at the
+ * earliest. To have switched by then, poll for T/2 and give up T/5 later. */
 static uint64_t wait_ms_of(const struct session *session)
 {
     return MIN(session->lease.lease_ms / 2, POLL_WAIT_MAX_MS);
@@ -195,7 +194,7 @@ static void session_poll(void *data)
         g_strdup_printf("/assignments?index=%" PRIu64 "&wait_ms=%" PRIu64 "&min_index=%" PRIu64,
                         session->index, wait_ms, session->min_index);
     session->polled_ms = clock_boot_ms();
-    /* All assignments may take their time to come, but not to begin. */
+    /* A full list may be slow to transfer, but must begin on time. */
     deadline_set(&session->poll_begins, session->polled_ms + wait_ms + slack_ms_of(session));
     exchange_send(exchange, "GET", path, NULL, wait_ms + slack_ms, on_assignments);
 }
@@ -308,7 +307,7 @@ void session_report(struct session *session, uint64_t wait_ms)
     if (!session->leaving && !reports_ready(session->reports)) return;
     uint64_t due_ms = clock_boot_ms() + wait_ms;
     struct deadline *next = &session->reporting.next;
-    /* After a failure the wait stands: news do not make a server answer sooner. */
+    /* New statuses do not shorten the back-off after a failure. */
     if (next->due_ms == UINT64_MAX || (!session->report_failed && due_ms < next->due_ms))
         deadline_set(next, due_ms);
 }
@@ -322,8 +321,8 @@ void session_hold(struct session *session)
 void session_leave(struct session *session, uint64_t limit_ms)
 {
     session->holding = session->leaving = true;
-    /* Nothing runs here that needs a lease; and a renewal that is refused because the leave is
-     * known already, before its answer is here, would begin another session. */
+    /* No child needs the lease now. And once the leader has applied the leave it refuses renewals,
+     * which would make us register again. */
     renewer_stop(session->renewer);
     deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
     session_report(session, 0);
@@ -331,7 +330,7 @@ void session_leave(struct session *session, uint64_t limit_ms)
 
 /* ---------------------------------------------------------------- the lease */
 
-/* A server answers again: what waits for another try need not wait longer. */
+/* A server is reachable again: retry at once. */
 static void try_again(struct session *session)
 {
     struct exchange *const exchanges[] = {&session->reporting, &session->polling};
@@ -512,8 +511,8 @@ static void last_closed(uv_handle_t *handle)
     session_free(last->data);
 }
 
-/* The loop gives handles back in no order that one could rely on. So the last one is closed once it
- * has come round for all others. */
+/* libuv calls close callbacks in no fixed order, so the handle that frees the session closes
+ * last. */
 static void client_closed(void *data)
 {
     struct session *session = data;

@@ -1,5 +1,5 @@
-/* session.h — the agent's talk with the servers: register, fetch assignments, send reports; the
- * lease is renewed by a thread of its own (renewer.h). Loop thread only. */
+/* session.h — the agent's session with the servers: registers, polls for assignments, sends
+ * reports. Another thread renews the lease (renewer.h). Loop thread only. */
 #ifndef BROOD_AGENT_SESSION_H
 #define BROOD_AGENT_SESSION_H
 
@@ -14,11 +14,11 @@
 /* Answers are borrowed for the time of the call. */
 struct session_hooks {
     void *data;
-    /* What the agent is now, packed into a message for brood__agent_registration__free_unpacked. */
+    /* Builds the registration. The session frees it. */
     Brood__AgentRegistration *(*describe)(void *data);
     /* Registered: kill what belongs elsewhere, and put all statuses into the reports again. */
     void (*registered)(const Brood__AgentRegistered *answer, void *data);
-    void (*lease)(const struct lease *lease, void *data); /* it has moved, as the warden knows */
+    void (*lease)(const struct lease *lease, void *data); /* extended; the warden knows */
     void (*assignments)(const Brood__Assignments *answer, bool whole, void *data);
     void (*ended_known)(const Brood__ChildStatus *status,
                         void *data);     /* an end has been reported */
@@ -28,8 +28,7 @@ struct session_hooks {
 };
 
 struct session;
-/* `servers`: as endpoints_new takes them; `lease_socket`: WARDEN_LEASE_FD, which is taken over, or
- * -1. Borrows `reports`. */
+/* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports`. */
 struct session *session_open(uv_loop_t *loop, const char *servers, const char *node,
                              int lease_socket, struct reports *reports,
                              const struct session_hooks *hooks, GError **error);
@@ -44,13 +43,12 @@ void session_close(struct session *session);
  * what is known of an earlier one. */
 void session_start(struct session *session, const struct lease *lease);
 
-/* Something has been put into the reports: send it within `wait_ms`, with what comes meanwhile. */
+/* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);
-/* No more reports from now on but the last: children that are stopping are not to be placed anew
- * here. Assignments are not fetched any more, the lease is renewed still. */
+/* Stops polling, and holds reports back until session_leave, so that the leader does not assign
+ * stopped children here again. Renewals go on. */
 void session_hold(struct session *session);
-/* Sends what the reports hold as the last word; `left` is called once it is known, or after
- * `limit_ms`. */
+/* Sends the final report. Calls `left` when it is acknowledged, or after `limit_ms`. */
 void session_leave(struct session *session, uint64_t limit_ms);
 
 #endif

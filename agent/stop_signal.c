@@ -21,7 +21,7 @@ static void on_signal(int number, siginfo_t *info, void *context)
 static void on_woken(uv_async_t *async)
 {
     (void)async;
-    /* Cleared first: one that comes from now on has woken the loop again. */
+    /* Clear each flag first: a later signal then wakes the loop again. */
     if (from_others) {
         from_others = 0;
         waker.heard(false, waker.data);

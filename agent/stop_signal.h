@@ -6,8 +6,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
-/* In the loop. From the warden it is the order to leave; of whom else, it means this process alone.
- */
+/* Called in the loop. The warden's signal means leave; anyone else's ends only this process. */
 typedef void stop_signal_function(bool from_warden, void *data);
 void stop_signal_open(uv_loop_t *loop, stop_signal_function *heard, void *data);
 void stop_signal_close(void);

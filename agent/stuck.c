@@ -2,7 +2,7 @@
 #include <glib.h>
 #include <string.h>
 
-/* Its state stands behind its name, which is in brackets and may hold anything. */
+/* The state follows the name, which is in parentheses and may contain any character. */
 static bool thread_is_stuck(const char *thread)
 {
     g_autofree char *path = g_build_filename("/proc/self/task", thread, "stat", NULL);

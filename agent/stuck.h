@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-/* Does a thread of it wait where no signal reaches it, as for a disk that stands still? Then the
- * process would not end, and no other could take its place. */
+/* Is a thread in uninterruptible sleep, as on a stalled disk? Then SIGKILL would not end this
+ * process, and no new agent could replace it. */
 bool process_is_stuck(void);
 
 #endif

@@ -1,6 +1,5 @@
-/* waits.h — what this process waits for outside of itself (a disk, a name service …), and since
- * when: so that whoever renews the lease can say why the agent does not get on. Any thread; nothing
- * here waits for anything. */
+/* waits.h — records the blocking calls in progress (disk, name service), so that the renewer can
+ * report why the agent is stalled. Any thread; never blocks. */
 #ifndef BROOD_AGENT_WAITS_H
 #define BROOD_AGENT_WAITS_H
 

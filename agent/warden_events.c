@@ -31,7 +31,7 @@ static void on_hello(const struct warden_hello *message, void *data)
         agent->lease.lease_ms = kept.lease_ms;
         agent->lease.kill_budget_ms = kept.kill_budget_ms;
     }
-    /* A warden that is new knows of no lease: its forerunner's was kept when that died. */
+    /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
     uint64_t end_ms = message->lease_end_ms;
     if (end_ms == 0 && kept.end_ms > clock_boot_ms()) {
         end_ms = kept.end_ms;
@@ -102,8 +102,7 @@ static void on_started(const struct warden_started *message, const int output[2]
     agent_feed(agent, &event);
 }
 
-/* The warden need not remember the end any longer, once we have: a new start of the name says so
- * by itself. */
+/* Lets the warden drop the ended entry. A new start of the name does that implicitly. */
 static void forget_end(struct agent *agent, const struct warden_identity *identity)
 {
     g_autoptr(GError) error = NULL;
@@ -115,7 +114,7 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
     if (agent->leaving) agent_leave_check(agent);
 }
 
-/* `missing`: what its program lacks, as interpreter_missing says it; or NULL. */
+/* `missing`: the result of interpreter_missing, or NULL. */
 static void feed_not_started(struct agent *agent, const struct warden_not_started *message,
                              const char *missing)
 {
@@ -136,7 +135,7 @@ static void feed_not_started(struct agent *agent, const struct warden_not_starte
     forget_end(agent, &message->identity);
 }
 
-/* Its file is opened to see what it names in its turn; it may lie on a file server. */
+/* Looks for a missing interpreter in another thread: the program may be on a slow file server. */
 struct search {
     uv_work_t work;
     struct agent *agent;
@@ -206,7 +205,7 @@ static void on_exited(const struct warden_exited *message, void *data)
     agent_feed(agent, &event);
 }
 
-/* Who ends badly right after his start may not have got his port. */
+/* A child that fails soon after its start may have found its port taken. */
 static char *find_taken_port(struct agent *agent, const struct warden_exited *message)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, message->identity.name);
@@ -228,7 +227,7 @@ static void on_empty(const struct warden_exited *message, void *data)
     g_autofree char *taken_port = find_taken_port(agent, message);
     event.exit.taken_port = taken_port;
     agent_feed(agent, &event);
-    logs_notify(agent->logs, message->identity.name); /* who follows may be at the end */
+    logs_notify(agent->logs, message->identity.name); /* followers of its log may be done */
     forget_end(agent, &message->identity);
 }
 
@@ -294,8 +293,8 @@ static bool kill_cgroup(const char *path)
     return written;
 }
 
-/* Kills what is in the directory's cgroups and removes them, with those that children have made, to
- * some depth (the next warden goes to any); how many are left? */
+/* Kills and removes the cgroups below `base`, to `depth` levels (the next warden does the rest).
+ * Returns how many are left. */
 static unsigned empty_cgroups(const char *base, unsigned depth)
 {
     unsigned left = 0;

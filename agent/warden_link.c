@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #define MESSAGES_PER_TURN 64 /* then the loop's other work has its turn */
-/* What the warden has not read yet stands before the next lease, and a start may take it long: so
- * the socket gets little at a time. The kernel doubles this, and calls the socket writable while no
- * more than a quarter of that is unread. The largest message must fit. */
+/* Keep the socket's buffer small, so that a lease message does not wait behind many slow starts.
+ * The kernel doubles this, and reports the socket writable while at most a quarter of that is
+ * unread. The largest message must fit. */
 #define SOCKET_BYTES (64 * 1024)
 G_STATIC_ASSERT(2 * SOCKET_BYTES > WARDEN_MESSAGE_SIZE_MAX + 1024);
 
@@ -63,7 +63,7 @@ static void take_descriptors(struct msghdr *header, int descriptors[static DESCR
     }
 }
 
-/* A stream that is at its end already, for the output that nobody has any more. */
+/* A pipe at EOF, in place of output that the warden has closed. */
 static int ended_stream(void)
 {
     int pair[2];
@@ -204,7 +204,7 @@ static bool has_room(const struct warden_link *link)
     return poll(&socket, 1, 0) == 1;
 }
 
-/* `urgent`: before all that waits. */
+/* `urgent`: ahead of the queue. */
 static bool send_message(struct warden_link *link, const void *message, size_t size, bool urgent,
                          GError **error)
 {
@@ -407,7 +407,7 @@ void warden_link_close(struct warden_link *link)
 {
     if (link == NULL || link->closing) return;
     link->closing = true;
-    /* A message that waits still, WARDEN_SHUTDOWN above all, has its last chance. */
+    /* A last try for queued messages, above all WARDEN_SHUTDOWN. */
     if (!link->lost) send_waiting(link);
     uv_close((uv_handle_t *)&link->poll, on_closed);
 }

@@ -7,11 +7,10 @@
 #include <stdbool.h>
 #include <uv.h>
 
-/* Messages are borrowed for the time of the call. Descriptors (`output`: stdout, stderr; `channel`:
- * our end of the socket) are close-on-exec and non-blocking, and belong to the callee; the output
- * of a child that has ended and whose output was read is at its end at once. Output is -1 twice
- * when this process may open no more files: then it is not to be had. `channel` is -1 when the
- * child has none, or lives no more. A hook may close the link. */
+/* Messages are borrowed for the call. Descriptors (`output`: stdout, stderr) are close-on-exec and
+ * non-blocking, and the callee owns them. Output that was fully read is at EOF; both are -1 if this
+ * process is out of descriptors. `channel` is -1 if the child has none or has ended. A hook may
+ * close the link. */
 struct warden_link_hooks {
     void *data;
     void (*hello)(const struct warden_hello *message, void *data);
@@ -42,7 +41,7 @@ struct warden_link;
 /* Takes `fd` over, also when it fails. */
 struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warden_link_hooks *hooks,
                                      GError **error);
-/* Closes the socket; the link is freed by the loop's next turn. NULL is taken. */
+/* Closes the socket; the link is freed by the loop's next turn. Accepts NULL. */
 void warden_link_close(struct warden_link *link);
 
 /* Everything that a start needs. */
@@ -53,15 +52,15 @@ struct launch_order {
     char **variables;      /* "NAME=value", NULL-terminated; nothing is added */
     const char *directory; /* NULL: "/" */
 };
-/* Each queues while the warden has enough to read, and sends later, in order; a lease goes before
- * what waits, for the warden must not end what lives because it is busy starting others. False with
- * an error: the message is too large, or the warden is gone. */
+/* While the socket is full these queue, in order. A lease goes first, so that a warden that is busy
+ * with starts does not fence. False with an error if the message is too large or the warden is
+ * gone. */
 bool warden_link_start(struct warden_link *link, const struct launch_order *order, GError **error);
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error);
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
                       int64_t kill_after_ms, GError **error);
-/* What is being stopped has at least so long from now. */
+/* Postpones the kill of a stopping process until at least `kill_after_ms` from now. */
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
                         int64_t kill_after_ms, GError **error);
 bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms,
@@ -74,10 +73,10 @@ bool warden_link_shutdown(struct warden_link *link, GError **error);
 /* The agent has opened all that it needs. */
 bool warden_link_serving(struct warden_link *link, GError **error);
 
-/* Over the socket WARDEN_LEASE_FD, which belongs to whoever renews the lease; never waits. What the
- * warden does not take now is lost: the next renewal says more. */
+/* For the renewer's thread, over WARDEN_LEASE_FD. Never blocks: if the socket is full the message
+ * is dropped, and the next renewal replaces it. */
 void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms);
-/* The main loop of this process does not come round: asks to be killed, and replaced. */
+/* Asks the warden to kill and restart this agent, whose main loop hangs. */
 void warden_tell_hanging(int socket);
 
 #endif

@@ -14,7 +14,7 @@ void assignment_events_close(struct assignment_events *batch)
 
 static void add_disown(struct assignment_events *batch, const char *name, uint64_t epoch)
 {
-    char *copy = g_strdup(name); /* the supervisor's own goes with the child */
+    char *copy = g_strdup(name); /* the supervisor frees its copy with the child */
     g_ptr_array_add(batch->names, copy);
     struct supervisor_event event = {.kind = EVENT_DISOWN, .name = copy, .epoch = epoch};
     g_array_append_val(batch->events, event);
@@ -29,7 +29,7 @@ static void disown_missing(const struct supervisor_child_view *view, void *data)
 {
     const struct missing *missing = data;
     const Brood__Assignment *assignment = g_hash_table_lookup(missing->wanted, view->name);
-    /* What is being killed already is only of interest for what waits for its place. */
+    /* For a child that is already being killed, only its queued next epoch matters. */
     uint64_t epoch = view->disowned ? view->next_epoch : view->epoch;
     if (epoch == 0 || (assignment != NULL && assignment->epoch == epoch)) return;
     if (view->conflict && assignment == NULL) return;

@@ -5,8 +5,8 @@
 
 #include "agent/decide/supervisor.h"
 
-/* Events in the order in which to feed them: what is to go before what is to come, so that ports
- * and places are free. Each borrows from the answer, or from the batch itself. */
+/* In feeding order: stops before starts, so that ports are free. Events borrow from the answer or
+ * from `names`. */
 struct assignment_events {
     GArray *events; /* struct supervisor_event */
     GPtrArray *names;
@@ -19,7 +19,7 @@ void assignment_events_close(struct assignment_events *batch);
 void assignment_events_from_assignments(struct assignment_events *batch,
                                         const struct supervisor *supervisor,
                                         const Brood__Assignments *answer, bool whole);
-/* A registration's answer: what belongs elsewhere by now is disowned. */
+/* Disowns the children that, by the answer to a registration, run elsewhere now. */
 void assignment_events_from_registration(struct assignment_events *batch,
                                          const Brood__AgentRegistered *answer);
 

@@ -19,7 +19,7 @@
 #define CHANNEL_LINE_BYTES (LIMIT_MESSAGE_BYTES + 1024) /* without the newline */
 #define CHANNEL_TYPE_SIZE 32
 
-/* What a child has said. The texts stand in the line. */
+/* A line from a child. `body` and `state` point into the parsed text. */
 struct channel_line {
     char type[CHANNEL_TYPE_SIZE];
     uint64_t id;            /* 0: it names none */
@@ -34,8 +34,8 @@ bool channel_line_parse(const char *text, size_t size, struct channel_line *line
 /* A line with its newline. `id` 0: none; `key` NULL: no value. `value` is one line of JSON. */
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value);
 
-/* Lines out of bytes as they come. One that is longer than CHANNEL_LINE_BYTES is left out whole.
- * For each other one `take` is called; false ends the feeding. */
+/* Splits a byte stream into lines, skipping those longer than CHANNEL_LINE_BYTES. Calls `take` for
+ * each line until it returns false. */
 struct channel_reader {
     GString *rest;
     bool skipping; /* the line that is coming is too long */

@@ -7,11 +7,12 @@
 #define FIRST_WAIT_MS 20 /* between probes of a child that is not ready yet, longer each time */
 #define LAST_WAIT_MS 1000
 #define READINESS_PROBE_MS 2000
-#define READINESS_COMMAND_MS 10000 /* those in Java or Erlang need seconds to say anything */
-/* Who looks so late was halted himself, perhaps with the whole machine: it is nobody's failure. */
+#define READINESS_COMMAND_MS 10000 /* Java and Erlang tools take seconds to start */
+/* A timer this late means that the agent or the machine was paused. That is not the child's
+ * fault. */
 #define LATE_MS 1000
 #define GRACE_MS 2000
-#define STOPPING_MS 90000 /* that a process which says STOPPING=1 is left alone */
+#define STOPPING_MS 90000 /* no health checks for this long after STOPPING=1 */
 
 static const struct check_decision nothing = {.verdict = CHECK_WAIT};
 
@@ -80,7 +81,7 @@ static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t n
 {
     if (check->means == CHECK_NOTHING) return;
     check->limit_ms = MAX(started_ms + check->patience_ms, now_ms + 1);
-    /* An agent that is new has to hear first what was said while there was none. */
+    /* A new agent must first read the notifications that queued up while there was none. */
     if (started_ms + LATE_MS < now_ms) check->limit_ms = MAX(check->limit_ms, now_ms + GRACE_MS);
     check->wait_ms = FIRST_WAIT_MS;
     if (is_probed(check)) check->next_ms = now_ms;
@@ -238,7 +239,7 @@ struct check_decision check_noticed(struct check *check, const struct notify_mes
             check->limit_ms = MAX(check->limit_ms, now_ms + message->extend_ms);
         if (!message->ready || check->means != CHECK_NOTICES) return nothing;
         check->limit_ms = NEVER;
-        /* It is told that it is ready, and this with it. */
+        /* Report the status text together with readiness. */
         if (check->text_due_ms != NEVER) check->text_due_ms = now_ms;
         return (struct check_decision){.verdict = CHECK_PASSED};
     }

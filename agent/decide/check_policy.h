@@ -11,12 +11,12 @@
 #include <stdint.h>
 
 #define CHECK_REASON_SIZE 320
-/* Status texts are told at once, so many of them; after that one each step. */
+/* Rate limit for status texts: a burst, then one per step. */
 #define CHECK_TEXT_STEP_MS 10000
 #define CHECK_TEXT_BURST 5
 
 enum check_phase {
-    CHECK_QUIET,     /* nothing is to be judged: it is being stopped, or proves itself by living */
+    CHECK_QUIET,     /* no checks: it is stopping, or its spec has none */
     CHECK_READINESS, /* until it is ready */
     CHECK_HEALTH,    /* as long as it runs */
 };
@@ -27,21 +27,21 @@ struct check {
     enum check_phase phase;
     enum check_means means;
     uint64_t interval_ms, probe_limit_ms;
-    uint64_t patience_ms; /* READINESS: for all; NOTICES of health: between two signs of life */
+    uint64_t patience_ms; /* timeout of readiness, or of the watchdog */
     uint64_t start_period_ms;
     uint32_t failures_max;
     uint64_t next_ms;                /* of the next probe; UINT64_MAX: none, or one is under way */
     uint64_t begun_ms;               /* the last probe */
     uint64_t wait_ms;                /* READINESS: before the next one */
-    uint64_t leaving_ms;             /* it says that it stops: it is left alone until then */
+    uint64_t leaving_ms;             /* after STOPPING=1: no checks until then */
     uint64_t limit_ms;               /* when patience ends; UINT64_MAX: never */
-    uint64_t start_end_ms;           /* of HEALTH: no failure counts before it; 0: one was good */
+    uint64_t start_end_ms;           /* end of the start period; 0 after the first success */
     uint32_t failed;                 /* probes in a row */
     char last[CHECK_REASON_SIZE];    /* why the last one failed; "": none has */
     char text[NOTIFY_TEXT_SIZE + 1]; /* the newest status text */
-    char told[NOTIFY_TEXT_SIZE + 1]; /* the one that check_due has last asked to tell */
-    uint64_t text_due_ms;            /* UINT64_MAX: nothing is to be told */
-    uint64_t text_paid_ms;           /* each one that was told moved this on by a step */
+    char told[NOTIFY_TEXT_SIZE + 1]; /* the last one reported */
+    uint64_t text_due_ms;            /* UINT64_MAX: nothing to report */
+    uint64_t text_paid_ms;           /* rate limit: each report adds one step */
 };
 
 enum check_verdict {
@@ -57,16 +57,14 @@ struct check_decision {
     char reason[CHECK_REASON_SIZE * 2];
 };
 
-/* A process that was just met, quiet at first. `told` is the status text that is known of it; NULL:
- * none. */
+/* Starts in CHECK_QUIET. `told`: the status text that was already reported, or NULL. */
 void check_open(struct check *check, const char *told);
 /* It is in `phase` now, by `spec`. The same phase again goes on, with the spec's new details. The
  * process was started at `started_ms`; `seed` spreads the checks of many children. */
 void check_enter(struct check *check, enum check_phase phase, const Brood__ChildSpec *spec,
                  uint64_t started_ms, uint64_t seed, uint64_t now_ms);
 
-/* What is to be done now; to be asked again after each other verdict than WAIT, FAILED or PASSED
- * (after those two the caller says by check_enter what comes). */
+/* What to do now. Call it again after PROBE and TELL; call check_enter after FAILED and PASSED. */
 struct check_decision check_due(struct check *check, uint64_t now_ms);
 /* The probe that was asked for has ended: well, or with `why`. */
 struct check_decision check_answered(struct check *check, bool good, const char *why,

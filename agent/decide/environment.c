@@ -53,7 +53,7 @@ static void add_port(GPtrArray *variables, const Brood__PortEntry *port)
     add(variables, PREFIX "PORT_%s=%u", label, port->value);
 }
 
-/* The spec's own: not under a name of ours, and the last one of a name wins. */
+/* Adds a variable of the spec. BROOD_ names are ignored; a later value replaces an earlier one. */
 static void add_own(GPtrArray *variables, guint given, const Brood__StringEntry *own)
 {
     if (g_str_has_prefix(own->key, PREFIX) || own->key[0] == '\0' || strchr(own->key, '=') != NULL)

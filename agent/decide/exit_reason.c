@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <string.h>
 
-#define CODE_OF_SIGKILL 137 /* a shell's, whose program was killed */
+#define CODE_OF_SIGKILL 137 /* how a shell exits when its program got SIGKILL */
 
 static char *size_text(uint64_t bytes)
 {
@@ -28,7 +28,7 @@ static char *out_of_memory(const Brood__ChildSpec *spec, enum warden_oom oom)
                                  limit);
 }
 
-/* What is asked for from outside says nothing about what the program wrote last. */
+/* After a signal from outside, the program's last output does not explain its end. */
 static bool is_own_doing(int signal)
 {
     return signal != SIGKILL && signal != SIGTERM && signal != SIGINT && signal != SIGHUP;
@@ -97,7 +97,7 @@ char *stop_reason_of_kill(const struct child_exit *exit)
                            who, exit->limit_ms, name != NULL ? name : number);
 }
 
-/* One that crashed leaves others without having meant to. */
+/* Only after exit code 0: a crash leaves processes behind by accident. */
 char *stop_reason_of_background(const struct child_exit *exit)
 {
     if (exit->left == 0 || exit->code != 0) return NULL;

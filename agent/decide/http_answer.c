@@ -29,7 +29,7 @@ bool http_answer_has_status(const struct http_answer *answer, unsigned *status)
     return true;
 }
 
-/* The first piece of a page that comes in pieces, each with its size before it. */
+/* The first chunk of a chunked body. */
 static const char *take_chunk(const char *page, size_t *size)
 {
     const char *line_end = strchr(page, '\n');

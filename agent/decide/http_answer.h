@@ -1,12 +1,11 @@
-/* http_answer.h — the answer to a check's GET, as far as it matters: its status, and what its page
- * says. Pure. */
+/* http_answer.h — parses status and body of the response to an HTTP check. Pure. */
 #ifndef BROOD_AGENT_DECIDE_HTTP_ANSWER_H
 #define BROOD_AGENT_DECIDE_HTTP_ANSWER_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#define HTTP_ANSWER_BYTES 4096 /* what comes later is passed over */
+#define HTTP_ANSWER_BYTES 4096 /* the rest is ignored */
 
 /* All zero: nothing has come. */
 struct http_answer {
@@ -15,10 +14,9 @@ struct http_answer {
 };
 void http_answer_add(struct http_answer *answer, const char *bytes, size_t size);
 bool http_answer_is_full(const struct http_answer *answer);
-/* Has enough come for its status? That is 0 when it is no HTTP. */
+/* Has the status line arrived? `status` is 0 if the response is not HTTP. */
 bool http_answer_has_status(const struct http_answer *answer, unsigned *status);
-/* The text of its page, without line ends, cut as last words are; for g_free. NULL: there is none,
- * or it is made for a browser. */
+/* The body as one shortened line, for g_free. NULL if it is empty, compressed or HTML. */
 char *http_answer_words(const struct http_answer *answer);
 
 #endif

@@ -3,8 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-/* A message may have several lines, and a program may say goodbye; with more lines than these after
- * it, an exception was survived. */
+/* An exception that is followed by more ordinary lines than this did not end the program. */
 #define LATER_MAX 10
 
 /* What runtimes write around a trace: it says nothing about what is wrong. */
@@ -88,7 +87,7 @@ static bool is_error(const struct last_words *words, const char *line)
            begins_with(line, errors, G_N_ELEMENTS(errors));
 }
 
-/* An indented line belongs to the one before it, which is an exception if this is where it was. */
+/* An indented line continues the previous one. A stack frame marks that one as an exception. */
 static void take_indented(struct last_words *words, const char *line)
 {
     const char *text = line + strspn(line, " \t");
@@ -165,7 +164,7 @@ static void add_clean(GString *text, const char *line)
     const char *end;
     size_t size = strlen(line);
     bool cut = size == LAST_WORDS_BYTES - 1;
-    /* Where it was cut a character may be left in the middle. */
+    /* The cut may have split a UTF-8 character. */
     if (cut && !g_utf8_validate(line, (gssize)size, &end) && end + 4 > line + size)
         size = (size_t)(end - line);
     g_autofree char *valid = g_utf8_make_valid(line, (gssize)size);

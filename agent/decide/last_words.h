@@ -1,12 +1,12 @@
-/* last_words.h — the line in which a process has written why it ended, for the reason of its end:
- * the exception, not the trace that follows it. Pure. */
+/* last_words.h — finds the line of a process's output that says why it ended: the exception, not
+ * the stack trace after it. Pure. */
 #ifndef BROOD_AGENT_DECIDE_LAST_WORDS_H
 #define BROOD_AGENT_DECIDE_LAST_WORDS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#define LAST_WORDS_BYTES 256 /* of each line that is told; what is longer is cut off */
+#define LAST_WORDS_BYTES 256 /* longer lines are cut */
 
 /* What the next line is, by those before it. */
 enum words_next {
@@ -24,8 +24,8 @@ struct last_words {
     char last[LAST_WORDS_BYTES];  /* that is no part of a trace */
     char error[LAST_WORDS_BYTES]; /* in which a runtime said why it ends; empty: in none */
     char cause[LAST_WORDS_BYTES];
-    unsigned later; /* ordinary lines behind `error`: no part of its trace */
-    bool follows;   /* what comes next comes right behind an ordinary line */
+    unsigned later; /* ordinary lines since `error` */
+    bool follows;   /* the previous line was an ordinary one */
 };
 void last_words_add(struct last_words *words, const char *bytes, size_t size);
 /* The exception with which it seems to have ended, and its cause; without one the last line that is

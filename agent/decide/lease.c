@@ -51,7 +51,7 @@ void lease_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms, uint
 
 void lease_failed(struct lease *lease, uint64_t now_ms, uint64_t wait_ms)
 {
-    uint64_t most_ms = lease->lease_ms / 50; /* an election must not cost more than it takes */
+    uint64_t most_ms = lease->lease_ms / 50; /* find a new leader soon after its election */
     if (most_ms < 50) most_ms = 50;
     lease->renew_at_ms = now_ms + (wait_ms < most_ms ? wait_ms : most_ms);
     lease->sent_ms = lease->second_ms = 0;

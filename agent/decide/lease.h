@@ -12,13 +12,13 @@ struct lease {
     uint64_t kill_budget_ms; /* K */
     uint64_t renew_at_ms;    /* when to ask next */
     uint64_t sent_ms;        /* when the request under way was sent; 0: none is */
-    uint64_t second_ms;      /* when the one beside it was sent, to another server; 0: none is */
+    uint64_t second_ms;      /* the same for the hedged request to a second server */
 };
 
-/* What a registration, or the warden's memory, says about the cluster's lease; ask at once. */
+/* Sets T and K, and makes a renewal due at once. */
 void lease_configure(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
                      uint64_t kill_budget_ms);
-/* Takes over an end that was granted to this agent's forerunner. */
+/* Takes over a lease that was granted to the previous agent. */
 void lease_recall(struct lease *lease, uint64_t end_ms, uint64_t lease_ms);
 
 /* A request leaves at `now_ms`: the lease will count from this moment. */
@@ -29,8 +29,7 @@ void lease_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
 /* It was not: ask again after `wait_ms`, at most T/50. */
 void lease_failed(struct lease *lease, uint64_t now_ms, uint64_t wait_ms);
 
-/* When a second server is asked, should the request under way have had no answer: after T/20, half
- * of its time. */
+/* When to send a hedged request to a second server: after T/20 without an answer. */
 uint64_t lease_second_at_ms(const struct lease *lease);
 void lease_second_sent(struct lease *lease, uint64_t now_ms);
 /* The second one was granted: the end counts from when that was sent. Nothing is under way then. */
@@ -42,8 +41,8 @@ uint64_t lease_try_ms(const struct lease *lease);
 /* When to send the next request; UINT64_MAX while one is under way. */
 uint64_t lease_renew_at_ms(const struct lease *lease);
 
-/* May a process be started? Not with less than K left; nor, when the lease's end kills it, within
- * the time in which the warden is already stopping such processes. */
+/* False with less than K left. For a process that ends with the lease, also false once the warden
+ * may be stopping such processes. */
 bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_lease);
 
 #endif

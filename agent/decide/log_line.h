@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define LOG_LINE_MARK_MAX 128 /* what stands before the text */
+#define LOG_LINE_MARK_MAX 128 /* the prefix before the text */
 
 enum log_line_stream { LOG_STDOUT, LOG_STDERR, LOG_BROOD };
 
@@ -42,7 +42,7 @@ struct log_filter {
     uint64_t epoch;        /* 0: all */
     uint64_t since, until; /* the first and the last epoch; 0: none */
 };
-/* What brood itself says is of both streams. */
+/* brood's own lines pass as either stream. */
 bool log_filter_passes(const struct log_filter *filter, const struct log_line *line);
 
 #endif

@@ -4,7 +4,7 @@
 
 #define EXTEND_MAX_MS (UINT64_C(24) * 3600 * 1000)
 
-/* The end of what fits: no letter is cut in two. */
+/* The longest prefix that does not split a UTF-8 character. */
 static size_t whole_letters(const char *text, size_t size)
 {
     const char *end;

@@ -20,7 +20,7 @@ struct notify_message {
     char text[NOTIFY_TEXT_SIZE + 1]; /* valid UTF-8 without control characters */
 };
 
-/* Reads one datagram; lines that are not known are passed over. */
+/* Parses one datagram, ignoring unknown lines. */
 void notify_message_parse(struct notify_message *message, const char *bytes, size_t size);
 
 #endif

@@ -30,7 +30,7 @@ void reports_free(struct reports *reports)
     g_free(reports);
 }
 
-/* Of a crash the last exit tells also later; of a failed check nothing else does. */
+/* Later statuses still show a crash, in last_exit, but not a failed check. */
 static bool tells_failed_check(const Brood__ChildStatus *status)
 {
     return !status->ended && (status->failure == BROOD__CHILD_STATUS__FAILURE__HEALTH ||

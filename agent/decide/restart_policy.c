@@ -3,7 +3,7 @@
 #include "model/signals.h"
 #include "model/spec.h"
 
-/* What ends sooner does no work worth the start, whatever its reset_after_ms says. */
+/* A shorter run never counts as good, whatever reset_after_ms says. */
 #define GOOD_RUN_MS 100
 
 void restart_history_clear(struct restart_history *history)
@@ -12,7 +12,7 @@ void restart_history_clear(struct restart_history *history)
     *history = (struct restart_history){.restarts_ms = NULL};
 }
 
-/* What the kernel killed for want of memory has not ended well, whatever signals may mean. */
+/* An out-of-memory kill is never a success, even with SIGKILL in success_signals. */
 static bool signal_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit)
 {
     for (size_t i = 0; i < spec->n_success_signals && exit->oom == WARDEN_OOM_NONE; i++)

@@ -11,19 +11,19 @@
 
 /* How a process ended. */
 struct child_exit {
-    bool known;             /* false: it ended while nobody was there to see how */
+    bool known;             /* false: no warden saw how it ended */
     bool started;           /* false: its program was never executed */
     bool fenced;            /* killed because the node's lease had ended */
     int code;               /* of exit(); -1 when a signal ended it */
     int signal;             /* that ended it, or 0 */
-    enum warden_oom oom;    /* whether a process of it was killed for want of memory */
+    enum warden_oom oom;    /* was any of its processes killed for lack of memory? */
     const char *last_words; /* of its stderr, borrowed; NULL: none */
-    const char *taken_port; /* who has a port of its spec, after a short life; borrowed; NULL */
-    int asked;              /* the signal that asked it, or what it had left, to end; or 0 */
+    const char *taken_port; /* after a short run: who holds its port; borrowed, or NULL */
+    int asked;              /* the stop signal that was sent, or 0 */
     bool late;              /* it did not end within limit_ms after that, and was killed */
     int64_t limit_ms;
-    unsigned left;          /* processes of it that lived when the main one had ended */
-    const char *left_names; /* who they were; when late, who was killed. Borrowed */
+    unsigned left;          /* processes that outlived the main one */
+    const char *left_names; /* their names; if late, of those killed. Borrowed */
 };
 
 /* What a child's past says about its next restart. All zero is an empty past. */
@@ -36,8 +36,8 @@ void restart_history_clear(struct restart_history *history);
 enum restart_verdict {
     RESTART_NOW,
     RESTART_LATER,     /* at `at_ms` */
-    RESTART_COMPLETED, /* it ended well, and its policy leaves it so */
-    RESTART_FAILED,    /* it ended badly, and its policy leaves it so */
+    RESTART_COMPLETED, /* success, and the policy does not restart it */
+    RESTART_FAILED,    /* failure, and the policy does not restart it */
     RESTART_EXHAUSTED, /* the local budget is spent: `restarts` within `within_ms` */
 };
 
@@ -48,10 +48,10 @@ struct restart_decision {
     int64_t within_ms;
 };
 
-/* Did it end as its spec calls well? */
+/* Does the spec count this exit as a success? */
 bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit);
 
-/* Has it done its work, so that its end is no failure: well, after a run of reset_after_ms? */
+/* A success after a run of at least reset_after_ms. It does not count against the restart limit. */
 bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *exit,
                          uint64_t ran_ms);
 

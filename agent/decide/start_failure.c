@@ -16,7 +16,7 @@ struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool re
     return failure;
 }
 
-/* Short of something that others may give back. */
+/* A shortage that may pass. */
 static bool is_transient(int error_number)
 {
     return error_number == EAGAIN || error_number == ENOMEM || error_number == EMFILE ||

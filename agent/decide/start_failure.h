@@ -19,7 +19,7 @@ struct start_failure {
 /* From the step at which the warden gave up and its errno. */
 struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
                                                int error_number);
-/* The same for exec's ENOENT where the command is there: `why` it is not found all the same. */
+/* For ENOENT from exec although the command exists. `why` says what is missing. */
 struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, const char *why);
 /* From the agent's own preparations. */
 struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool retry,

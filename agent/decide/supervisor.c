@@ -106,7 +106,7 @@ void supervisor_add_effect(struct supervisor *supervisor, const struct child *ch
     append_effect(supervisor, child, kind, 0, 0);
 }
 
-/* Its core shows where it hangs, as under systemd; and who hangs may not hear anything else. */
+/* Such a child gets SIGABRT, as under systemd: its core dump shows where it hangs. */
 static bool has_failed_its_watchdog(const struct child *child)
 {
     const Brood__Health *health = child->assignment->spec->health;
@@ -121,7 +121,7 @@ static void add_stop(struct supervisor *supervisor, const struct child *child)
     int signal = signal_from_name(child->assignment->spec->stop_signal);
     if (signal == 0) signal = SIGTERM; /* specs are checked before they get here */
     if (has_failed_its_watchdog(child)) signal = SIGABRT;
-    /* What is broken would stay so for as long as its spec has patience with a stop. */
+    /* An unhealthy child must not take for ever to stop. */
     if (child->state == CHILD_UNHEALTHY && limit_ms < 0) limit_ms = UNHEALTHY_STOP_MS;
     append_effect(supervisor, child, EFFECT_STOP, limit_ms == 0 ? 0 : signal, limit_ms);
 }
@@ -135,8 +135,7 @@ void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct chi
             *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
         return;
     }
-    /* The control plane's growing index already keeps old epochs out; this is a second line, so
-     * that it may forget. */
+    /* Forgetting is safe: the session already rejects old answers. This is a second defence. */
     if (g_hash_table_size(supervisor->ended_epochs) >= ENDED_EPOCHS_MAX)
         g_hash_table_remove_all(supervisor->ended_epochs);
     ended_epoch = g_new(struct ended_epoch, 1);
@@ -163,6 +162,7 @@ static void remove_child(struct supervisor *supervisor, struct child *child)
     g_ptr_array_add(supervisor->gone, child);
 }
 
+/* Every transition of the life table goes through here. An impossible event aborts. */
 static void supervisor_enter(struct supervisor *supervisor, struct child *child,
                              enum life_event event)
 {
@@ -196,7 +196,7 @@ static uint64_t stable_ms(const struct child *child)
     return ready != NULL && ready->stable_ms > 0 ? (uint64_t)ready->stable_ms : 0;
 }
 
-/* When one that was started, and is not ready yet, will be by the time alone. */
+/* Sets the deadline at which a starting child has been up for stable_ms. */
 static void await_ready(struct supervisor *supervisor, struct child *child)
 {
     bool checked = child_checks_readiness(child);
@@ -256,7 +256,7 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
     }
 }
 
-/* Another epoch while something of the one before may live: that goes first. */
+/* A new epoch. A process of the old one is killed first. */
 static void replace_epoch(struct supervisor *supervisor, struct child *child,
                           const Brood__Assignment *assignment)
 {
@@ -272,21 +272,21 @@ static void replace_epoch(struct supervisor *supervisor, struct child *child,
     child->next_incarnation = MAX(assignment->incarnation, same ? child->live_incarnation : 0);
 }
 
-/* A signal that came with an assignment, once, when a program is there to take it. */
+/* Delivers the assignment's signal once, after exec. */
 static void deliver_signal(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
     if (assignment->signal_index <= child->signal_seen) return;
     if (child->state == CHILD_STARTING && !child->executed) return; /* once its program runs */
     child->signal_seen = assignment->signal_index;
-    /* Also one that is being stopped: to see where it hangs, or to end the wait. */
+    /* Also while it is stopping: an operator may want a stack dump, or to end the wait. */
     bool alive =
         child->executed && child_state_is_alive(child->state) && child->state != CHILD_DISOWNED;
     int signal = assignment->signal != NULL ? signal_from_name(assignment->signal) : 0;
     if (alive && signal != 0) append_effect(supervisor, child, EFFECT_SIGNAL, signal, 0);
 }
 
-/* News of the epoch that is known. */
+/* An update within the current epoch. */
 static void change_epoch(struct supervisor *supervisor, struct child *child,
                          const Brood__Assignment *assignment)
 {
@@ -387,7 +387,7 @@ static bool step_acknowledged(struct supervisor *supervisor, const struct superv
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child != NULL && child->conflict && child_has_told_conflict(child) &&
         child->live_epoch == event->epoch && !child_state_is_final(child->state)) {
-        supervisor_enter(supervisor, child, LIFE_DISOWNED); /* its state is kept: it may go */
+        supervisor_enter(supervisor, child, LIFE_DISOWNED); /* its state is stored */
         return true;
     }
     if (child == NULL || !child_state_is_final(child->state) || child->live_epoch != event->epoch)
@@ -493,7 +493,7 @@ static bool step_exited(struct supervisor *supervisor, const struct supervisor_e
     return true;
 }
 
-/* It says so itself. A limit of this stop, or of its node's leave, is not its own to extend. */
+/* The child asks for more time to stop. It cannot extend a limit that others have set. */
 static bool step_extend(struct supervisor *supervisor, const struct supervisor_event *event,
                         GError **error)
 {
@@ -547,7 +547,7 @@ static bool step_status_text(struct supervisor *supervisor, const struct supervi
     return true;
 }
 
-/* Nobody can do more about it than to say so. */
+/* All that we can do is report it. */
 static bool step_unkillable(struct supervisor *supervisor, const struct supervisor_event *event,
                             GError **error)
 {
@@ -570,7 +570,7 @@ static bool step_empty(struct supervisor *supervisor, const struct supervisor_ev
 
 /* ---------------------------------------------------------------- adoption */
 
-/* A process that nobody should have: it goes, and what we know of the name waits for that. */
+/* Kills a process that matches no record. A recorded assignment of that name waits for its end. */
 static void adopt_to_kill(struct supervisor *supervisor, struct child *child,
                           const struct supervisor_event *event)
 {
@@ -594,8 +594,7 @@ static bool is_same(const struct child *child, const struct supervisor_event *ev
     return child->live_epoch == event->epoch && child->live_incarnation == event->incarnation;
 }
 
-/* Does our record show that the agent before us knew of this end? It would not have gone on to
- * another start, nor to a wait or an end, while anything of this one was left. */
+/* Had the previous agent handled this end? It had if the record shows any later step. */
 static bool is_dealt_with(const struct child *child, const struct supervisor_event *event)
 {
     if (child == NULL) return false;

@@ -1,5 +1,5 @@
 /* supervisor.h — decides what happens to the children of one node.
- * Pure: callers bring events and the time in, and carry the effects out (agent.c, or a test).
+ * Pure: callers bring events and the time in, and carry the effects out (effects.c, or a test).
  * `now_ms` is CLOCK_BOOTTIME, `wall_ms` the time of day since 1970; both in milliseconds. */
 #ifndef BROOD_AGENT_DECIDE_SUPERVISOR_H
 #define BROOD_AGENT_DECIDE_SUPERVISOR_H
@@ -13,29 +13,29 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* All but WANT are about (name, epoch, incarnation); news of another process than the one that is
- * known are refused. */
+/* Events about a process name it by (name, epoch, incarnation); those of an unknown one are
+ * refused. */
 enum supervisor_event_kind {
     EVENT_WANT,         /* `assignment`: new, changed, or to be stopped */
     EVENT_DISOWN,       /* (name, epoch) is not ours: kill it, forget it, report nothing */
-    EVENT_STARTED,      /* its program is being executed; `pid` */
-    EVENT_NOT_STARTED,  /* it is not, nothing lives; `failure` */
+    EVENT_STARTED,      /* exec succeeded; `pid` */
+    EVENT_NOT_STARTED,  /* the start failed, and no process is left; `failure` */
     EVENT_EXITED,       /* its main process has ended; `exit` */
-    EVENT_EMPTY,        /* nothing of it lives any more; `exit` */
-    EVENT_READY,        /* its check was passed: it is ready once it has been so for stable_ms */
-    EVENT_UNHEALTHY,    /* its check was failed; class and reason in `failure` */
-    EVENT_STATUS_TEXT,  /* what it says of itself: `text` */
+    EVENT_EMPTY,        /* all its processes have ended; `exit` */
+    EVENT_READY,        /* it passed its readiness check; stable_ms starts now */
+    EVENT_UNHEALTHY,    /* it failed a check; `failure` */
+    EVENT_STATUS_TEXT,  /* it sent STATUS=; `text` */
     EVENT_EXTEND,       /* it needs `limit_ms` more to stop */
-    EVENT_UNKILLABLE,   /* it was killed, and something of it lives on */
+    EVENT_UNKILLABLE,   /* a process of it has survived SIGKILL */
     EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
-    EVENT_HANDOFF_ANSWERED,  /* of (name): `answer` to what was asked, or that there is none */
+    EVENT_HANDOFF_ANSWERED,  /* `answer` to EFFECT_HANDOFF_ASK */
     EVENT_CONFLICT,          /* another epoch has taken the place of (name, epoch) */
-    EVENT_CONFLICT_ANSWERED, /* `answer`, as of HANDOFF_ANSWERED */
-    EVENT_HANDOFF_GIVEN,     /* `handoff_state_index`, or not, because of `trouble` */
+    EVENT_CONFLICT_ANSWERED, /* `answer` to EFFECT_CONFLICT_ASK */
+    EVENT_HANDOFF_GIVEN,     /* `handoff_state_index` was delivered, unless `trouble` */
     EVENT_LEASE,             /* `lease` */
-    EVENT_LEAVE,             /* stop everything, each in its time, but within `limit_ms` */
+    EVENT_LEAVE,             /* stop all children, within `limit_ms` at most */
     EVENT_TIMER,             /* the deadline has come */
 };
 
@@ -49,7 +49,7 @@ struct supervisor_event {
     struct child_exit exit;
     struct start_failure failure;
     const char *text;
-    bool executed, stopping, ended; /* ended: the news of how follow after LISTED */
+    bool executed, stopping, ended; /* ended: its exit follows after LISTED */
     uint64_t started_ms;
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force, of what was STARTED or is ALIVE */
     struct lease lease;
@@ -60,9 +60,9 @@ struct supervisor_event {
 };
 
 enum supervisor_effect_kind {
-    EFFECT_START,  /* write the record (a fence token may never be given twice), then start it */
+    EFFECT_START,  /* write the record (a fencing token is never reused), then start it */
     EFFECT_STOP,   /* `signal` to it, kill all after `kill_after_ms` (-1: never); signal 0: now */
-    EFFECT_EXTEND, /* what is being stopped is not killed before `kill_after_ms` have passed */
+    EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
     EFFECT_HANDOFF_ASK,  /* ask it for its state as its assignment says: EVENT_HANDOFF_ANSWERED */
     EFFECT_CONFLICT_ASK, /* tell it of the other and ask for its state: EVENT_CONFLICT_ANSWERED */
@@ -70,8 +70,8 @@ enum supervisor_effect_kind {
     EFFECT_SAVE,         /* write the record */
     EFFECT_FORGET,       /* remove the record */
     EFFECT_REPORT,       /* tell the control plane the status */
-    EFFECT_REPORT_DEAD,  /* tell it that nothing lives any more of an epoch that it did not want */
-    EFFECT_CHECK,        /* what is to be checked of it has changed: ask supervisor_watched */
+    EFFECT_REPORT_DEAD,  /* tell it that a disowned epoch has no process left */
+    EFFECT_CHECK,        /* its checks have changed: see supervisor_watched */
 };
 
 struct supervisor_effect {
@@ -102,9 +102,8 @@ struct supervisor;
 struct supervisor *supervisor_new(void);
 void supervisor_free(struct supervisor *supervisor);
 
-/* Takes a child over from the disk, before the first step. With `same_boot` its times still count;
- * without, nothing of before can be alive. `now_ms` only matters for what was to start again.
- * Copies `record`. False: the record makes no sense and was not taken. */
+/* Restores a child from a copy of its record, before the first step. Its times count only with
+ * `same_boot`. False if the record is invalid. */
 bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *record,
                        bool same_boot);
 
@@ -122,20 +121,19 @@ uint64_t supervisor_deadline_ms(const struct supervisor *supervisor);
 const Brood__Assignment *supervisor_assignment(const struct supervisor *supervisor,
                                                const char *name);
 const Brood__ChildStatus *supervisor_status(const struct supervisor *supervisor, const char *name);
-/* What the agent should look at, of a child whose spec has a readiness or a health to be checked.
- */
+/* Which checks the agent should run for a child. */
 enum supervisor_watch {
     WATCH_NOTHING,   /* no process of it lives */
-    WATCH_QUIETLY,   /* it lives, and there is nothing to judge */
+    WATCH_QUIETLY,   /* it lives, but no check applies now */
     WATCH_READINESS, /* it was started: is it ready? */
-    WATCH_HEALTH,    /* it runs: does it go on to? */
+    WATCH_HEALTH,    /* it runs: is it healthy? */
 };
 struct supervisor_watched {
     enum supervisor_watch watch;
-    uint64_t epoch; /* of the process; not set when nothing is to be watched, so all below */
+    uint64_t epoch; /* of the process. This and the rest are unset for WATCH_NOTHING */
     uint32_t incarnation;
     uint64_t started_ms;
-    const Brood__Assignment *assignment; /* borrowed until the next step; so the status */
+    const Brood__Assignment *assignment; /* borrowed until the next step, as is `status` */
     const Brood__ChildStatus *status;
 };
 struct supervisor_watched supervisor_watched(const struct supervisor *supervisor, const char *name);

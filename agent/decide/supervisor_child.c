@@ -93,7 +93,7 @@ void child_set_text(struct child *child, const char *text)
     child->status->status_text = text != NULL && text[0] != '\0' ? g_strdup(text) : NULL;
 }
 
-/* What was found out about a process goes with it. */
+/* Results of checks apply to one process only. */
 static void forget_checks(struct child *child)
 {
     child->passed_ms = 0;
@@ -168,7 +168,7 @@ void child_note_left(struct child *child, const struct child_exit *exit)
     child->left = g_strdup(exit->left_names);
 }
 
-/* What is said of it beside how its program ended. */
+/* Adds to the reason that it daemonised, or had to be killed. */
 static void note_stop(struct child *child, const struct child_exit *exit)
 {
     bool by_itself = child_wants_up(child) && !exit->fenced &&
@@ -291,7 +291,7 @@ static void show_unkillable(struct child *child)
     set_reason(child, "it was killed and does not end: the kernel holds a process of it");
 }
 
-/* What belongs to a living process goes; each state sets again what it has. */
+/* Resets the fields that depend on the state. */
 static void show_nothing(struct child *child)
 {
     Brood__ChildStatus *status = child->status;
@@ -336,7 +336,7 @@ static void show_stopped(struct child *child)
         show_failure(child, BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT);
 }
 
-/* Its name is free again once the rest has ended as well. */
+/* It is stopping until its remaining processes have ended too. */
 static void show_left(struct child *child)
 {
     g_autofree char *reason =
@@ -365,7 +365,7 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
         show_unkillable(child);
         return;
     }
-    if (child->state == CHILD_RECALLED) return; /* soon another */
+    if (child->state == CHILD_RECALLED) return; /* the recorded status still applies */
     if (child->state == CHILD_ENDING && child->left == NULL) return;
     show_nothing(child);
     const char *why = child->why != NULL ? child->why : "";

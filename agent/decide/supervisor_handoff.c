@@ -43,8 +43,7 @@ static void follow_question(struct supervisor *supervisor, struct child *child)
         g_clear_pointer(&child->status->handoff, message_free); /* its answer is known */
     if (assignment->handoff == 0 || answered == assignment->handoff || !child_wants_up(child))
         return;
-    /* Whatever becomes of a process that was asked, what it says, or that it says nothing, comes.
-     */
+    /* Ask only once: an answer always comes, even if the process dies. */
     if (child->handoff_asked == assignment->handoff || child->state == CHILD_RECALLED) return;
     child->handoff_asked = assignment->handoff;
     if (child->state == CHILD_RUNNING) {
@@ -60,7 +59,8 @@ static void follow_question(struct supervisor *supervisor, struct child *child)
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child)
 {
     if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;
-    follow_delivery(supervisor, child); /* first: what is asked for is then what was given */
+    follow_delivery(supervisor,
+                    child); /* first, so that a new answer includes the delivered state */
     follow_question(supervisor, child);
 }
 
@@ -84,7 +84,7 @@ bool child_has_told_conflict(const struct child *child)
     return child->status->conflict != NULL && child->status->conflict->index != 0;
 }
 
-/* In its record as well, so that no successor of this agent starts it again. */
+/* Also in the record, so that the next agent does not restart the child. */
 static void keep_conflict(struct supervisor *supervisor, struct child *child,
                           const Brood__HandoffAnswer *answer, bool answered)
 {

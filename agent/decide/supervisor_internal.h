@@ -16,14 +16,14 @@ struct supervisor {
     GTree *children;          /* name → struct child, owned */
     GTree *deadlines;         /* those that have one, soonest first */
     GTree *waiting;           /* name → struct child: start them when the lease allows it */
-    GHashTable *ended_epochs; /* name → struct floor */
+    GHashTable *ended_epochs; /* name → struct ended_epoch */
     GPtrArray *gone;          /* freed at the next step: effects may still name them */
     struct lease lease;
     size_t alive;
-    bool listed; /* the warden has told what lives; nothing is started before */
+    bool listed; /* the warden has listed its processes; nothing starts before that */
     bool leaving;
     int64_t leave_limit_ms;   /* how long a child may take to stop then */
-    uint64_t leave_end_ms;    /* … and until when, however much longer it says that it needs */
+    uint64_t leave_end_ms;    /* no extension goes beyond this */
     uint64_t now_ms, wall_ms; /* of the step under way */
     struct supervisor_effects *effects;
 };
@@ -37,7 +37,7 @@ bool supervisor_stale(GError **error, const char *name, const char *why);
 bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
                        const char *why);
 
-/* supervisor_questions.c: the questions that are asked before the table is. */
+/* supervisor_questions.c: each chooses the event to look up in the table. */
 enum life_event supervisor_ask_start(const struct supervisor *supervisor,
                                      const struct child *child);
 enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
@@ -46,7 +46,7 @@ enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct
                                            const struct start_failure *failure);
 enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
 
-/* supervisor_handoff.c: after each news of the child, whatever it was. */
+/* supervisor_handoff.c. supervisor_follow_handoff runs after every transition. */
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
 bool supervisor_step_handoff_answered(struct supervisor *supervisor,
                                       const struct supervisor_event *event, GError **error);

@@ -1,11 +1,11 @@
 #include "agent/decide/supervisor_life.h"
 #include <glib.h>
 
-/* A table is read by its columns. */
+/* Aligned by hand. */
 /* clang-format off */
 #define TO(state, actions) {true, CHILD_##state, actions}
 
-/* How any life that runs by policy goes on once nothing of a process lives any more. */
+/* The outcomes of the restart policy, once all processes have ended. */
 #define ENDS_BY_POLICY                                                  \
     [LIFE_END_RETRY]     = TO(BACKOFF, ACTION_SAVE | ACTION_REPORT),    \
     [LIFE_END_RESTART]   = TO(STARTING, ACTION_START | ACTION_REPORT),  \
@@ -15,7 +15,7 @@
     [LIFE_END_EXHAUSTED] = TO(EXHAUSTED, ACTION_SAVE | ACTION_REPORT),  \
     [LIFE_END_FENCED]    = TO(FENCED, ACTION_SAVE | ACTION_REPORT)
 
-/* What has ended for good stays until the control plane knows it, and tells it again when asked. */
+/* A final state stays, and is reported again, until the control plane acknowledges it. */
 #define ENDED(state)                                                    \
     [CHILD_##state] = {                                                 \
         [LIFE_CHANGED]      = TO(state, ACTION_REPORT),                 \
@@ -78,7 +78,7 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         ENDS_BY_POLICY,
     },
     [CHILD_STOPPING] = {
-        [LIFE_CHANGED]         = TO(STOPPING, 0), /* an epoch that was to end does not come back */
+        [LIFE_CHANGED]         = TO(STOPPING, 0), /* a stop is never taken back */
         [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP),
         [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
         [LIFE_EXECUTED]        = TO(STOPPING, 0),

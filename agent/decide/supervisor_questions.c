@@ -1,7 +1,9 @@
+/* supervisor_questions.c — decides which event of the life table applies: may a child start now,
+ * and does its end lead to a restart, a back-off or a final state? */
 #include "agent/decide/supervisor_internal.h"
 #include "model/spec.h"
 
-#define INCARNATION_MAX 65535u /* a fence token holds the incarnation in sixteen bits */
+#define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
 
 static bool may_start(const struct supervisor *supervisor, const struct child *child)
 {
@@ -36,7 +38,7 @@ static enum life_event ask_policy(struct supervisor *supervisor, struct child *c
     uint64_t ran_ms =
         child->executed && ended_ms > child->started_ms ? ended_ms - child->started_ms : 0;
     if (restart_end_is_good(spec, exit, ran_ms)) child_note_good_end(child);
-    /* Its siblings stop before it starts again: it has no budget of its own. */
+    /* The control plane restarts it, after stopping its siblings. */
     if (child->assignment->ordered && restart_is_wanted(spec, exit)) return LIFE_END_EXHAUSTED;
     uint64_t seed = restart_seed(child->name, child->live_epoch, child->live_incarnation);
     struct restart_decision decision =
@@ -57,7 +59,7 @@ static enum life_event ask_policy(struct supervisor *supervisor, struct child *c
     g_assert_not_reached();
 }
 
-/* Nothing lives of what was disowned: does another epoch wait for its place? */
+/* A disowned child has ended. Is another epoch waiting? */
 static enum life_event ask_next(struct supervisor *supervisor, struct child *child)
 {
     bool unwanted = child->unwanted;
@@ -105,12 +107,12 @@ enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (failure->lease) return LIFE_END_WAIT;
     child_note_failure(child, failure);
-    /* What has run in this epoch found all that it needs: what is missing now may come back. */
+    /* If it has run in this epoch, the spec is right, and what is missing now may come back. */
     if (!failure->retry && !child->status->has_started_at) return LIFE_END_FAILED;
     return ask_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
 }
 
-/* It was known to the agent before this one, and does not live. */
+/* The child has a record, but the warden does not list it. */
 enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child)
 {
     g_assert(child->state == CHILD_RECALLED);
@@ -124,7 +126,7 @@ enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct chi
     if (status->has_started_at && supervisor->wall_ms > status->started_at) {
         uint64_t ago_ms = MIN(supervisor->wall_ms - status->started_at, supervisor->now_ms);
         child->executed = true;
-        child->started_ms = supervisor->now_ms - ago_ms; /* how long it ran is not known better */
+        child->started_ms = supervisor->now_ms - ago_ms; /* the best estimate */
     }
     if (!child->had_been_up) {
         child_set_why(child, "its node was restarted");

@@ -18,9 +18,8 @@
 #define IOPRIO_WHO_PROCESS 1 /* of linux/ioprio.h, which older headers do not have */
 #define PATH_DEFAULT "/usr/local/bin:/usr/bin:/bin"
 
-/* An operator protects the agent from the kernel's out-of-memory killer, gives it a real-time
- * priority, or a processor of its own; that is for the agent. An ordinary user may not undo all of
- * it: what stays then is what he was given himself. */
+/* Children must not inherit the agent's OOM protection, priority or CPU affinity. Best effort: an
+ * unprivileged user cannot undo all of them. */
 static void drop_priorities(void)
 {
     const struct sched_param ordinary = {.sched_priority = 0};
@@ -35,7 +34,7 @@ static void drop_priorities(void)
     setpriority(PRIO_PROCESS, 0, 0);
     syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, 0); /* that follows from the nice value */
     memset(all, 0xff, sizeof all);
-    sched_setaffinity(0, sizeof all, all); /* those of its cpuset, says the kernel */
+    sched_setaffinity(0, sizeof all, all); /* the kernel limits this to the cpuset */
 }
 
 static bool set_open_files(const struct warden_start *start)
@@ -54,7 +53,7 @@ static bool set_open_files(const struct warden_start *start)
 static bool become_user(const struct warden_start *start)
 {
     if (!start->set_user) return true;
-    /* To the kernel the highest number means "as before", which would be root. */
+    /* To the kernel -1 means "unchanged", which would be root. */
     if (start->uid == UINT32_MAX || start->gid == UINT32_MAX) {
         errno = EINVAL;
         return false;
@@ -67,7 +66,7 @@ static bool become_user(const struct warden_start *start)
            setresuid(start->uid, start->uid, start->uid) == 0;
 }
 
-/* What was ignored stays so over an exec. */
+/* Ignored signals stay ignored across exec. */
 static void reset_signals(void)
 {
     sigset_t none;
@@ -86,8 +85,8 @@ bool process_become(const struct warden_start *start, const char *directory, pid
     if (!set_open_files(start)) return false;
     *step = WARDEN_STEP_USER;
     if (!become_user(start)) return false;
-    /* A change of user clears the death signal, so it is asked for after that. Whether the parent
-     * died before is asked afterwards. */
+    /* A change of user clears the parent-death signal, so set it afterwards. Then check that the
+     * parent has not died already. */
     *step = WARDEN_STEP_CLONE;
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0) return false;
     if (getppid() != parent) {
@@ -113,7 +112,7 @@ static void exec_file(const char *path, char *const *given, char *const *variabl
     execve(arguments[0], arguments, variables);
 }
 
-/* `command` in the directory that the first `size` bytes of `part` name; none: where we are. */
+/* Joins the first `size` bytes of `part` with `command`. An empty part is the working directory. */
 static bool join(char path[static PATH_MAX], const char *part, size_t size, const char *command)
 {
     size_t length = strlen(command);

@@ -1,6 +1,5 @@
-/* become.h — makes a new process what its spec says, and leaves nothing in it that was meant for
- * the process that made it. For a child and for what is run beside it, such as a health command.
- * Only calls that are safe after a fork in a program with threads; libc alone. */
+/* become.h — applies a spec to a new process, and executes its command. Children and their check
+ * commands both use it. libc alone; only calls that are safe after fork in a threaded program. */
 #ifndef BROOD_AGENT_WARDEN_BECOME_H
 #define BROOD_AGENT_WARDEN_BECOME_H
 
@@ -8,8 +7,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* File mode mask, open files, priorities, user, directory, signals; it dies with `parent`. False
- * with errno, and with what could not be done in `step`. */
+/* Sets umask, file limit, priorities, user, directory and signals, and makes the process die with
+ * `parent`. False with errno and the failed `step`. */
 bool process_become(const struct warden_start *start, const char *directory, pid_t parent,
                     enum warden_step *step);
 

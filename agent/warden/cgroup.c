@@ -16,10 +16,11 @@
 #define CLEAR_COMPLAINT_MS 5000
 #define ENTRY_SIZE 128 /* fenced/name.epoch.incarnation, and the name of a file in it */
 
-/* Where we are ourselves, once controllers were asked for. */
+/* The leaf that the warden enters so that controllers can be enabled. Older wardens use this
+ * name. */
 #define OWN_LEAF "brood-keeper"
 
-/* All that may not outlive the lease is below one directory of its own, which one write kills. */
+/* The parent of all cgroups that end with the lease, so that one write kills them all. */
 #define FENCED "fenced"
 
 static struct {
@@ -136,7 +137,7 @@ bool cgroup_clear(const char *path, int interrupt)
     snprintf(file, sizeof file, "%s/cgroup.events", path);
     int watch = open(file, O_RDONLY | O_CLOEXEC);
     if (watch < 0) return true;
-    /* Around again when one of them got in after all, from outside. */
+    /* Repeat if a process has entered the cgroup meanwhile. */
     bool interrupted = false, removed = false, populated = true;
     while (!interrupted && !removed && populated) {
         interrupted = !kill_and_wait(path, watch, interrupt);
@@ -177,7 +178,7 @@ static bool try_out(const char **what)
         *what = "start a process in";
         good = start_probe(directory);
         if (!good && errno == ECHILD) {
-            log_line("what is born in another cgroup is killed, for ours has been: processes move");
+            log_line("the kernel kills clones into a cgroup: processes enter theirs afterwards");
             spawn_enter_cgroup_late();
             good = start_probe(directory);
         }
@@ -231,7 +232,7 @@ const char *cgroup_path(void)
 
 /* ---- controllers */
 
-/* Only where nobody else would be left behind in it. */
+/* Only if no other process shares our cgroup. */
 static bool enter_leaf(int own)
 {
     struct lines lines;

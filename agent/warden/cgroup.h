@@ -8,9 +8,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Empties and removes what a former warden left in the cgroup at `path` (absolute): kills it and
- * waits until nothing of it lives. A path that is no longer there is well. False: `interrupt`
- * became readable first. */
+/* Kills what a former warden left in the cgroup at `path` (absolute), waits for it, and removes the
+ * cgroup if it exists. False if `interrupt` became readable first. */
 bool cgroup_clear(const char *path, int interrupt);
 
 /* Writes the path of the directory brood.<id> below our own cgroup, in the v1 hierarchy of
@@ -19,8 +18,8 @@ bool cgroup_find_base(const char *controller, const char *id, char *path, size_t
 /* Where the base for `id` belongs: below the cgroup that we run in. "" when there is no cgroup v2
  * or the path does not fit. */
 const char *cgroup_locate(const char *id);
-/* Makes the base where cgroup_locate said, and tries it out with a process. Weak when it cannot be
- * had (the reason is logged). The former content must have been cleared. */
+/* Makes the base at the path of cgroup_locate, after cgroup_clear, and tests it with a process. On
+ * failure, logs why; containment is then weak. */
 void cgroup_open(void);
 /* Removes the base, which must be empty. */
 void cgroup_close(void);
@@ -28,9 +27,8 @@ bool cgroup_is_weak(void);
 /* The path of the base; "" when weak. */
 const char *cgroup_path(void);
 
-/* Makes a controller ("memory") count in the children's cgroups. It is had only from a cgroup that
- * holds no processes: where ours holds none but us, we move below it. False: it is not to be had.
- */
+/* Enables a controller ("memory") for the children. The kernel requires a parent without processes,
+ * so the warden first enters a leaf if necessary. False if the controller is not available. */
 bool cgroup_enable(const char *controller);
 
 /* The base's cgroup.kill, open for writing: a "1" kills all that is below, or all that is fenced;
@@ -39,8 +37,7 @@ int cgroup_open_kill(bool fenced);
 /* For cgroup_is_populated: whether anything lives that is fenced. */
 int cgroup_watch_fenced(void);
 
-/* `fenced`: it may not outlive the lease. A fresh directory for this start; a descriptor of it, or
- * -1 with errno. */
+/* Makes the cgroup for this start. Returns its descriptor, or -1 with errno. */
 int cgroup_make(const struct process *process);
 /* A descriptor of it, or -1 with errno. */
 int cgroup_open_directory(const struct process *process);
@@ -52,8 +49,7 @@ bool cgroup_remove(const struct process *process);
 int cgroup_watch(const struct process *process);
 /* Reads (and so rearms) the descriptor of cgroup_watch. */
 bool cgroup_is_populated(int watch);
-/* What stands in a file ("/memory.events") of it, cut to `size` and zero-terminated; false with
- * errno. */
+/* kernel_file_read on one of its files ("/memory.events"). */
 bool cgroup_read(const struct process *process, const char *file, char *text, size_t size);
 /* Removes it with the directories that processes made in it; for one that is not populated. */
 bool cgroup_remove_tree(const struct process *process);

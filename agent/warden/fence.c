@@ -51,7 +51,7 @@ void fence_extend(const struct warden_lease *message)
     unkillable_told = false;
     loop_wake_at(lease_clock_kill_ms(&lease));
     guardian_set_deadline(lease_clock_guard_ms(&lease));
-    /* Other margins may bring what is due nearer; a mere renewal only moves it away. */
+    /* Another length changes the margins, which may bring a deadline forward. */
     if (lease.lease_ms != former_lease_ms) stop_on_tick(now_ms);
 }
 
@@ -81,8 +81,7 @@ void fence_watch(const struct process *process)
     if (process->ends_with_lease) loop_wake_at(lease_clock_stop_ms(&lease, process->shutdown_ms));
 }
 
-/* A lease that is over while something lives still: stuck in the kernel, where no signal reaches.
- */
+/* A process that outlives the lease is stuck in the kernel. */
 static void report_unkillable(uint64_t now_ms)
 {
     if (unkillable_told) return;

@@ -24,7 +24,7 @@ static bool join(char path[static PATH_MAX], const char *directory, const char *
     return size > 0 && size < PATH_MAX;
 }
 
-/* Whole or not at all: a reader never sees half of a number. */
+/* Replaces the file atomically. */
 static bool store(const char *path, const char *text)
 {
     char temporary[PATH_MAX];
@@ -77,8 +77,7 @@ enum files_opened files_open(const char *directory, const char *pid_file)
     }
     snprintf(text, sizeof text, "%d\n", getpid());
     if (!store(pid_path, text)) {
-        /* A full disk must not keep a node from its children; a wrong pid would be worse than none.
-         */
+        /* A full disk must not stop the node. No pid file is better than a stale one. */
         log_line("write %s: %s: going on without it", pid_path, log_why(errno));
         unlink(pid_path);
     }
@@ -114,7 +113,7 @@ static bool load(const char *name, char text[static PATH_MAX + 16])
     return true;
 }
 
-/* The path and, on a line of its own, the directory that it was stored in. */
+/* The file has two lines: the path, and the id of the data directory. */
 void files_load_path(const char *what, char *path, size_t size)
 {
     char name[PATH_MAX], text[PATH_MAX + 16], id[13];
@@ -138,7 +137,7 @@ bool files_store_path(const char *what, const char *path)
     if (path[0] == '\0') return unlink(name) == 0 || errno == ENOENT;
     files_directory_id(id);
     snprintf(text, sizeof text, "%s\n%s\n", path, id);
-    /* After a kill it says so already, and the disk may be full by now. */
+    /* Do not rewrite the same text: the disk may be full. */
     if (load(name, former) && strcmp(former, text) == 0) return true;
     return store(name, text);
 }

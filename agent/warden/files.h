@@ -16,9 +16,8 @@ void files_directory_id(char id[static 13]);
 /* Removes the pid file, but not the lock. */
 void files_close(void);
 
-/* Where a warden has something outside of the data directory: `what` is "cgroup", "memory" … What
- * was stored last; "" when nothing. In a copy of the data directory what stands there is not
- * heeded: that is the first one's, whose children live. */
+/* The stored path of a cgroup base (`what`: "cgroup", "memory" …), or "". A copied data directory
+ * gives "" too: the path belongs to the original, whose children may be running. */
 void files_load_path(const char *what, char *path, size_t size);
 /* "" removes it. */
 bool files_store_path(const char *what, const char *path);

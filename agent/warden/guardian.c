@@ -19,8 +19,8 @@
 #include <unistd.h>
 
 #define NAME "brood-guardian"
-#define LIVED_MS 1000 /* one that dies sooner is not replaced before */
-/* A warden that has let a lease end is asked so often, each time for so long, whether it runs. */
+#define LIVED_MS 1000 /* the least time between two starts */
+/* Number and interval of the pings to a warden whose lease has ended. */
 #define QUESTIONS 5
 #define QUESTION_MS 1000
 
@@ -38,7 +38,7 @@ struct shared {
 static struct shared *shared;
 static int poke = -1; /* wakes a guardian that waits for no deadline */
 
-/* The arguments of main lie one behind the other; ps reads them there. */
+/* Overwrites argv, which is contiguous in memory, to change what ps shows. */
 static void take_name(void)
 {
     prctl(PR_SET_NAME, NAME);
@@ -52,8 +52,8 @@ static void take_name(void)
 
 enum kept { KEPT_WARDEN, KEPT_KILL, KEPT_KILL_FENCED, KEPT_FENCED, KEPT_POKE, KEPT_TIMER, KEPT };
 
-/* Closes all but stderr and these, which become the descriptors after it: above all the lock goes,
- * which the next warden must get. */
+/* Closes all but stderr and these, which are renumbered from 3. That releases our copy of the lock,
+ * which the next warden needs. */
 static void keep_only(int descriptors[static KEPT])
 {
     for (int i = 0; i < KEPT; i++)
@@ -73,8 +73,8 @@ struct doubt {
     unsigned questions;
 };
 
-/* Asks it, by a signal that means nothing to it, and kills it when it did not answer often enough.
- * Not by the time alone: after a suspend all of it has passed for both of us. */
+/* Pings the warden with a harmless signal, and kills it after several unanswered pings. A timeout
+ * would also fire after a suspend. */
 static void question(int warden, struct doubt *doubt)
 {
     if (doubt->since_ms == 0) return;
@@ -90,7 +90,7 @@ static void question(int warden, struct doubt *doubt)
     syscall(SYS_pidfd_send_signal, warden, SIGKILL, NULL, 0);
 }
 
-/* A warden that is halted, or waits for a disk, fences nothing: so this does, in its place. */
+/* Fences on behalf of a warden that is paused or blocked. */
 static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms,
                         struct doubt *doubt)
 {
@@ -103,8 +103,8 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
             ssize_t ignored = write(descriptors[KEPT_KILL_FENCED], "1", 1);
             (void)ignored;
             if (late) log_line("guardian: the warden has not fenced in time: killed what is left");
-            /* One that runs has moved the deadline, or answers. Without anything to fence it may be
-             * halted all the same, and its agent renew the lease. */
+            /* Even with nothing to fence, the warden may be paused while its agent renews the
+             * lease. Find out. */
             *doubt = (struct doubt){.since_ms = clock_boot_ms()};
         } else {
             when.it_value.tv_sec = (time_t)(deadline_ms / 1000);
@@ -131,7 +131,7 @@ static void stand_by(const int descriptors[static KEPT])
         for (size_t i = 1; i < 3; i++) {
             if (polled[i].revents == 0) continue;
             ssize_t size = read(polled[i].fd, &ignored, sizeof ignored);
-            (void)size; /* what matters stands in the shared page */
+            (void)size; /* only a wake-up: the data is in the shared page */
         }
     }
 }
@@ -155,7 +155,7 @@ static _Noreturn void guard(pid_t warden)
         log_line("guard the children: %s", log_why(errno));
         _exit(1);
     }
-    /* Whose pidfd it is if not our parent's: the warden died before, and its pid is another's. */
+    /* If we were reparented, the pidfd may be of another process that reuses the pid. */
     gone = gone || getppid() != warden;
     keep_only(descriptors);
     log_open();

@@ -46,8 +46,7 @@ static bool first_directory(int at, const char *path, char name[static NAME_MAX 
     return name[0] != '\0';
 }
 
-/* Goes down to a directory without directories, removes it, and on from the one above: no
- * recursion, because the depth is for others to choose. */
+/* Depth first, without recursion: children choose how deep their cgroups are. */
 bool tree_remove(int at, const char *top)
 {
     char path[PATH_MAX], name[NAME_MAX + 1];

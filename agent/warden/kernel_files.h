@@ -1,12 +1,12 @@
-/* kernel_files.h — directories of cgroups: removed with all below them, and written to. */
+/* kernel_files.h — reads, writes and walks the files of /proc and of cgroups, without malloc. */
 #ifndef BROOD_AGENT_WARDEN_KERNEL_FILES_H
 #define BROOD_AGENT_WARDEN_KERNEL_FILES_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Removes the directory `top` and all directories below it. False with errno: one of them is not
- * empty of processes. One that is not there is well. */
+/* Removes `top`, if it exists, and all directories below it. False with errno if one has
+ * processes. */
 bool tree_remove(int at, const char *top);
 /* Visits each directory in the open directory `at`, until `visit` says false. */
 void tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data), void *data);

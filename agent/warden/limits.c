@@ -19,7 +19,7 @@
 
 static const char *const controllers[WARDEN_RESOURCES] = {
     [WARDEN_MEMORY] = "memory", [WARDEN_CPU] = "cpu", [WARDEN_PIDS] = "pids"};
-/* By which a directory of v1 is known to be of that controller, and to be ours. */
+/* A v1 controller is usable if we may write this file. */
 static const char *const proofs[WARDEN_RESOURCES] = {[WARDEN_MEMORY] = "memory.limit_in_bytes",
                                                      [WARDEN_CPU] = "cpu.cfs_quota_us",
                                                      [WARDEN_PIDS] = "cgroup.procs"};
@@ -48,7 +48,7 @@ none:
     base[0] = '\0';
 }
 
-/* What a former warden had, which may have been started elsewhere. */
+/* Removes a former warden's directory, which may be below another cgroup. */
 static void clear_former(const char *controller)
 {
     char former[BASE_SIZE];
@@ -94,7 +94,7 @@ static enum warden_force choose(enum warden_resource resource, const struct ward
     if (has_cgroup2[resource]) return WARDEN_CGROUP2;
     if (bases[resource][0] != '\0') return WARDEN_CGROUP1;
     if (resource == WARDEN_MEMORY) return WARDEN_RLIMIT;
-    /* It counts all processes of the user, and root's not at all. */
+    /* RLIMIT_NPROC counts all processes of the user, and does not apply to root. */
     bool counts = start->set_user && start->uid != 0;
     return resource == WARDEN_PIDS && counts ? WARDEN_RLIMIT : WARDEN_NO_FORCE;
 }
@@ -208,7 +208,7 @@ void limits_remove(struct process *process)
 
 /* ---- out of memory */
 
-/* The number behind a word at the start of a line; 0 when there is none. */
+/* The number after `word` at the start of a line, or 0. */
 static unsigned long number_of(const char *text, const char *word)
 {
     size_t size = strlen(word);
@@ -248,7 +248,7 @@ enum warden_oom limits_find_oom(const struct process *process)
         number_of(text, "oom_kill") == 0) {
         return WARDEN_OOM_NONE;
     }
-    /* Newer kernels do not count what they refuse, but the most that they granted. */
+    /* Newer kernels do not update failcnt, so compare the peak usage too. */
     uint64_t most = read_number(process, "/memory.max_usage_in_bytes");
     uint64_t limit = read_number(process, "/memory.limit_in_bytes");
     bool reached = read_number(process, "/memory.failcnt") > 0 ||

@@ -31,7 +31,7 @@ static void set_blocked(bool blocked, uint32_t wanted)
     loop_change(agent.socket, wanted, SOURCE_AGENT, 0);
 }
 
-/* False: the socket is full, try again later. An agent that is gone takes everything. */
+/* False: the socket is full, try again later. A message to a dead agent counts as sent. */
 static bool send_with(const void *message, size_t size, const int *descriptors, size_t count)
 {
     struct iovec part = {.iov_base = (void *)message, .iov_len = size};
@@ -64,7 +64,7 @@ static bool send_with(const void *message, size_t size, const int *descriptors, 
     }
 }
 
-/* With the descriptors of `child`, unless that is NULL or has none any more. */
+/* Attaches the descriptors of `process`, if it is not NULL and still has them. */
 static bool send_message(const void *message, size_t size, const struct process *process)
 {
     if (process == NULL || process->output[0] < 0) return send_with(message, size, NULL, 0);
@@ -141,7 +141,7 @@ static bool send_unkillable(const struct process *process)
     return send_message(&message, sizeof message, NULL);
 }
 
-/* A socket that is closed by now had nothing to say any more. */
+/* Nothing is sent if the socket has been closed since. */
 static bool send_notify(const struct process *process)
 {
     struct warden_notify message = {
@@ -170,7 +170,7 @@ static bool send_news(struct process *process)
     process->unsent &= (uint8_t)~NEWS_STARTED;
     if (process->unsent & NEWS_NOTIFY && !send_notify(process)) return false;
     process->unsent &= (uint8_t)~NEWS_NOTIFY;
-    /* What is told after its end may not be heard. */
+    /* Report lost output before the exit: afterwards the agent may ignore it. */
     bool is_due = process->lost > 0 && process->unsent & (NEWS_LOST | NEWS_EXITED);
     if (is_due && !send_lost(process)) return false;
     process->unsent &= (uint8_t)~NEWS_LOST;
@@ -185,7 +185,7 @@ static bool send_news(struct process *process)
     return true;
 }
 
-/* Says who is there, up to READY. False: the socket is full. */
+/* Sends HELLO, the list of processes, and READY. False: the socket is full. */
 static bool introduce(void)
 {
     if (agent.phase == PHASE_HELLO) {
@@ -318,7 +318,7 @@ void link_ping(void)
 enum link_received link_receive(void **message, size_t *size)
 {
     ssize_t got = recv(agent.socket, buffer, sizeof buffer, MSG_DONTWAIT | MSG_TRUNC);
-    /* Said once, by an agent that died without having read all; what it sent comes after that. */
+    /* Comes once if the agent died with unread messages. What it sent can still be read. */
     if (got < 0 && errno == ECONNRESET)
         got = recv(agent.socket, buffer, sizeof buffer, MSG_DONTWAIT | MSG_TRUNC);
     if (got < 0) return errno == EAGAIN || errno == EINTR ? LINK_NOTHING : LINK_GONE;

@@ -1,18 +1,18 @@
-/* link.h — the warden's end of the socket to the agent. What an agent must hear is kept as marks
- * in the table, so nothing is lost when the socket is full, nor when no agent is there. */
+/* link.h — the warden's end of the socket to the agent. Unsent messages are flags in the table, so
+ * none is lost while the socket is full or the agent is down. */
 #ifndef BROOD_AGENT_WARDEN_LINK_H
 #define BROOD_AGENT_WARDEN_LINK_H
 
 #include "agent/warden/table.h"
 #include <stddef.h>
 
-/* Takes `descriptor` over: a new agent is there. Tells it all. */
+/* Takes ownership of a new agent's socket, and sends it the whole table. */
 void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms);
 /* The agent is gone. Does nothing when there is none. */
 void link_close(void);
 bool link_is_open(void);
 
-/* Marks news of a child, and sends them if possible. */
+/* Flags a message as unsent, and sends it if possible. */
 void link_tell(struct process *process, enum process_news news);
 /* Answers a WARDEN_START that was refused before it had a place in the table. */
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
@@ -25,7 +25,7 @@ void link_ping(void);
 
 /* Sends what is marked, as far as the socket takes it. */
 void link_flush(void);
-/* While news wait nothing is received: an agent that does not listen cannot make us keep more. */
+/* While sending is blocked the warden does not receive, which bounds what it must remember. */
 bool link_is_blocked(void);
 
 enum link_received { LINK_MESSAGE, LINK_NOTHING, LINK_GONE };

@@ -44,7 +44,7 @@ void loop_wake_at(uint64_t time_ms)
 {
     if (time_ms >= wake_ms) return;
     wake_ms = time_ms;
-    /* One nanosecond more than nothing: all zeroes would disarm it. */
+    /* Add a nanosecond: a time of zero would disarm the timer. */
     struct itimerspec when = {.it_value = {.tv_sec = (time_t)(time_ms / 1000),
                                            .tv_nsec = (long)(time_ms % 1000) * 1000000 + 1}};
     timerfd_settime(timer, TFD_TIMER_ABSTIME, &when, NULL);

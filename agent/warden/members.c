@@ -18,7 +18,7 @@ static size_t count;
 
 static void add(pid_t pid)
 {
-    /* 0 stands for a process that our own namespace does not show. */
+    /* A process outside our pid namespace is listed as 0. */
     if (pid > 1 && count < MEMBERS_MAX) members[count++] = pid;
 }
 

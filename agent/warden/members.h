@@ -5,11 +5,11 @@
 
 #include "agent/warden/table.h"
 
-/* To each of those that live now, but the main process, and that were started before `before_ms`
- * (CLOCK_BOOTTIME; NEVER_MS: whenever). */
+/* Signals all but the main process, if started before `before_ms` (CLOCK_BOOTTIME; NEVER_MS:
+ * all). */
 void members_signal(const struct process *process, int number, uint64_t before_ms);
-/* How many live that the child's own program has started, and who they are: "nginx (pid 12),
- * sleep (pid 14) and 3 more". Those in a cgroup of their own below the child's are not told. */
+/* Counts and names all but the main process: "nginx (pid 12), sleep (pid 14) and 3 more". Leaves
+ * out nested cgroups. */
 unsigned members_name(const struct process *process, char *text, size_t size);
 
 #endif

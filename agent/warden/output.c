@@ -13,8 +13,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define ASK_MS 1000   /* how often an agent is asked whether it reads */
-#define SILENT_MS 900 /* one that has not read what it was sent for so long does not */
+#define ASK_MS 1000   /* how often the agent is pinged */
+#define SILENT_MS 900 /* an agent that leaves a message unread this long is silent */
 #define EMPTY_MS 50   /* how often pipes are emptied then */
 /* The kernel gives the lowest number that is free, and a child has no more than twelve. */
 #define DESCRIPTORS_MAX (16 * LIMIT_NODE_CHILDREN)
@@ -28,7 +28,7 @@ static pid_t emptier;    /* 0: none lives */
 
 /* What warden and emptier share. */
 struct shared {
-    _Atomic uint64_t silences; /* that have ended: an emptier of one of those stops */
+    _Atomic uint64_t silences; /* counts ended silences; an emptier exits when it changes */
     _Atomic uint64_t lost[LIMIT_NODE_CHILDREN + 1]; /* bytes, by slot */
 };
 static struct shared *shared;
@@ -49,8 +49,8 @@ static bool may_write(const struct process *process)
 
 /* ---- the emptier ---- */
 
-/* Closes all but the pipes that are to be emptied: one that is stuck must hold neither the lock nor
- * the sockets, nor what tells of an exec by its end. */
+/* Closes all but the output pipes. A stuck emptier must not hold the lock, the sockets, or an
+ * outcome pipe, whose EOF signals an exec. */
 static void keep_pipes(void)
 {
     static bool kept[DESCRIPTORS_MAX];
@@ -68,14 +68,14 @@ static void keep_pipes(void)
     syscall(SYS_close_range, next, ~0U, 0);
 }
 
-/* One that is less than half full takes more: two neighbours of its pages hold more than one
- * page's bytes. */
+/* A pipe below half of its size always has room: any two adjacent pages hold over a page of
+ * data. */
 static void empty_pipe(int pipe, uint64_t silence, _Atomic uint64_t *lost)
 {
     int waiting = 0, size = fcntl(pipe, F_GETPIPE_SZ);
     if (size <= 0 || ioctl(pipe, FIONREAD, &waiting) != 0 || waiting < size / 2) return;
     if (atomic_load(&shared->silences) != silence) _exit(0); /* it was stuck meanwhile */
-    /* Before it is so: then its child can go on, and end, and the warden tell of that. */
+    /* Count first: after the splice the child may exit, and the warden report it, at once. */
     atomic_fetch_add(lost, (uint64_t)waiting);
     ssize_t ignored = splice(pipe, NULL, nowhere, NULL, (size_t)waiting, SPLICE_F_NONBLOCK);
     (void)ignored;
@@ -108,7 +108,7 @@ static bool any_waits(void)
     return false;
 }
 
-/* One at a time: what one is stuck at would stop the next one, too. */
+/* One at a time: a second emptier would get stuck on the same pipe. */
 static void start_emptier(void)
 {
     pid_t warden = getpid();

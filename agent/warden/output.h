@@ -1,9 +1,9 @@
-/* output.h — what children write while no agent reads it. A pipe that is full would make its child
- * wait: it is emptied, and the agent is told how much of the output is lost.
+/* output.h — discards children's output while no agent reads it, so that a full pipe does not block
+ * them. The agent is told how much was lost.
  *
- * Who asks a pipe for its size, or reads it, waits for whoever is writing to it; and one that
- * writes what lies in a file of a dead file server does so for ever. So the warden only polls
- * pipes. A process of its own empties them: should it get stuck, nothing is fenced any later. */
+ * Reading a pipe, or asking for its size, takes a lock that a writer may hold for ever (when it
+ * writes from a file on a dead server). So the warden only polls, and a forked process empties the
+ * pipes. If that gets stuck, the fence is not delayed. */
 #ifndef BROOD_AGENT_WARDEN_OUTPUT_H
 #define BROOD_AGENT_WARDEN_OUTPUT_H
 
@@ -13,9 +13,9 @@
 bool output_open(void);
 /* To be called whenever the timer comes. */
 void output_on_tick(uint64_t now_ms);
-/* Whether it was that process which ended. */
+/* Was the reaped `pid` the emptier? */
 bool output_on_end(pid_t pid);
-/* Brings `child->lost` up to date. */
+/* Updates `process->lost`. */
 void output_count(struct process *process);
 /* Whether some of its output was not read yet. */
 bool output_waits(const struct process *process);

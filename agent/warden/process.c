@@ -13,7 +13,7 @@
 
 #define SESSION_POLL_MS 10 /* how often a session without a cgroup is asked whether it is empty */
 #define OUTPUT_POLL_MS 1000
-#define UNKILLABLE_MS 5000 /* after a kill that long, no signal reaches it */
+#define UNKILLABLE_MS 5000 /* a process that survives SIGKILL this long is reported */
 
 static unsigned live_count;
 
@@ -78,13 +78,13 @@ static void become_ended(struct process *process)
     loop_wake_at(clock_boot_ms() + OUTPUT_POLL_MS);
 }
 
-/* The number of its group is not given to others while a process of it lives. */
+/* The kernel does not reuse a process group's id while it has members. */
 static bool session_is_empty(const struct process *process)
 {
     return kill(-process->pid, 0) != 0 && errno == ESRCH;
 }
 
-/* Whether anything of it lives still, now that its main process does not. */
+/* After the main process has ended: have all the others? Removes the cgroup if so. */
 static bool has_emptied(struct process *process)
 {
     if (cgroup_is_weak()) return session_is_empty(process);
@@ -106,8 +106,8 @@ static void watch(struct process *process)
     if (process->events < 0) loop_wake_at(clock_boot_ms() + SESSION_POLL_MS);
 }
 
-/* Its main process was reaped: is that the end of it? Mostly it is, which one rmdir proves. What
- * that process has left is asked to end, too. */
+/* The main process was reaped. Usually nothing is left, which one rmdir proves; otherwise stop the
+ * rest. */
 static void settle(struct process *process)
 {
     bool empty = has_emptied(process);
@@ -135,7 +135,7 @@ bool process_on_end(pid_t pid, int code, int signal)
     table_unset_pid(process);
     process_close_one(&process->pidfd);
     process_close_one(&process->notify);
-    process_close_one(&process->channel); /* its last words are in the agent's copy */
+    process_close_one(&process->channel); /* the agent's copy can still be read */
     process->code = code;
     process->signal = signal;
     process->ended_ms = clock_boot_ms();
@@ -181,7 +181,7 @@ void process_on_tick(uint64_t now_ms)
 void process_report_unkillable(struct process *process)
 {
     if (process->unkillable) return;
-    /* A warden that was halted itself may not have seen the end yet. */
+    /* If the warden was paused, it may not have seen the end yet. */
     if (process->state == PROCESS_EXITED && !cgroup_is_weak()) process_on_events(process);
     if (process->state == PROCESS_ENDED) return;
     process->unkillable = true;
@@ -195,8 +195,8 @@ void process_kill(struct process *process)
     if (!process->kill_sent) process->killed_ms = clock_boot_ms();
     process->kill_sent = true;
     loop_wake_at(process->killed_ms + UNKILLABLE_MS);
-    /* Itself first: one that was just cloned may not be in its cgroup yet
-     * (spawn_enter_cgroup_late), nor have made its session. */
+    /* The main process first: just after the clone it may not be in its cgroup
+     * (spawn_enter_cgroup_late) or session yet. */
     if (process->state < PROCESS_EXITED) kill(process->pid, SIGKILL);
     if (cgroup_is_weak()) kill(-process->pid, SIGKILL);
     else cgroup_kill(process);

@@ -1,24 +1,18 @@
-/* protocol.h — the messages between an agent and its warden, over a SOCK_SEQPACKET socket pair:
- * one struct a message, in the machine's byte order.
+/* protocol.h — the messages between an agent and its warden, over a SOCK_SEQPACKET socket pair: one
+ * struct per message, in the machine's byte order. Times are CLOCK_BOOTTIME in milliseconds.
  *
- * An upgrade replaces the agent, not the warden, whose children would end with it. So a newer agent
- * speaks with an older warden: kinds are added at the end, and no struct changes. A kind that the
- * other end does not know is dropped.
+ * An upgrade replaces the agent but not the warden, whose children would die with it. So a newer
+ * agent must work with an older warden: add kinds at the end, and never change a struct. Unknown
+ * and malformed messages are logged and dropped.
  *
- * The warden makes the socket pair, and gives the agent its end as descriptor WARDEN_SOCKET_FD at
- * each start of the agent. A second one, WARDEN_LEASE_FD, is for whoever renews the lease: nothing
- * that is said on the first, nor that is not read there, stands before that. Times are
- * CLOCK_BOOTTIME in milliseconds. A child is known by (name, epoch, incarnation); `slot` is the
- * warden's own number for it, and comes with every message about it (a hint for quick look-up: the
- * agent may leave it 0).
+ * The agent inherits its socket as WARDEN_SOCKET_FD. Renewals use a second one, WARDEN_LEASE_FD, so
+ * that they never queue behind other messages. A process is identified by (name, epoch,
+ * incarnation); `slot` is its place in the warden's table, and the agent may leave it 0.
  *
- * What a new agent hears: HELLO, then one CHILD for each child that the warden remembers, then
- * READY, then the news of those children that have ended (EXITED and EMPTY, or NOT_STARTED), then
- * news as it happens. The warden remembers a child beyond its end, so that an agent that was down
- * learns what became of it, until WARDEN_FORGET, or a WARDEN_START of the same name, or until its
- * table is full and the place is needed (oldest end first).
- *
- * A message that is malformed is dropped with a line in the warden's log. */
+ * A new agent receives HELLO, one CHILD for each entry of the table, READY, the ends that have
+ * happened (EXITED and EMPTY, or NOT_STARTED), and then events as they happen. The warden keeps an
+ * ended entry until WARDEN_FORGET, a WARDEN_START of the same name, or a full table (oldest
+ * first). */
 #ifndef BROOD_AGENT_WARDEN_PROTOCOL_H
 #define BROOD_AGENT_WARDEN_PROTOCOL_H
 
@@ -68,22 +62,21 @@ enum warden_message_kind {
     WARDEN_SERVING, /* struct warden_header: the agent has all that it needs. A service manager
                      * hears of it from the warden, its main process */
     /* warden → agent */
-    WARDEN_PING, /* struct warden_header: no answer; that it is read shows that somebody reads */
+    WARDEN_PING, /* struct warden_header: no answer; the warden watches whether it is read */
     WARDEN_LOST, /* struct warden_lost: nobody read the output of this child, and it was full */
     /* agent → warden */
-    WARDEN_HANGING, /* struct warden_header: the agent's main loop does not come round any more:
-                     * kill it, and start another one */
+    WARDEN_HANGING, /* struct warden_header: the agent's main loop hangs: kill and restart it */
 };
 
 /* What a child may use up. */
 enum warden_resource { WARDEN_MEMORY, WARDEN_CPU, WARDEN_PIDS, WARDEN_RESOURCES };
-/* By what a limit is in force. */
+/* The mechanism that enforces a limit. */
 enum warden_force {
     WARDEN_UNLIMITED, /* none was asked for */
     WARDEN_CGROUP2,   /* by a controller of its cgroup */
     WARDEN_CGROUP1,   /* by a cgroup in that controller's own hierarchy */
-    WARDEN_RLIMIT,    /* memory: of the addresses of each process; pids: of all of its user's */
-    WARDEN_NO_FORCE,  /* this machine has nothing for it */
+    WARDEN_RLIMIT,    /* RLIMIT_AS for each process; RLIMIT_NPROC for the user */
+    WARDEN_NO_FORCE,  /* not enforced on this machine */
 };
 /* Whether the kernel killed a process of the child because there was no memory. */
 enum warden_oom {
@@ -110,8 +103,8 @@ struct warden_identity {
 };
 
 /* Followed by `argument_count` + `variable_count` zero-terminated strings, then the working
- * directory ("" for "/"). Answered by STARTED or NOT_STARTED; only a child that lives already
- * under this very identity has no other answer than its own news. */
+ * directory ("" for "/"). Answered by STARTED or NOT_STARTED, unless this identity is already
+ * live. */
 struct warden_start {
     struct warden_header header;
     struct warden_identity identity;
@@ -134,13 +127,12 @@ struct warden_signal {
     struct warden_header header;
     struct warden_identity identity;
     int32_t signal;
-    uint32_t reserved; /* 0: no byte of a message is left to chance */
+    uint32_t reserved; /* explicit padding, 0 */
 };
 
-/* The signal goes to the main process, which knows best how to end the others; to those once it has
- * ended, or when they would soon be killed without having been asked. All have `kill_after_ms`. A
- * second stop may shorten that time; the signal is sent again only when it is another one, since
- * many programs take the same one twice as an order to end at once. */
+/* The signal goes to the main process first. The others get it when that has ended, or shortly
+ * before the kill. A second stop may shorten `kill_after_ms`, but does not repeat the same signal:
+ * many programs take that as an order to exit at once. */
 struct warden_stop {
     struct warden_header header;
     struct warden_identity identity;
@@ -149,11 +141,10 @@ struct warden_stop {
     int64_t kill_after_ms; /* -1: never */
 };
 
-/* Moves the end of the lease, only forwards (an earlier one is ignored), and never further than
- * `lease_ms` from now. */
+/* Extends the lease, to at most `lease_ms` from now. */
 struct warden_lease {
     struct warden_header header;
-    uint64_t end_ms;   /* absolute; one before the last changes nothing */
+    uint64_t end_ms;   /* absolute; an earlier end is ignored */
     uint64_t lease_ms; /* T, for the margins */
 };
 
@@ -167,8 +158,7 @@ struct warden_unkillable {
     struct warden_identity identity;
 };
 
-/* The warden holds the socket as long as the process lives, so that what is said while no agent is
- * there waits in it. */
+/* The warden keeps the socket open, so notifications queue up in it while the agent is down. */
 struct warden_notify {
     struct warden_header header;
     struct warden_identity identity;
@@ -177,7 +167,7 @@ struct warden_notify {
 struct warden_lost {
     struct warden_header header;
     struct warden_identity identity;
-    uint64_t bytes; /* thrown away since this was said last */
+    uint64_t bytes; /* discarded since the last such message */
 };
 
 struct warden_hello {
@@ -240,10 +230,10 @@ struct warden_exited {
     uint64_t ended_ms;
     uint32_t oom;  /* enum warden_oom, of any process of it */
     uint32_t late; /* 1: it did not end within `limit_ms` after it was asked to, and was killed */
-    int64_t limit_ms; /* … at first or by what was said since */
-    int32_t asked;    /* the signal by which it was asked, or what it had left; 0: it was not */
-    uint32_t left;    /* how many processes lived when the main one had ended */
-    char left_names[WARDEN_LEFT_SIZE]; /* who they are; when late: those that were killed */
+    int64_t limit_ms;                  /* including later changes of the limit */
+    int32_t asked;                     /* the stop signal that was sent, or 0 */
+    uint32_t left;                     /* how many processes lived when the main one had ended */
+    char left_names[WARDEN_LEFT_SIZE]; /* their names; if late, of those killed */
 };
 
 #endif

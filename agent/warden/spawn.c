@@ -19,7 +19,7 @@
 
 _Static_assert(WARDEN_CHANNEL_FD == STDERR_FILENO + 1, "the outcome pipe comes right after it");
 
-static bool enters_late; /* processes are cloned into our own cgroup, and move */
+static bool enters_late; /* see spawn_enter_cgroup_late */
 
 void spawn_enter_cgroup_late(void)
 {
@@ -56,7 +56,7 @@ pid_t spawn_clone(int cgroup, bool *shared, int *pidfd)
     return (pid_t)pid;
 }
 
-/* The channel to its place; the outcome pipe may be in that place, and enters_late away first. */
+/* Puts the channel at WARDEN_CHANNEL_FD, after renumbering the outcome pipe if that is there. */
 static bool set_channel(int channel, int *outcome)
 {
     if (*outcome == WARDEN_CHANNEL_FD) {
@@ -102,7 +102,7 @@ _Noreturn void spawn_run(const struct spawn *spawn)
     bool became = process_become(spawn->start, spawn->strings->directory, spawn->warden, &step);
     failure.step = step;
     if (!became) goto failed;
-    /* The warden may have been halted between its own look at the lease and the clone. */
+    /* The warden may have been paused between its own test of the lease and the clone. */
     failure.step = WARDEN_STEP_LEASE;
     errno = ETIME;
     if (clock_boot_ms() >= spawn->latest_ms) goto failed;

@@ -40,7 +40,7 @@ static void refuse(const struct warden_identity *identity, enum warden_step step
     link_refuse(identity, step, error);
 }
 
-/* The place of a child that may be started, or NULL after a refusal. */
+/* A new entry in the table, or NULL after refusing the start. */
 static struct process *admit(const struct warden_start *start)
 {
     const struct warden_identity *identity = &start->identity;
@@ -75,8 +75,8 @@ static const char *find_notify_name(char *const *variables)
     return "";
 }
 
-/* Makes the abstract socket that NOTIFY_SOCKET=@… among `variables` names; what is received from it
- * comes with its sender's credentials. -1 with errno, EINVAL when no such variable is there. */
+/* Binds the abstract socket that NOTIFY_SOCKET=@… names (sd_notify(3)), with SO_PASSCRED. The
+ * warden holds it and never reads it. -1 with errno; EINVAL without that variable. */
 static int notify_open(char *const *variables)
 {
     const char *name = find_notify_name(variables);
@@ -106,7 +106,7 @@ static void close_pair(int pair[2])
     process_close_one(&pair[1]);
 }
 
-/* Up where no new process finds it that shares our descriptors until it has copied the low ones. */
+/* Renumbers a descriptor to above those that a new process copies. */
 static int raised(int descriptor)
 {
     if (descriptor < 0) return -1;
@@ -130,7 +130,7 @@ static bool give_output(const struct pipes *pipes, const struct warden_start *st
                                 fchown(pipes->error[1], start->uid, start->gid) == 0);
 }
 
-/* … and the place where it will be: its cgroup, its limits. */
+/* Also makes the cgroup and prepares the limits. */
 static bool open_pipes(struct pipes *pipes, struct process *process,
                        const struct warden_start *start, enum warden_step *step)
 {
@@ -191,7 +191,7 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
     process->pidfd = raised(process->pidfd);
     process->channel = raised(pipes->channel[0]);
     pipes->output[0] = pipes->error[0] = pipes->outcome[0] = pipes->channel[0] = -1;
-    if (spawn.shared) { /* it says when they may be closed here */
+    if (spawn.shared) { /* closed once the process reports that it has unshared */
         process->given[0] = spawn.output;
         process->given[1] = spawn.error;
         process->given[2] = spawn.outcome;
@@ -231,7 +231,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
     process->shutdown_ms = start->shutdown_ms;
     fence_watch(process);
     if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {
-        /* Its end will tell; until then the agent takes it for one that is starting. */
+        /* The agent will see it as starting until it ends. */
         log_line("%s: watch its exec: %s", process->identity.name, log_why(errno));
     }
 }

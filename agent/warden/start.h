@@ -11,7 +11,7 @@ bool start_open(void);
 void start_child(const struct warden_start *start, const struct request_strings *strings);
 /* From now on nothing is started. */
 void start_refuse_all(void);
-/* Its outcome pipe has something to say, or the process is dead, so that it will say no more. */
+/* Reads the outcome pipe. `dead`: the process was reaped, so nothing more can come. */
 void start_on_outcome(struct process *process, bool dead);
 /* Closes the ends of the pipes that are the new process's own. */
 void start_close_given(struct process *process);

@@ -10,15 +10,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* What a crashed program has left keeps its name from being started again. Of sixty daemons of
- * Debian 12 that were asked to end while nobody used them, all but four had ended by then. */
+/* Processes left by a crash delay the restart, so they get little time. Of sixty idle daemons of
+ * Debian 12, all but four stopped within this. */
 #define REST_AFTER_CRASH_MS 2000
-/* Of a child that may take for ever to stop, when nobody has asked it to. */
+/* For processes left by a clean exit, if shutdown_ms is unlimited. */
 #define REST_MAX_MS 30000
-/* The last call: so long before it is killed all of a child is asked to end, or half of its time.
- */
+/* All processes get the stop signal this long before the kill, or at half time if that is later. */
 #define LAST_CALL_MS 10000
-#define LEAVE_MAX_MS 600000 /* … when the whole node leaves, and no agent says how long it may */
+#define LEAVE_MAX_MS 600000 /* replaces an unlimited shutdown_ms when the node leaves */
 
 /* To the main process, by the pidfd: it can never reach another one that got the same pid. */
 static void send_signal(const struct process *process, int number)
@@ -31,15 +30,15 @@ static void send_signal(const struct process *process, int number)
         log_line("%s: send signal %d: %s", process->identity.name, number, log_why(errno));
 }
 
-/* Without cgroups the processes of a child are found by a look at all of the machine. Many children
- * that have to end before the lease does leave no time for that. */
+/* Without cgroups, finding a child's processes takes a scan of /proc. With many children to fence
+ * there is no time for that. */
 static bool has_no_time_to_scan(const struct process *process)
 {
     return cgroup_is_weak() && fence_is_due(process);
 }
 
-/* While the main process lives, those that it has started since it was asked are left alone: they
- * may be what saves its work. */
+/* While the main process lives, spares what it started after the stop signal: that may be saving
+ * its work. */
 static void ask_rest(struct process *process)
 {
     uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->asked_ms;
@@ -67,7 +66,7 @@ void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t k
         process->asked_ms = now_ms;
         process->rest_asked = false;
         send_signal(process, number);
-        send_signal(process, SIGCONT); /* one that was halted could not take the other */
+        send_signal(process, SIGCONT); /* a stopped process cannot handle the signal */
         if (process->state == PROCESS_EXITED) ask_rest(process);
     }
     if (kill_ms < process->kill_ms) process->kill_ms = kill_ms;
@@ -120,7 +119,7 @@ static struct process *find_live(const struct warden_identity *identity, const c
         log_about(identity, "%s asked for, but it is not known", what);
         return NULL;
     }
-    return process_is_live(process) ? process : NULL; /* the news of its end are on their way */
+    return process_is_live(process) ? process : NULL; /* its end is being reported */
 }
 
 void stop_child(const struct warden_stop *message)
@@ -149,7 +148,7 @@ void stop_signal(const struct warden_signal *message)
     struct process *process = find_live(&message->identity, "a signal");
     if (process == NULL) return;
     if (process->state < PROCESS_EXITED) send_signal(process, message->signal);
-    else members_signal(process, message->signal, NEVER_MS); /* what it has left is all there is */
+    else members_signal(process, message->signal, NEVER_MS); /* the main process is gone */
 }
 
 void stop_all(void)
@@ -158,7 +157,7 @@ void stop_all(void)
     TABLE_EACH (process) {
         if (!process_is_live(process) || process->kill_sent) continue;
         if (process->asked != 0) {
-            /* Nobody may be left who would end its patience. */
+            /* Bound an unlimited stop: there may be no agent left to do so. */
             if (process->kill_ms != NEVER_MS) continue;
             stop_begin(process, process->asked, now_ms, now_ms + LEAVE_MAX_MS);
             continue;

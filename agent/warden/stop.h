@@ -1,4 +1,4 @@
-/* stop.h — how children are ended: on request, when a stop takes too long, and by the fence. */
+/* stop.h — stops a child's processes: the stop signal first, SIGKILL at the deadline. */
 #ifndef BROOD_AGENT_WARDEN_STOP_H
 #define BROOD_AGENT_WARDEN_STOP_H
 
@@ -8,9 +8,8 @@
  * the time limit. */
 void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t kill_ms);
 void stop_child(const struct warden_stop *message);
-/* The main process has ended and others of the child live: asks those to end as well. They have the
- * time of the stop that is under way; of one that ended by itself `shutdown_ms`, less after a
- * crash. */
+/* Stops the processes that outlive the main one. They get the rest of a stop in progress, or else
+ * `shutdown_ms`; less after a crash. */
 void stop_rest(struct process *process);
 void stop_signal(const struct warden_signal *message);
 /* Asks all that have not been asked yet to end, by their own signals and within their own

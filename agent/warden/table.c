@@ -9,8 +9,8 @@ _Static_assert(LIMIT_NODE_CHILDREN < UINT16_MAX, "slots are kept in 16 bits");
 
 static struct process processes[LIMIT_NODE_CHILDREN];
 static uint16_t by_name[BUCKETS], by_pid[BUCKETS]; /* slots; 0 ends a chain */
-static uint16_t free_slots[LIMIT_NODE_CHILDREN];   /* given back, last one first */
-static unsigned used, freed;                       /* `used` first places were ever taken */
+static uint16_t free_slots[LIMIT_NODE_CHILDREN];   /* a stack */
+static unsigned used, freed;                       /* `used`: the highest slot ever taken */
 
 static uint16_t *name_chain(const char *name)
 {

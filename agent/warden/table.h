@@ -1,5 +1,5 @@
-/* table.h — the children that the warden remembers: a bounded table in static memory, of which
- * only the pages that were used count. */
+/* table.h — the warden's processes, one entry for each child: a fixed table in static memory, of
+ * which only the touched pages are resident. */
 #ifndef BROOD_AGENT_WARDEN_TABLE_H
 #define BROOD_AGENT_WARDEN_TABLE_H
 
@@ -16,7 +16,7 @@ enum process_state {
     PROCESS_ENDED,  /* nothing of it lives; remembered for the agent */
 };
 
-/* What the agent has not been told yet: bits of `child.unsent`. */
+/* Messages not yet sent to the agent: bits of `process.unsent`. */
 enum process_news {
     NEWS_CHILD = 1,
     NEWS_STARTED = 2,
@@ -33,27 +33,27 @@ enum process_news {
 struct process {
     struct warden_identity identity; /* its slot is set */
     pid_t pid;                       /* of the main process; not valid for signals once EXITED */
-    int pidfd;                       /* -1 when there is none; so all below */
+    int pidfd;                       /* -1: none, as for all descriptors here */
     int output[2];                   /* read ends: stdout, stderr */
-    int notify;                      /* where its notices wait for the agent */
+    int notify;                      /* its sd_notify socket */
     int channel;                     /* our end, until its main process has ended */
     int outcome;                     /* read end: struct spawn_outcome, or EOF on exec */
-    int given[4];                    /* its ends of all these, while it may share ours */
-    int events;                      /* cgroup.events, while it is awaited that it gets empty */
+    int given[4];                    /* its own ends, until it has unshared our descriptors */
+    int events;                      /* cgroup.events, while waiting for the cgroup to empty */
     uint8_t state;                   /* enum process_state */
     uint8_t unsent;                  /* enum process_news */
     bool ends_with_lease;            /* its policy */
     bool fenced;                     /* it was stopped or killed because the lease ended */
     bool stopping, exec_done, kill_sent, unkillable;
-    bool rest_asked;                  /* also all beside the main process were asked to end */
-    bool late;                        /* as in struct warden_exited; so asked and the left ones */
+    bool rest_asked;                  /* the other processes got the stop signal too */
+    bool late;                        /* see struct warden_exited, also for `asked` and `left` */
     uint8_t failed_step;              /* enum warden_step, or 0 */
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force */
     uint8_t oom;                      /* enum warden_oom */
     int32_t failed_error;
     int32_t stop_signal;
     int32_t code, signal; /* as in struct warden_exited */
-    uint64_t lost;        /* bytes of its output, of which no agent was told yet */
+    uint64_t lost;        /* bytes of output discarded and not yet reported */
     uint64_t started_ms, ended_ms;
     uint64_t killed_ms; /* when the kill was first sent */
     uint64_t kill_ms;   /* when a stop turns into a kill; NEVER_MS */
@@ -71,14 +71,13 @@ static inline bool process_is_live(const struct process *process)
     return process->state != PROCESS_FREE && process->state != PROCESS_ENDED;
 }
 
-/* A place with the identity of `identity`, CHILD_FREE still and with no descriptors. When no place
- * is free that of the child which ended first is given, after `evict` was called on it. NULL: all
- * places are taken by the living. */
+/* A new entry in state PROCESS_FREE; the name must not be in the table. If the table is full, calls
+ * `evict` on the entry that ended first and reuses it. NULL if all entries are live. */
 struct process *table_add(const struct warden_identity *identity,
                           void (*evict)(struct process *process));
 /* Gives the place back. */
 void table_remove(struct process *process);
-/* Makes it be found by its pid, until table_unset_pid. */
+/* For table_find_pid, until table_unset_pid. */
 void table_set_pid(struct process *process, pid_t pid);
 void table_unset_pid(struct process *process);
 

@@ -3,22 +3,20 @@
  *     brood-warden --data-dir D [--name N] [--pid-file P] [--cgroup-id ID] [--lease-ms T]
  *                  [--watchdog DEVICE] -- WORKER [ARGUMENT…]
  *
- * It is small and dull so that it need never be restarted: one thread, one epoll, libc alone, no
- * memory allocated, no network, no disk after its start. It starts the worker (the agent) with a
- * socket as descriptor 3 and starts it again when it dies; over that socket (protocol.h) the agent
- * asks for children. Each child begins its life inside a fresh cgroup (start.c, spawn.c), gets
- * SIGKILL when the warden dies, and counts as ended when that cgroup is empty (process.c). The
- * warden keeps the read ends of the children's output, and the sockets of their notices (notify.c),
- * and hands copies of them to every new agent, so that nothing is lost while there is none for a
- * moment (output.c). It holds the end of the node's lease (stop.c, lease_clock.c): what may not
- * outlive the lease is stopped and killed in time, whether an agent lives, hangs or is dead; only a
- * WARDEN_LEASE moves that end. What the agent must hear is marked in the table (table.c) until the
- * socket has taken it (link.c). A warden that finds cgroups of a former one kills what is in them
- * before it starts anything (cgroup.c); and should none come, a guardian has killed them
- * (guardian.c). SIGTERM is a clean leave: the worker is asked to stop all children and to say
- * WARDEN_SHUTDOWN. What it has not seen to after 15 seconds, or when it dies, the warden asks to
- * end by itself; each child has its time. SIGUSR1 starts the worker anew, from the program that is
- * installed by then, and touches no child. */
+ * It is small so that it never needs a restart: one thread, one epoll, libc alone, no malloc, no
+ * network, no disk after its start.
+ *
+ * - It runs the agent, and restarts it when it dies (worker.c). They talk over a socket
+ *   (protocol.h, dispatch.c, link.c).
+ * - It starts each child in a new cgroup (start.c, spawn.c, become.c) and stops it (stop.c). A
+ * child has ended when its cgroup is empty (process.c).
+ * - It holds the children's pipes and sockets, and passes copies to each new agent (output.c).
+ * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
+ * - Children die with it (guardian.c), and a new warden first kills any leftovers (cgroup.c).
+ *
+ * SIGTERM is a clean leave: the agent stops all children and sends WARDEN_SHUTDOWN. After 15
+ * seconds, or if the agent dies, the warden stops the rest itself, each with its own time limit.
+ * SIGUSR1 restarts the agent from the program now installed, and touches no child. */
 #include "agent/warden/cgroup.h"
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
@@ -50,7 +48,7 @@
 #include <unistd.h>
 
 #define LEASE_DEFAULT_MS 10000
-#define LEAVE_AGENT_MS 15000 /* for the agent to ask its children to end; and to end after them */
+#define LEAVE_AGENT_MS 15000 /* for the agent to begin the stops, and again to exit after them */
 #define MESSAGES_PER_TURN 16 /* then signals and the timer have their turn again */
 
 enum { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_LOCKED = 3 };
@@ -63,10 +61,10 @@ struct options {
 
 static struct {
     int signals;
-    bool agent_agreed; /* it said WARDEN_SHUTDOWN: it has seen to its children */
+    bool agent_agreed; /* it sent WARDEN_SHUTDOWN, so it has stopped the children */
     bool leaving;      /* asked to by a signal or by the agent */
-    bool childless;    /* … and nothing lived any more when that was looked at last */
-    uint64_t leave_ms; /* when that is looked at again; NEVER_MS */
+    bool childless;    /* no process was live at the last deadline */
+    uint64_t leave_ms; /* the next deadline of the leave, or NEVER_MS */
 } warden = {.signals = -1, .leave_ms = NEVER_MS};
 
 /* ---- leaving ---- */
@@ -128,7 +126,7 @@ static void receive(unsigned limit)
             break;
         case LINK_GONE:
             link_close();
-            /* One that lives on without its socket is of no use to anyone. */
+            /* An agent without its socket is useless. */
             if (!warden.leaving) worker_signal(SIGKILL);
             return;
         }
@@ -138,7 +136,7 @@ static void receive(unsigned limit)
 static void on_agent(uint32_t events)
 {
     if (!link_is_open()) return;
-    /* Once the other end is closed everything counts as sent, so what it said last is heard. */
+    /* After a hang-up the flush unblocks the link, so the agent's last messages are read. */
     if (events & (EPOLLOUT | EPOLLHUP | EPOLLERR)) link_flush();
     receive(MESSAGES_PER_TURN);
 }
@@ -153,7 +151,7 @@ static void on_end(const siginfo_t *ended)
     if (guardian_on_end(ended->si_pid) || output_on_end(ended->si_pid)) return;
     if (!worker_is(ended->si_pid)) return; /* an orphan of a child */
     if (link_is_open()) link_flush();
-    receive(UINT32_MAX); /* its last words: WARDEN_SHUTDOWN may be among them */
+    receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
     worker_on_end(code, signal);
     if (warden.leaving && !warden.agent_agreed) stop_all();
 }
@@ -175,21 +173,19 @@ static void on_signals(void)
         if (signals[i].ssi_signo == SIGCHLD) {
             reap();
         } else if (signals[i].ssi_signo == SIGUSR1 || signals[i].ssi_signo == SIGHUP) {
-            log_line("%s: the agent is started anew",
+            log_line("%s: restarting the agent",
                      signals[i].ssi_signo == SIGHUP ? "SIGHUP" : "SIGUSR1");
-            worker_signal(SIGKILL); /* as if it had crashed, which it is made for */
+            worker_signal(SIGKILL); /* the agent is built to survive a crash */
         } else {
             leave(signals[i].ssi_signo == SIGTERM ? "SIGTERM" : "SIGINT");
-            /* Not SIGTERM: one that somebody else has sent, for the agent alone, would swallow it.
-             */
+            /* Not SIGTERM: it could merge with a pending one from another sender. */
             worker_signal(SIGINT);
         }
     }
 }
 
-/* The C library keeps two signals to itself, and its posix_spawn (such as make's) hands them on
- * ignored: those are reset by the kernel's own call, whose structure is all zeroes for the usual
- * action. */
+/* glibc reserves two signals, and its posix_spawn (as in make) leaves them ignored. Only the raw
+ * system call resets them; all zeroes means SIG_DFL. */
 static void reset_hidden_signal(int number)
 {
     unsigned long usual[8] = {0};
@@ -234,7 +230,7 @@ static void on_event(const struct epoll_event *event)
     case SOURCE_TIMER: {
         uint64_t now_ms = clock_boot_ms();
         loop_timer_fired();
-        reap(); /* what has ended by now is not to be complained about */
+        reap(); /* first, so that no dead process is reported as unkillable */
         stop_on_tick(now_ms);
         output_on_tick(now_ms);
         process_on_tick(now_ms);
@@ -306,8 +302,7 @@ static bool read_options(struct options *options, char **argv)
            (options->cgroup_id == NULL || strpbrk(options->cgroup_id, "/\n") == NULL);
 }
 
-/* What we inherited beyond 0, 1 and 2 is not ours; what is missing of those would be taken by the
- * next descriptor that we open. */
+/* Closes inherited descriptors above 2. Fills gaps in 0 to 2, so that no later file lands there. */
 static void open_descriptors(void)
 {
     int descriptor;

@@ -21,7 +21,7 @@ bool watchdog_open(const char *device)
     return true;
 }
 
-/* Any byte but V, which is the promise to close it. */
+/* Any byte but V, the magic close character. */
 static void feed(void)
 {
     if (write(watchdog.device, "", 1) != 1) log_line("feed the watchdog: %s", log_why(errno));

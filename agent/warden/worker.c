@@ -13,7 +13,7 @@
 
 #define DELAY_MIN_MS 100
 #define DELAY_MAX_MS 2000
-#define LIVED_MS 10000 /* after that its next death starts with the shortest delay again */
+#define LIVED_MS 10000 /* a run this long resets the back-off */
 #define EXIT_NO_WORKER 127
 
 static struct {
@@ -153,7 +153,7 @@ bool worker_is(pid_t pid)
 void worker_on_end(int code, int signal)
 {
     worker.pid = 0;
-    worker_receive_lease(); /* what it was granted last counts */
+    worker_receive_lease(); /* apply its last renewal */
     close_lease_socket();
     link_close();
     log_line("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
