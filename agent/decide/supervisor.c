@@ -4,7 +4,6 @@
 #include "base/message.h"
 #include "model/signals.h"
 #include "model/spec.h"
-#include <signal.h>
 #include <string.h>
 
 #define ENDED_EPOCHS_MAX 16384u
@@ -106,21 +105,10 @@ void supervisor_add_effect(struct supervisor *supervisor, const struct child *ch
     append_effect(supervisor, child, kind, 0, 0);
 }
 
-/* Such a child gets SIGABRT, as under systemd: its core dump shows where it hangs. */
-static bool has_failed_its_watchdog(const struct child *child)
-{
-    const Brood__Health *health = child->assignment->spec->health;
-    return child->state == CHILD_UNHEALTHY &&
-           child->failing == BROOD__CHILD_STATUS__FAILURE__HEALTH && health != NULL &&
-           health->type == BROOD__HEALTH__TYPE__NOTIFY;
-}
-
 static void add_stop(struct supervisor *supervisor, const struct child *child)
 {
     int64_t limit_ms = assignment_stop_ms(child->assignment);
-    int signal = signal_from_name(child->assignment->spec->stop_signal);
-    if (signal == 0) signal = SIGTERM; /* specs are checked before they get here */
-    if (has_failed_its_watchdog(child)) signal = SIGABRT;
+    int signal = child_stop_signal(child);
     /* An unhealthy child must not take for ever to stop. */
     if (child->state == CHILD_UNHEALTHY && limit_ms < 0) limit_ms = UNHEALTHY_STOP_MS;
     append_effect(supervisor, child, EFFECT_STOP, limit_ms == 0 ? 0 : signal, limit_ms);
@@ -428,17 +416,9 @@ static void step_leave(struct supervisor *supervisor, int64_t limit_ms)
 
 /* ---------------------------------------------------------------- processes */
 
-/* The child whose living process the event is about; NULL with an error when there is none. */
-static struct child *find_process(struct supervisor *supervisor,
-                                  const struct supervisor_event *event, GError **error)
+static bool is_same(const struct child *child, const struct supervisor_event *event)
 {
-    struct child *child = g_tree_lookup(supervisor->children, event->name);
-    if (child == NULL || !child_state_is_alive(child->state) || child->live_epoch != event->epoch ||
-        child->live_incarnation != event->incarnation) {
-        supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "no such process");
-        return NULL;
-    }
-    return child;
+    return child->live_epoch == event->epoch && child->live_incarnation == event->incarnation;
 }
 
 static void note_started(struct child *child, int32_t pid, uint64_t started_ms, uint64_t started_at)
@@ -450,11 +430,9 @@ static void note_started(struct child *child, int32_t pid, uint64_t started_ms, 
     child->status->started_at = started_at;
 }
 
-static bool step_started(struct supervisor *supervisor, const struct supervisor_event *event,
-                         GError **error)
+static bool step_started(struct supervisor *supervisor, struct child *child,
+                         const struct supervisor_event *event, GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     if (child->executed) return supervisor_stale(error, event->name, "started twice");
     note_started(child, event->pid, supervisor->now_ms, supervisor->wall_ms);
     limits_in_force_set(child->status, event->limits);
@@ -467,11 +445,9 @@ static bool step_started(struct supervisor *supervisor, const struct supervisor_
     return true;
 }
 
-static bool step_not_started(struct supervisor *supervisor, const struct supervisor_event *event,
-                             GError **error)
+static bool step_not_started(struct supervisor *supervisor, struct child *child,
+                             const struct supervisor_event *event, GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     if (child->executed) return supervisor_stale(error, event->name, "has been started");
     if (event->failure.unused) child_give_back(child);
     supervisor_enter(supervisor, child,
@@ -479,11 +455,9 @@ static bool step_not_started(struct supervisor *supervisor, const struct supervi
     return true;
 }
 
-static bool step_exited(struct supervisor *supervisor, const struct supervisor_event *event,
-                        GError **error)
+static bool step_exited(struct supervisor *supervisor, struct child *child,
+                        const struct supervisor_event *event, GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     if (child->ended_ms != 0) return supervisor_stale(error, event->name, "exited twice");
     child->ended_ms = supervisor->now_ms;
     if (event->exit.left > 0) child_note_left(child, &event->exit);
@@ -494,11 +468,9 @@ static bool step_exited(struct supervisor *supervisor, const struct supervisor_e
 }
 
 /* The child asks for more time to stop. It cannot extend a limit that others have set. */
-static bool step_extend(struct supervisor *supervisor, const struct supervisor_event *event,
-                        GError **error)
+static bool step_extend(struct supervisor *supervisor, struct child *child,
+                        const struct supervisor_event *event, GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     enum child_state state = child->state;
     bool stops = state == CHILD_STOPPING || state == CHILD_UNHEALTHY || state == CHILD_ENDING;
     int64_t left_ms =
@@ -509,11 +481,9 @@ static bool step_extend(struct supervisor *supervisor, const struct supervisor_e
     return true;
 }
 
-static bool step_ready(struct supervisor *supervisor, const struct supervisor_event *event,
-                       GError **error)
+static bool step_ready(struct supervisor *supervisor, struct child *child,
+                       const struct supervisor_event *event, GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     if (child->state != CHILD_STARTING || !child->executed || child->passed_ms != 0)
         return supervisor_stale(error, event->name, "is not awaited");
     child->passed_ms = supervisor->now_ms;
@@ -523,11 +493,9 @@ static bool step_ready(struct supervisor *supervisor, const struct supervisor_ev
     return true;
 }
 
-static bool step_unhealthy(struct supervisor *supervisor, const struct supervisor_event *event,
-                           GError **error)
+static bool step_unhealthy(struct supervisor *supervisor, struct child *child,
+                           const struct supervisor_event *event, GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     bool judged = child->state == CHILD_RUNNING || child->state == CHILD_STARTING;
     if (!judged || !child->executed) return supervisor_stale(error, event->name, "is not checked");
     child_note_failing(child, event->failure.class, event->failure.reason);
@@ -535,11 +503,9 @@ static bool step_unhealthy(struct supervisor *supervisor, const struct superviso
     return true;
 }
 
-static bool step_status_text(struct supervisor *supervisor, const struct supervisor_event *event,
-                             GError **error)
+static bool step_status_text(struct supervisor *supervisor, struct child *child,
+                             const struct supervisor_event *event, GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     if (child->state == CHILD_DISOWNED) return supervisor_stale(error, event->name, "is not ours");
     child_set_text(child, event->text);
     supervisor_add_effect(supervisor, child, EFFECT_SAVE);
@@ -548,24 +514,34 @@ static bool step_status_text(struct supervisor *supervisor, const struct supervi
 }
 
 /* All that we can do is report it. */
-static bool step_unkillable(struct supervisor *supervisor, const struct supervisor_event *event,
-                            GError **error)
+static void step_unkillable(struct supervisor *supervisor, struct child *child)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
     child->unkillable = true;
     child_show(child, supervisor->now_ms, supervisor->wall_ms);
     if (child->state != CHILD_DISOWNED) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
-    return true;
 }
 
-static bool step_empty(struct supervisor *supervisor, const struct supervisor_event *event,
-                       GError **error)
+/* An event about one live process. */
+static bool step_process(struct supervisor *supervisor, const struct supervisor_event *event,
+                         GError **error)
 {
-    struct child *child = find_process(supervisor, event, error);
-    if (child == NULL) return false;
-    supervisor_enter(supervisor, child, supervisor_ask_end(supervisor, child, &event->exit));
-    return true;
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child == NULL || !child_state_is_alive(child->state) || !is_same(child, event))
+        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "no such process");
+    switch (event->kind) {
+    case EVENT_STARTED: return step_started(supervisor, child, event, error);
+    case EVENT_NOT_STARTED: return step_not_started(supervisor, child, event, error);
+    case EVENT_EXITED: return step_exited(supervisor, child, event, error);
+    case EVENT_READY: return step_ready(supervisor, child, event, error);
+    case EVENT_UNHEALTHY: return step_unhealthy(supervisor, child, event, error);
+    case EVENT_STATUS_TEXT: return step_status_text(supervisor, child, event, error);
+    case EVENT_EXTEND: return step_extend(supervisor, child, event, error);
+    case EVENT_UNKILLABLE: step_unkillable(supervisor, child); return true;
+    case EVENT_EMPTY:
+        supervisor_enter(supervisor, child, supervisor_ask_end(supervisor, child, &event->exit));
+        return true;
+    default: g_assert_not_reached();
+    }
 }
 
 /* ---------------------------------------------------------------- adoption */
@@ -587,11 +563,6 @@ static void adopt_to_kill(struct supervisor *supervisor, struct child *child,
     child->live_incarnation = event->incarnation;
     child->executed = event->executed;
     supervisor_enter(supervisor, child, LIFE_ADOPT_KILL);
-}
-
-static bool is_same(const struct child *child, const struct supervisor_event *event)
-{
-    return child->live_epoch == event->epoch && child->live_incarnation == event->incarnation;
 }
 
 /* Had the previous agent handled this end? It had if the record shows any later step. */
@@ -684,15 +655,15 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     switch (event->kind) {
     case EVENT_WANT: return step_want(supervisor, event->assignment, error);
     case EVENT_DISOWN: return step_disown(supervisor, event, error);
-    case EVENT_STARTED: return step_started(supervisor, event, error);
-    case EVENT_NOT_STARTED: return step_not_started(supervisor, event, error);
-    case EVENT_EXITED: return step_exited(supervisor, event, error);
-    case EVENT_READY: return step_ready(supervisor, event, error);
-    case EVENT_UNHEALTHY: return step_unhealthy(supervisor, event, error);
-    case EVENT_STATUS_TEXT: return step_status_text(supervisor, event, error);
-    case EVENT_EXTEND: return step_extend(supervisor, event, error);
-    case EVENT_UNKILLABLE: return step_unkillable(supervisor, event, error);
-    case EVENT_EMPTY: return step_empty(supervisor, event, error);
+    case EVENT_STARTED:
+    case EVENT_NOT_STARTED:
+    case EVENT_EXITED:
+    case EVENT_READY:
+    case EVENT_UNHEALTHY:
+    case EVENT_STATUS_TEXT:
+    case EVENT_EXTEND:
+    case EVENT_UNKILLABLE:
+    case EVENT_EMPTY: return step_process(supervisor, event, error);
     case EVENT_ACKNOWLEDGED: return step_acknowledged(supervisor, event, error);
     case EVENT_ALIVE: return step_alive(supervisor, event, error);
     case EVENT_LISTED: step_listed(supervisor); return true;

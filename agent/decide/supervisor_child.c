@@ -5,6 +5,7 @@
 #include "model/signals.h"
 #include "model/spec.h"
 #include <glib.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <string.h>
 
@@ -140,6 +141,17 @@ void child_take_assignment(struct child *child, Brood__Assignment *assignment, u
     child_forget_handoff(child);
     child->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
     child->signal_seen = assignment->signal_index;
+}
+
+int child_stop_signal(const struct child *child)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    /* A missed watchdog gets SIGABRT, as under systemd: the core dump shows where it hangs. */
+    if (child->state == CHILD_UNHEALTHY && child->failing == BROOD__CHILD_STATUS__FAILURE__HEALTH &&
+        spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY)
+        return SIGABRT;
+    int signal = signal_from_name(spec->stop_signal);
+    return signal != 0 ? signal : SIGTERM;
 }
 
 bool child_wants_up(const struct child *child)

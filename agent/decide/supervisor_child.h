@@ -58,6 +58,7 @@ int64_t assignment_stop_ms(const Brood__Assignment *assignment);
 bool child_has_told_conflict(const struct child *child);
 /* Clears the hand-off of an epoch that is over. (supervisor_handoff.c) */
 void child_forget_handoff(struct child *child);
+int child_stop_signal(const struct child *child);
 bool child_wants_up(const struct child *child);
 
 /* How it ended, for `why`, last_exit and `failure`. */
