@@ -2,7 +2,6 @@
 #include "agent/exchange.h"
 #include "agent/log.h"
 #include "agent/renewer.h"
-#include "agent/session.h"
 #include "base/clock.h"
 #include "base/message.h"
 #include "model/json.h"

@@ -1,6 +1,5 @@
 #include "agent/decide/supervisor_child.h"
 #include "agent/decide/exit_reason.h"
-#include "agent/decide/supervisor_child.h"
 #include "base/message.h"
 #include "model/signals.h"
 #include "model/spec.h"
