@@ -199,7 +199,7 @@ START_TEST(what_the_main_process_leaves_behind_is_killed)
 }
 END_TEST
 
-START_TEST(a_halted_child_heeds_a_stop)
+START_TEST(a_paused_child_gets_its_stop_signal)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "kill -STOP $$; sleep 1000");
@@ -467,7 +467,7 @@ static TCase *test_warden_children(void)
     tcase_add_test(children, a_script_without_an_interpreter_is_for_the_shell);
     tcase_add_test(children, one_that_ignores_sigterm_and_forks_twice_is_gone_after_a_stop);
     tcase_add_test(children, what_the_main_process_leaves_behind_is_killed);
-    tcase_add_test(children, a_halted_child_heeds_a_stop);
+    tcase_add_test(children, a_paused_child_gets_its_stop_signal);
     tcase_add_test(children, a_stop_can_kill_at_once_and_a_signal_can_be_sent);
     tcase_add_test(children, cgroups_that_a_child_makes_go_with_it);
     tcase_add_test(children, a_name_lives_once);

@@ -412,7 +412,7 @@ START_TEST(sigterm_is_a_clean_leave_by_way_of_the_agent)
 }
 END_TEST
 
-START_TEST(the_last_words_of_an_agent_are_heeded)
+START_TEST(the_last_messages_of_a_dead_agent_are_carried_out)
 {
     struct rig *rig = rig_open();
     for (int i = 0; i < 40; i++) {
@@ -509,7 +509,7 @@ TCase *test_warden_loss(void)
     tcase_add_test(loss, a_copied_directory_does_not_lead_to_the_first_ones_children);
     tcase_add_test(loss, a_data_directory_has_one_warden);
     tcase_add_test(loss, sigterm_is_a_clean_leave_by_way_of_the_agent);
-    tcase_add_test(loss, the_last_words_of_an_agent_are_heeded);
+    tcase_add_test(loss, the_last_messages_of_a_dead_agent_are_carried_out);
     tcase_add_test(loss, without_an_agent_a_leave_stops_all);
     tcase_add_test(loss, no_memory_is_asked_for);
     return loss;

@@ -151,7 +151,7 @@ START_TEST(assignments_without_a_name_are_skipped)
 }
 END_TEST
 
-Suite *suite_plan(void)
+Suite *suite_assignment_events(void)
 {
     Suite *suite = suite_create("batch");
     TCase *batch = tcase_create("batch");

@@ -181,7 +181,7 @@ START_TEST(a_question_takes_the_next_answer_of_its_types)
 }
 END_TEST
 
-START_TEST(who_does_not_answer_is_not_waited_for)
+START_TEST(a_child_that_does_not_answer_is_not_waited_for)
 {
     static struct told told, next;
     struct channel_order order = order_of("message", "body", "1", &told);
@@ -201,7 +201,7 @@ START_TEST(who_does_not_answer_is_not_waited_for)
 }
 END_TEST
 
-START_TEST(who_does_not_read_gets_no_more_than_the_bound)
+START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
 {
     g_autofree char *body = g_strnfill(60000, '1');
     enum { MANY = 40 };
@@ -373,8 +373,8 @@ Suite *suite_channel(void)
     tcase_add_test(tests, a_message_is_done_once_it_was_given_to_the_socket);
     tcase_add_test(tests, each_call_gets_the_reply_with_its_id);
     tcase_add_test(tests, a_question_takes_the_next_answer_of_its_types);
-    tcase_add_test(tests, who_does_not_answer_is_not_waited_for);
-    tcase_add_test(tests, who_does_not_read_gets_no_more_than_the_bound);
+    tcase_add_test(tests, a_child_that_does_not_answer_is_not_waited_for);
+    tcase_add_test(tests, a_child_that_does_not_read_gets_no_more_than_the_bound);
     tcase_add_test(tests, a_refusal_says_why);
     tcase_add_test(tests, what_a_child_says_last_is_heard);
     tcase_add_test(tests, a_child_that_closes_its_channel_has_none);

@@ -88,7 +88,7 @@ START_TEST(readiness_is_asked_for_at_once_and_then_less_often)
 }
 END_TEST
 
-START_TEST(who_is_not_ready_in_time_has_failed_with_what_was_seen_last)
+START_TEST(a_child_that_is_not_ready_in_time_has_failed_with_what_was_seen_last)
 {
     await(BROOD__READY__TYPE__TCP, 500, 1000);
     expect_verdict(check_due(&check, 1000), CHECK_PROBE);
@@ -229,7 +229,7 @@ START_TEST(a_new_agent_hears_first_what_was_said_before)
 }
 END_TEST
 
-START_TEST(who_says_that_it_stops_is_left_alone_for_a_while)
+START_TEST(a_child_that_says_that_it_stops_is_left_alone_for_a_while)
 {
     look_after(BROOD__HEALTH__TYPE__HTTP, 1000, 1, 0);
     uint64_t now_ms = check_deadline_ms(&check);
@@ -309,7 +309,7 @@ Suite *suite_check_policy(void)
     tcase_add_checked_fixture(tests, set_up, NULL);
     tcase_add_test(tests, a_child_without_checks_is_left_alone);
     tcase_add_test(tests, readiness_is_asked_for_at_once_and_then_less_often);
-    tcase_add_test(tests, who_is_not_ready_in_time_has_failed_with_what_was_seen_last);
+    tcase_add_test(tests, a_child_that_is_not_ready_in_time_has_failed_with_what_was_seen_last);
     tcase_add_test(tests, no_failure_counts_in_the_start_period_until_a_check_was_good);
     tcase_add_test(tests, a_notice_makes_it_ready_and_none_is_a_failure);
     tcase_add_test(tests, a_daemon_may_ask_for_more_time);
@@ -319,7 +319,7 @@ Suite *suite_check_policy(void)
     tcase_add_test(tests, a_watchdog_wants_a_sign_of_life_in_time);
     tcase_add_test(tests, an_agent_that_was_halted_itself_accuses_nobody);
     tcase_add_test(tests, a_new_agent_hears_first_what_was_said_before);
-    tcase_add_test(tests, who_says_that_it_stops_is_left_alone_for_a_while);
+    tcase_add_test(tests, a_child_that_says_that_it_stops_is_left_alone_for_a_while);
     tcase_add_test(tests, what_is_quiet_is_not_judged);
     tcase_add_test(tests, new_details_of_a_check_hold_from_now_on);
     tcase_add_test(tests, a_status_is_told_at_once_and_then_now_and_then);

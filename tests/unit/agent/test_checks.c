@@ -101,7 +101,7 @@ START_TEST(another_program_at_its_port_does_not_answer_for_it)
 }
 END_TEST
 
-START_TEST(who_is_not_ready_in_time_is_told_of_with_the_reason)
+START_TEST(a_child_that_is_not_ready_in_time_is_told_of_with_the_reason)
 {
     serve("");
     stop_serving();
@@ -230,7 +230,7 @@ Suite *suite_checks(void)
     tcase_add_test(tests, a_page_may_want_a_host_of_its_own);
     tcase_add_test(tests, an_answer_is_read_to_its_end);
     tcase_add_loop_test(tests, another_program_at_its_port_does_not_answer_for_it, 0, 2);
-    tcase_add_test(tests, who_is_not_ready_in_time_is_told_of_with_the_reason);
+    tcase_add_test(tests, a_child_that_is_not_ready_in_time_is_told_of_with_the_reason);
     tcase_add_loop_test(tests, a_page_that_is_not_well_is_told_of, 0,
                         (int)G_N_ELEMENTS(bad_answers));
     tcase_add_test(tests, a_notice_of_its_own_process_is_believed);

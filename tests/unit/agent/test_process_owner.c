@@ -98,9 +98,9 @@ START_TEST(without_cgroups_all_of_its_session_are_its_own)
 }
 END_TEST
 
-Suite *suite_belonging(void)
+Suite *suite_process_owner(void)
 {
-    Suite *suite = suite_create("belonging");
+    Suite *suite = suite_create("process_owner");
     TCase *tests = tcase_create("belonging");
     tcase_add_loop_test(tests, a_cgroup_is_that_of_one_start_of_one_child, 0,
                         (int)G_N_ELEMENTS(paths));

@@ -93,7 +93,7 @@ static void lease_until(uint64_t end_ms)
     fence_extend(&(struct warden_lease){.end_ms = end_ms, .lease_ms = LEASE_MS});
 }
 
-START_TEST(who_is_fenced_is_asked_without_a_look_at_all_processes)
+START_TEST(a_child_that_is_fenced_is_asked_without_a_look_at_all_processes)
 {
     pid_t pid = start_sleeper();
     struct process *process = add_left(pid);
@@ -137,7 +137,7 @@ int main(void)
 {
     Suite *suite = suite_create("warden's stops");
     TCase *stops = tcase_create("stops");
-    tcase_add_test(stops, who_is_fenced_is_asked_without_a_look_at_all_processes);
+    tcase_add_test(stops, a_child_that_is_fenced_is_asked_without_a_look_at_all_processes);
     tcase_add_test(stops, with_time_left_only_those_are_asked_that_it_has_started);
     tcase_add_test(stops, a_leave_ends_also_a_stop_that_may_take_for_ever);
     suite_add_tcase(suite, stops);

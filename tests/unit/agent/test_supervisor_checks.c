@@ -126,7 +126,7 @@ START_TEST(what_it_says_is_shown_as_long_as_it_lives)
 }
 END_TEST
 
-START_TEST(who_was_ready_stays_so_when_the_agent_is_another)
+START_TEST(a_child_that_was_ready_stays_so_when_the_agent_is_another)
 {
     running("web ready=notify", "web"), says(s, "web", "busy");
     at(s, 50), agent_restarts(s, true);
@@ -137,7 +137,7 @@ START_TEST(who_was_ready_stays_so_when_the_agent_is_another)
 }
 END_TEST
 
-START_TEST(who_was_not_ready_is_asked_again_by_the_next_agent)
+START_TEST(a_child_that_was_not_ready_is_asked_again_by_the_next_agent)
 {
     want_up(s, "web ready=notify"), started(s, "web", 4001);
     at(s, 50), agent_restarts(s, true);
@@ -160,7 +160,7 @@ START_TEST(the_time_since_it_was_ready_counts_for_the_next_agent)
 }
 END_TEST
 
-START_TEST(who_was_being_stopped_for_a_failed_check_still_is)
+START_TEST(a_child_that_was_being_stopped_for_a_failed_check_still_is)
 {
     running("web restart=transient health=notify", "web"), unhealthy(s, "web", "ill");
     agent_restarts(s, true);
@@ -170,7 +170,7 @@ START_TEST(who_was_being_stopped_for_a_failed_check_still_is)
 }
 END_TEST
 
-START_TEST(who_was_being_stopped_for_a_failed_check_and_is_gone_has_failed)
+START_TEST(a_child_that_was_being_stopped_for_a_failed_check_and_is_gone_has_failed)
 {
     running("web restart=transient health=notify", "web"), unhealthy(s, "web", "ill");
     agent_restarts(s, true);
@@ -216,11 +216,11 @@ Suite *suite_checked(void)
     tcase_add_test(tests, patience_without_end_is_not_for_what_is_broken);
     tcase_add_test(tests, a_stop_that_is_asked_for_meanwhile_ends_it_for_good);
     tcase_add_test(tests, what_it_says_is_shown_as_long_as_it_lives);
-    tcase_add_test(tests, who_was_ready_stays_so_when_the_agent_is_another);
-    tcase_add_test(tests, who_was_not_ready_is_asked_again_by_the_next_agent);
+    tcase_add_test(tests, a_child_that_was_ready_stays_so_when_the_agent_is_another);
+    tcase_add_test(tests, a_child_that_was_not_ready_is_asked_again_by_the_next_agent);
     tcase_add_test(tests, the_time_since_it_was_ready_counts_for_the_next_agent);
-    tcase_add_test(tests, who_was_being_stopped_for_a_failed_check_still_is);
-    tcase_add_test(tests, who_was_being_stopped_for_a_failed_check_and_is_gone_has_failed);
+    tcase_add_test(tests, a_child_that_was_being_stopped_for_a_failed_check_still_is);
+    tcase_add_test(tests, a_child_that_was_being_stopped_for_a_failed_check_and_is_gone_has_failed);
     tcase_add_test(tests, a_check_that_comes_or_goes_with_the_spec_is_looked_at);
     suite_add_tcase(suite, tests);
     return suite;
