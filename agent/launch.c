@@ -195,6 +195,7 @@ static void take_spec(struct warden_start *start, const Brood__ChildSpec *spec)
 {
     const Brood__Limits *limits = spec->limits;
     start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
+    start->umask &= 0777; /* as umask(2) does; the warden refuses more */
     start->ends_with_lease = spec_ends_with_lease(spec);
     start->shutdown_ms = spec->shutdown_ms;
     start->stop_signal = signal_from_name(spec->stop_signal);

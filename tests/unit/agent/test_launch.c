@@ -134,6 +134,19 @@ START_TEST(an_order_holds_everything_that_a_start_needs)
 }
 END_TEST
 
+/* A spec may have four digits. The warden would drop that start, and never answer it. */
+START_TEST(a_umask_keeps_only_its_permission_bits)
+{
+    Brood__Assignment *assignment = assignment_of("web", 1);
+    assignment->spec->umask = g_strdup("7027");
+    struct launch_order order;
+    ck_assert(launch_prepare(launch, assignment, &status, NULL, &order, &failure));
+    ck_assert_uint_eq(order.message.umask, 027);
+    launch_order_clear(&order);
+    brood__assignment__free_unpacked(assignment, NULL);
+}
+END_TEST
+
 /* As who `user` is looked up, or why not. */
 static char *account_text(const char *user)
 {
@@ -187,6 +200,7 @@ Suite *suite_launch(void)
     tcase_add_test(orders, a_port_that_something_listens_on_is_passed_over);
     tcase_add_test(orders, a_declared_port_that_is_taken_is_said_with_who_has_it);
     tcase_add_test(orders, an_order_holds_everything_that_a_start_needs);
+    tcase_add_test(orders, a_umask_keeps_only_its_permission_bits);
     tcase_add_test(orders, a_user_is_a_name_or_a_number_with_or_without_a_group);
     tcase_add_test(orders, a_user_that_does_not_exist_is_told_by_name);
     suite_add_tcase(suite, orders);
