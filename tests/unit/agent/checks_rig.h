@@ -1,5 +1,5 @@
 /* checks_rig.h — a child 'web', which is this very process, with its checks on a real loop, and a
- * server at its port. Set up anew for each test. */
+ * server at its port. Set up again for each test. */
 #ifndef BROOD_TESTS_UNIT_AGENT_CHECKS_RIG_H
 #define BROOD_TESTS_UNIT_AGENT_CHECKS_RIG_H
 

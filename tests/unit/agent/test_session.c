@@ -411,7 +411,7 @@ START_TEST(nothing_follows_a_leave)
     session_hold(session);
     session_leave(session, PATIENCE_MS);
     UNTIL(has_heard("left 1"));
-    /* Renewals that went on would be refused now, and the node registered anew. */
+    /* Renewals that went on would be refused now, and the node registered again. */
     UNTIL(!uv_loop_alive(&loop));
     ck_assert_uint_eq(plane.leavings, 1);
 }

@@ -233,7 +233,7 @@ static struct spawn_outcome spawn_until(uint64_t latest_ms)
     return news;
 }
 
-/* The warden may have been halted between its look at the lease and the clone. */
+/* The warden may have been paused between its test of the lease and the clone. */
 START_TEST(a_process_that_comes_after_the_lease_is_not_executed)
 {
     ck_assert_uint_eq(spawn_until(clock_boot_ms() + 60000).step, 0);
