@@ -46,8 +46,7 @@ struct request {
     uint64_t min_index, index, wait_ms;
     uint64_t leader_by_ms;       /* until when it waits for a leader; 0: it has not had to */
     const char *idempotency_key; /* of a POST; NULL: none */
-    uint64_t
-        taken_revision; /* with a key: the revision of the first server when it read the request */
+    uint64_t taken_revision;     /* with a key: the revision at which it first arrived */
 
     /* What the answer says. */
     uint64_t shown_index; /* X-Brood-Index; 0: as the thread knows it */

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 
 #include "http/http_server.h"
+#include "http/http_thread.h"
 #include "raft_fsm/era.h"
 #include "server/server.h"
 #include "tests/patience.h"
@@ -174,6 +175,18 @@ unsigned api_port(void)
 void api_fail(const char *why)
 {
     server_status_fail(server_controlplane(trials[asked_trial].server)->status, why);
+    /* The HTTP threads cache the status. Tell them as the loop would, and wait until they have
+     * heard. */
+    struct http_server *server = trials[asked_trial].http_server;
+    for (unsigned i = 0; i < server->thread_count; i++) {
+        struct http_thread *thread = &server->threads[i];
+        http_thread_notify(thread);
+        for (bool pending = true; pending; g_thread_yield()) {
+            g_mutex_lock(&thread->mutex);
+            pending = thread->state_changed;
+            g_mutex_unlock(&thread->mutex);
+        }
+    }
 }
 
 static void proposed(struct operation *operation)
