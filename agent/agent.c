@@ -3,6 +3,7 @@
 #include "agent/stop_signal.h"
 #include "base/clock.h"
 #include "base/message.h"
+#include "base/trace.h"
 #include "client/endpoints.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -513,6 +514,7 @@ int agent_main(const struct agent_options *options)
     g_autoptr(GError) error = NULL;
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* at the file size limit, fail the write and keep running */
+    trace_install("agent", NULL);
     raise_descriptor_limit();
     uv_loop_init(&agent.loop);
     bool opened = agent_open(&agent, options, &error);

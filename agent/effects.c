@@ -4,6 +4,7 @@
 #include "agent/decide/assignment_events.h"
 #include "agent/log.h"
 #include "base/clock.h"
+#include "base/trace.h"
 #include "model/json.h"
 #include <errno.h>
 #include <inttypes.h>
@@ -304,9 +305,12 @@ static void carry_out_report(struct agent *agent, const char *name)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
     if (status == NULL) return;
+    const char *state = json_enum_name(&brood__child_state__descriptor, (int)status->state);
+    trace_note(TRACE_CHILD, "%s %s epoch=%" PRIu64 " incarnation=%u pid=%d", name, state,
+               status->epoch, status->incarnation, status->pid);
     log_info("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
-             status->epoch, json_enum_name(&brood__child_state__descriptor, (int)status->state),
-             status->incarnation, status->pid, status->reason != NULL ? status->reason : "");
+             status->epoch, state, status->incarnation, status->pid,
+             status->reason != NULL ? status->reason : "");
     if (!may_tell(agent, status)) return;
     put_report(agent, status);
     /* The outcome of a start follows within milliseconds: wait, and send one report for both. */

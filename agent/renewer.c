@@ -7,6 +7,7 @@
 #include "agent/warden_link.h"
 #include "base/clock.h"
 #include "base/message.h"
+#include "base/trace.h"
 
 #define TOLD_MS 1000 /* longer stalls are reported to the leader */
 
@@ -112,6 +113,7 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
         lease_granted(&renewer->lease, now_ms, lease_ms, budget_ms);
     }
     endpoints_answered(renewer->servers);
+    trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(renewer->lease.end_ms - now_ms));
     exchange_cancel(&renewer->second);
     exchange_cancel(&renewer->first);
     warden_tell_lease(renewer->socket, renewer->lease.end_ms, renewer->lease.lease_ms);
@@ -132,6 +134,7 @@ static void take_failure(struct renewer *renewer, const struct exchange *exchang
         if (renewer->second.call == NULL) exchange_cancel(&renewer->second);
     }
     if (renewer->first.call != NULL || renewer->second.call != NULL) return;
+    trace_note(TRACE_LEASE, "not renewed status=%u", answer->status);
     lease_failed(&renewer->lease, clock_boot_ms(), wait_ms);
 }
 
@@ -146,6 +149,7 @@ static void on_renewed(const struct client_answer *answer, void *data)
     if (grant != NULL && grant->lease_ms > 0) {
         take_grant(renewer, exchange, g_steal_pointer(&grant));
     } else if (answer_has_status(answer, 409)) {
+        trace_note(TRACE_LEASE, "refused");
         stop(renewer);
         tell(renewer, (struct news){.refused = true});
         renewer->session = 0;

@@ -1,5 +1,9 @@
 #include "controlplane/controlplane.h"
 
+#include "base/trace.h"
+#include "model/json.h"
+#include <inttypes.h>
+
 #define TICK_MS 100
 
 static void publish(const struct controlplane *plane)
@@ -8,11 +12,44 @@ static void publish(const struct controlplane *plane)
         server_status_publish(plane->status, plane->node, plane->options.watch);
 }
 
+/* Without an event's reason, which may quote a child. */
+static void trace_event(const struct event *event)
+{
+    if (event->topic == BROOD__EVENT__TOPIC__NODE) {
+        trace_note(TRACE_LEASE, "%s %s index=%" PRIu64, event->name, event->type, event->index);
+    } else if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
+        const char *state = json_enum_name(&brood__child_state__descriptor, event->state);
+        trace_note(TRACE_CHILD, "%s %s event=%s node=%s epoch=%" PRIu64 " index=%" PRIu64,
+                   event->name, state != NULL ? state : "-", event->type,
+                   event->node != NULL ? event->node : "-", event->epoch, event->index);
+    }
+}
+
+static void trace_events(struct controlplane *plane)
+{
+    const struct events *events = state_events(shared_state_peek(plane->state));
+    plane->traced = MAX(plane->traced, events_first_position(events));
+    while (plane->traced < events_end_position(events))
+        trace_event(events_at(events, plane->traced++));
+}
+
+static void trace_role(const struct raft_node *node)
+{
+    static const char *const roles[] = {[RAFT_NODE_FOLLOWER] = "follower",
+                                        [RAFT_NODE_CANDIDATE] = "candidate",
+                                        [RAFT_NODE_LEADER] = "leader",
+                                        [RAFT_NODE_FAILED] = "failed"};
+    trace_note(TRACE_SERVER, "%s term=%" PRIu64 " leader=%" PRIu64 " raft_index=%" PRIu64,
+               roles[raft_node_role(node)], raft_node_term(node), raft_node_leader(node, NULL, 0),
+               raft_node_commit_raft_index(node));
+}
+
 /* In each turn of the loop, before it waits. */
 static void on_turn(uv_prepare_t *turn)
 {
     struct controlplane *plane = turn->data;
     struct loop_watch *watch = plane->options.watch;
+    trace_events(plane);
     loop_watch_begin(watch, LOOP_PROPOSING);
     proposals_collect(plane->proposals);
     loop_watch_begin(watch, LOOP_DECIDING);
@@ -75,6 +112,8 @@ static void on_restored(void *data)
 {
     struct controlplane *plane = data;
     plane->changed = true;
+    plane->traced = 0;
+    trace_note(TRACE_SERVER, "snapshot loaded");
     leader_loop_restored(plane->leader);
 }
 
@@ -83,6 +122,7 @@ static void on_changed(void *data)
     struct controlplane *plane = data;
     plane->changed = true;
     publish(plane);
+    trace_role(plane->node);
     leader_loop_follow_role(plane->leader, plane->node);
 }
 

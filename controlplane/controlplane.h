@@ -28,7 +28,8 @@ struct controlplane {
     struct raft_node *node;
     uv_prepare_t turn;
     uv_timer_t tick;
-    bool changed; /* the subscriber is to be notified */
+    uint64_t traced; /* the position in the state's events up to which they are in the trace */
+    bool changed;    /* the subscriber is to be notified */
 };
 
 /* Until it is started, its state is empty and it has no leader. */

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/message.h"
 #include "base/random_token.h"
+#include "base/trace.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/era_watch.h"
 #include "controlplane/decide/name_leases.h"
@@ -168,6 +169,7 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *renewal)
     leases_note_trouble(loop->leases, node->name, node->session, &renewal->trouble);
     shared_state_unlock(loop->state);
     if (!renewed) {
+        trace_note(TRACE_LEASE, "%s refused: too late", node->name);
         fault_set(&renewal->result.fault, FAULT_CONFLICT, "",
                   "the node's lease is over, and its children are being moved: register again");
         return;
@@ -209,6 +211,7 @@ static void take_lead(struct leader_loop *loop)
     loop->event_position = events_end_position(state_events(state));
     loop->era = (struct era_watch){.number = 0};
     hold_off(loop);
+    trace_note(TRACE_LEASE, "all granted, by a new leader");
     name_leases_clear(loop->names);
     rebalance_clear(loop->rebalance);
     if (state_settings(state).cluster_id[0] == '\0') name_cluster(loop);

@@ -1212,6 +1212,16 @@ paths:
           description: "The cluster"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Cluster"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/trace:
+    get:
+      tags: ["cluster"]
+      summary: "Get this server’s last transitions"
+      description: "Its role in Raft, the nodes’ leases and the children’s states: the last 256 lines of each, kept in memory. Never forwarded, and works without a leader. The text is for people, and may change between releases."
+      responses:
+        "200":
+          description: "One line per transition: seconds since 1970, topic (`server`, `lease` or `child`), text"
+          content: {"text/plain": {"schema": {"type": "string"}}}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/self:
     get:
       tags: ["cluster"]

@@ -91,6 +91,7 @@ const struct route routes[] = {
     {HTTP_GET, "/v1/cluster", .where = ON_LEADER_OR_STALE, .who = READER, .handle = cluster_get,
      .interest = cluster_interest},
     {HTTP_PATCH, "/v1/cluster", .where = ON_LEADER, .who = OPERATOR, .handle = cluster_patch},
+    {HTTP_GET, "/v1/cluster/trace", .where = HERE, .who = READER, .handle = cluster_trace},
     {HTTP_GET, "/v1/cluster/self", .where = HERE, .who = SERVER, .handle = cluster_self},
     {HTTP_POST, "/v1/cluster/servers", .where = ON_LEADER, .who = OPERATOR,
      .handle = cluster_add_server},

@@ -1,6 +1,7 @@
 #include "server/main.h"
 
 #include "base/fail_errno.h"
+#include "base/trace.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/peers/peer_credentials.h"
@@ -163,6 +164,7 @@ static void raise_descriptor_limit(void)
 int server_main(const struct config *config, GError **error)
 {
     g_assert(error != NULL);
+    trace_install("server", NULL);
     raise_descriptor_limit();
     if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {
         fail_errno(error, "cannot make the data directory", config->data_dir);

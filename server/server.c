@@ -1,4 +1,5 @@
 #include "server/server.h"
+#include "base/trace.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/disk_watch.h"
@@ -249,6 +250,7 @@ static void stop(struct server *server)
 {
     if (server->stopping) return;
     server->stopping = true;
+    trace_note(TRACE_SERVER, "stopping exit_code=%d", server->exit_code);
     server->stopped_ms = uv_now(&server->loop);
     proposals_stop(server->plane->proposals);
     uv_timer_start(&server->quiesce, on_quiesce, 0, LOOK_MS);

@@ -6,6 +6,7 @@
 #include "agent/warden/loop.h"
 #include "agent/warden/process.h"
 #include "agent/warden/stop.h"
+#include "base/trace.h"
 
 static struct lease_clock lease;
 /* Reported once for each lease that ends; there is nothing to report before the first. */
@@ -50,6 +51,7 @@ void fence_extend(const struct warden_lease *message)
     fence_told = false;
     unkillable_told = false;
     loop_wake_at(lease_clock_kill_ms(&lease));
+    trace_note(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
     guardian_set_deadline(lease_clock_guard_ms(&lease));
     /* Another length changes the margins, which may bring a deadline forward. */
     if (lease.lease_ms != former_lease_ms) stop_on_tick(now_ms);
@@ -116,6 +118,7 @@ void fence_on_tick(uint64_t now_ms)
     }
     if (!fence_told) {
         fence_told = true;
+        trace_note(TRACE_LEASE, "ended");
         log_line("the lease has ended");
         link_tell_fenced();
     }

@@ -1,7 +1,7 @@
 # brood-warden: libc alone. Static where that is possible: half the memory.
 pkglibexec_PROGRAMS += brood-warden
 brood_warden_SOURCES = $(WARDEN_SOURCES)
-WARDEN_SOURCES = libbrood/notify.c libbrood/brood.h \
+WARDEN_SOURCES = base/trace.c libbrood/notify.c libbrood/brood.h \
 	agent/warden/become.c agent/warden/become.h \
 	agent/warden/cgroup.c agent/warden/cgroup.h \
 	agent/warden/dispatch.c agent/warden/dispatch.h \

@@ -36,6 +36,12 @@ static bool write_all(const char *text, size_t size)
     return written >= 0;
 }
 
+bool log_trace_line(const char *line, size_t size, void *data)
+{
+    (void)data;
+    return write_all(line, size);
+}
+
 void log_line(const char *format, ...)
 {
     int saved = errno;

@@ -3,6 +3,7 @@
 #ifndef BROOD_AGENT_WARDEN_LOG_H
 #define BROOD_AGENT_WARDEN_LOG_H
 
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,8 @@
 
 /* Finds out what stderr is. Call it once descriptors 0 to 2 are open, before the first line. */
 void log_open(void);
+/* The trace_sink for base/trace.h. */
+bool log_trace_line(const char *line, size_t size, void *data);
 /* A newline is added. errno is kept. */
 void log_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* A line that begins with "name epoch/incarnation: ". */

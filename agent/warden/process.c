@@ -7,6 +7,7 @@
 #include "agent/warden/output.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
+#include "base/trace.h"
 #include <errno.h>
 #include <signal.h>
 #include <unistd.h>
@@ -41,12 +42,25 @@ unsigned process_live_count(void)
     return live_count;
 }
 
+void process_enter(struct process *process, enum process_state state)
+{
+    static const char *const names[] = {[PROCESS_STARTING] = "starting",
+                                        [PROCESS_RUNNING] = "running",
+                                        [PROCESS_EXITED] = "exited",
+                                        [PROCESS_ENDED] = "ended"};
+    warden_assert(state != PROCESS_FREE);
+    process->state = state;
+    trace_note(TRACE_CHILD, "%s %s epoch=%llu incarnation=%u pid=%d", process->identity.name,
+               names[state], (unsigned long long)process->identity.epoch,
+               process->identity.incarnation, process->pid);
+}
+
 void process_begin(struct process *process, pid_t pid)
 {
     warden_assert(process->state == PROCESS_FREE && pid > 0);
     table_set_pid(process, pid);
     live_count++;
-    process->state = PROCESS_STARTING;
+    process_enter(process, PROCESS_STARTING);
     process->started_ms = clock_boot_ms();
 }
 
@@ -57,7 +71,7 @@ void process_fail(struct process *process, enum warden_step step, int error)
     process_close(process);
     process->failed_step = (uint8_t)step;
     process->failed_error = error;
-    process->state = PROCESS_ENDED;
+    process_enter(process, PROCESS_ENDED);
     process->ended_ms = clock_boot_ms();
     link_tell(process, NEWS_NOT_STARTED);
 }
@@ -66,7 +80,7 @@ void process_fail(struct process *process, enum warden_step step, int error)
 static void become_ended(struct process *process)
 {
     warden_assert(process->state == PROCESS_EXITED && live_count > 0);
-    process->state = PROCESS_ENDED;
+    process_enter(process, PROCESS_ENDED);
     live_count--;
     process_close_one(&process->events);
     limits_remove(process);
@@ -139,7 +153,7 @@ bool process_on_end(pid_t pid, int code, int signal)
     process->code = code;
     process->signal = signal;
     process->ended_ms = clock_boot_ms();
-    process->state = PROCESS_EXITED;
+    process_enter(process, PROCESS_EXITED);
     process->oom = (uint8_t)limits_find_oom(process);
     if (process->failed_step == 0) {
         log_about(&process->identity, "ended %s %d%s%s", signal != 0 ? "by signal" : "with code",

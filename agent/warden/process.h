@@ -5,6 +5,8 @@
 
 #include "agent/warden/table.h"
 
+/* Sets its state, and notes that in the trace. */
+void process_enter(struct process *process, enum process_state state);
 /* It has been cloned. */
 void process_begin(struct process *process, pid_t pid);
 /* The start has failed. The entry stays, in case the agent is down. */

@@ -266,7 +266,7 @@ void start_on_outcome(struct process *process, bool dead)
     }
     process_close_one(&process->outcome);
     process->exec_done = true;
-    process->state = PROCESS_RUNNING;
+    process_enter(process, PROCESS_RUNNING);
     log_about(&process->identity, "started, pid %d", process->pid);
     link_tell(process, NEWS_STARTED);
     if (process->notify >= 0) link_tell(process, NEWS_NOTIFY);

@@ -34,6 +34,7 @@
 #include "agent/warden/stop.h"
 #include "agent/warden/watchdog.h"
 #include "agent/warden/worker.h"
+#include "base/trace.h"
 #include "libbrood/brood.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -172,6 +173,8 @@ static void on_signals(void)
     for (size_t i = 0; size > 0 && i < (size_t)size / sizeof signals[0]; i++) {
         if (signals[i].ssi_signo == SIGCHLD) {
             reap();
+        } else if (signals[i].ssi_signo == SIGUSR2) {
+            trace_dump(SIGUSR2);
         } else if (signals[i].ssi_signo == SIGUSR1 || signals[i].ssi_signo == SIGHUP) {
             log_line("%s: restarting the agent",
                      signals[i].ssi_signo == SIGHUP ? "SIGHUP" : "SIGUSR1");
@@ -206,6 +209,7 @@ static bool open_signals(void)
     sigaddset(&wanted, SIGTERM);
     sigaddset(&wanted, SIGINT);
     sigaddset(&wanted, SIGUSR1);
+    sigaddset(&wanted, SIGUSR2);
     if (hangup.sa_handler != SIG_IGN) sigaddset(&wanted, SIGHUP);
     sigfillset(&all);
     sigdelset(&all, SIGSEGV);
@@ -216,6 +220,9 @@ static bool open_signals(void)
     sigdelset(&all, SIGTRAP);
     sigdelset(&all, SIGSYS);
     sigprocmask(SIG_SETMASK, &all, NULL);
+    trace_install("warden",
+                  log_trace_line); /* in a forked child its handlers only pass a crash on */
+    sigaction(SIGUSR2, &usual, NULL);
     warden.signals = signalfd(-1, &wanted, SFD_CLOEXEC | SFD_NONBLOCK);
     return warden.signals >= 0;
 }

@@ -1,6 +1,7 @@
 /* cluster.c — the cluster: its leader, settings and alarms; adding and removing servers. */
 #include "base/address.h"
 #include "base/message.h"
+#include "base/trace.h"
 #include "config.h"
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
@@ -136,6 +137,21 @@ void cluster_self(struct request *request)
         return;
     }
     response_json(request, MHD_HTTP_OK, text, strlen(text));
+}
+
+static bool append_line(const char *line, size_t size, void *text)
+{
+    g_string_append_len(text, line, (gssize)size);
+    return true;
+}
+
+void cluster_trace(struct request *request)
+{
+    GString *text = g_string_new(NULL);
+    trace_read(append_line, text);
+    size_t size = text->len;
+    response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_string_free(text, FALSE),
+                  size);
 }
 
 /* ------------------------------------------------------------------ servers */

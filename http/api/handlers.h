@@ -29,8 +29,8 @@ route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_drain, nod
     nodes_confirm_dead, nodes_rebalance;
 route_interest nodes_interest, node_interest;
 /* cluster.c */
-route_handler cluster_get, cluster_patch, cluster_self, cluster_transfer, cluster_add_server,
-    cluster_put_release, cluster_remove_server;
+route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_transfer,
+    cluster_add_server, cluster_put_release, cluster_remove_server;
 route_interest cluster_interest;
 /* snapshot.c */
 route_handler snapshot_get;

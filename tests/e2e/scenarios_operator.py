@@ -2,6 +2,8 @@
 
 import json
 import os
+import re
+import resource
 import signal
 import subprocess
 import time
@@ -117,3 +119,42 @@ def logs_of_a_child_that_moved_name_what_it_wrote_before(cluster):
     hint = f"brood logs web --epoch {before['epoch']}"
     expect(f"it ran on {before['node']}: {hint}\n" in said, f"'{hint}' is not in: {said}")
     wait_until("that shows it", lambda: f"hello from {before['node']}" in cluster.run(*hint.split()[1:]).stdout)
+
+
+def trace_on(cluster, unit, number, log):
+    """Sends the signal, and returns the trace that the unit writes to the log."""
+    resource.prlimit(cluster.pid(unit), resource.RLIMIT_CORE, (0, 0))
+    title = f"trace of the {unit.split('-')[0]}, pid {cluster.kill(unit, number)}, on {number.name}:"
+
+    def written():
+        with open(os.path.join(cluster.data, log + ".log"), encoding="utf-8") as file:
+            return re.search(title + "(.*?)end of trace", file.read(), re.DOTALL)
+    return wait_until(title, written, 10 * cluster.slow).group(1)
+
+
+@scenario(agents=1, restart=False, lease_ms=30000)
+def each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
+    pid = cluster.put({"name": "web", "command": ["/bin/sleep", "100000"], "env": {"KEY": "hunter2"}})["pid"]
+    with open(f"/proc/{pid}/status", encoding="ascii") as file:
+        masks = re.findall(r"Sig(?:Blk|Ign|Cgt):\s+(\w+)", file.read())
+    expect_equal([int(mask, 16) for mask in masks], [0, 0, 0], "signals that the child blocks, ignores and catches")
+    leader = cluster.leader()
+    server = f"server-{leader}"
+    units = [(server, server, " lease n1 "), ("agent-n1", "agent-n1", " lease renewed "), ("warden-n1", "agent-n1", " lease extended ")]
+    pids = {unit: cluster.pid(unit) for unit, _, _ in units}
+
+    def expect_trace(text, *parts):
+        expect(all(part in text for part in (" child web running ", *parts)) and "hunter2" not in text, f"{parts} in: {text}")
+
+    for unit, log, lease in units:
+        expect_trace(trace_on(cluster, unit, signal.SIGUSR2, log), lease)
+    for other in {1, 2, 3} - {leader}:
+        cluster.kill(f"server-{other}")
+    wait_until("there is no leader", lambda: cluster.get("/v1/cluster?stale", server=leader).json["leader"] is None, 10 * cluster.slow)
+    text = cluster.get("/v1/cluster/trace", server=leader).text
+    expect_trace(text, " server leader term=")
+    expect(" server follower " in text.rpartition(" server leader ")[2], f"the end of its leadership in: {text}")
+    expect_equal({unit: cluster.pid(unit) for unit in pids}, pids, "the processes after SIGUSR2")
+    for unit, log, lease in units:
+        expect_trace(trace_on(cluster, unit, signal.SIGABRT, log), lease)
+        wait_until(f"{unit} has ended", lambda unit=unit: cluster.pid(unit) != pids[unit], 10 * cluster.slow)

@@ -15,6 +15,7 @@
 #include "agent/warden/spawn.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
+#include "base/trace.h"
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -155,6 +156,12 @@ void loop_wake_at(uint64_t time_ms)
 
 void loop_timer_fired(void)
 {
+}
+
+/* The simulation records its own trace. */
+void trace_note(enum trace_topic topic, const char *format, ...)
+{
+    (void)topic, (void)format;
 }
 
 void log_line(const char *format, ...)

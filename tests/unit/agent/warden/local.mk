@@ -10,7 +10,7 @@ tests_unit_agent_warden_test_warden_parts_LDADD = $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/agent/warden/test_warden_stops
 tests_unit_agent_warden_test_warden_stops_SOURCES = \
 	tests/unit/agent/warden/test_warden_stops.c \
-	agent/warden/lease_clock.c agent/warden/fence.c agent/warden/stop.c agent/warden/table.c
+	agent/warden/lease_clock.c base/trace.c agent/warden/fence.c agent/warden/stop.c agent/warden/table.c
 tests_unit_agent_warden_test_warden_stops_LDADD = $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/agent/warden/test_warden_link

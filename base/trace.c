@@ -1,0 +1,143 @@
+#include "base/trace.h"
+
+#include "base/clock.h"
+#include <assert.h>
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define STALLED_MS 100
+
+/* A sequence lock: the reader may be a signal handler that has interrupted the writer. */
+struct slot {
+    atomic_ulong number; /* of its line, from 1; 0: being written */
+    atomic_char text[TRACE_LINE_SIZE];
+};
+
+static struct {
+    atomic_ulong count;
+    struct slot slots[TRACE_LINES];
+} rings[TRACE_TOPICS];
+
+void trace_note(enum trace_topic topic, const char *format, ...)
+{
+    static const char *const names[] = {
+        [TRACE_SERVER] = "server", [TRACE_LEASE] = "lease", [TRACE_CHILD] = "child"};
+    assert(topic < TRACE_TOPICS);
+    int saved = errno;
+    char line[TRACE_LINE_SIZE];
+    unsigned long long ms = clock_wall_ms();
+    int head = snprintf(line, sizeof line, "%llu.%03llu %s ", ms / 1000, ms % 1000, names[topic]);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(line + head, sizeof line - (size_t)head, format, arguments);
+    va_end(arguments);
+
+    unsigned long number = ++rings[topic].count;
+    struct slot *slot = &rings[topic].slots[number % TRACE_LINES];
+    slot->number = 0;
+    for (size_t i = 0, size = strlen(line); i <= size; i++)
+        atomic_store_explicit(&slot->text[i], line[i], memory_order_release);
+    slot->number = number;
+    errno = saved;
+}
+
+/* Returns the size; 0: the slot does not hold that line. */
+static size_t read_slot(const struct slot *slot, unsigned long number, char line[TRACE_LINE_SIZE])
+{
+    if (slot->number != number) return 0;
+    size_t size = 0;
+    while (size < TRACE_LINE_SIZE - 1 && (line[size] = slot->text[size]) != '\0')
+        size++;
+    line[size] = '\n';
+    return slot->number == number ? size + 1 : 0;
+}
+
+void trace_read(trace_sink *sink, void *data)
+{
+    for (int topic = 0; topic < TRACE_TOPICS; topic++) {
+        unsigned long last = rings[topic].count;
+        for (unsigned long age = last < TRACE_LINES ? last : TRACE_LINES; age-- > 0;) {
+            char line[TRACE_LINE_SIZE];
+            unsigned long number = last - age;
+            size_t size = read_slot(&rings[topic].slots[number % TRACE_LINES], number, line);
+            if (size > 0 && !sink(line, size, data)) return;
+        }
+    }
+}
+
+/* ---- signals */
+
+/* GLib's g_error raises SIGTRAP. */
+static const int crashes[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+#define CRASHES (sizeof crashes / sizeof crashes[0])
+
+static struct {
+    pid_t pid;
+    char title[64];
+    trace_sink *sink;
+    struct sigaction former[CRASHES];
+} installed;
+
+/* A process that has crashed must end, even if nobody reads its log. */
+static bool write_stderr(const char *line, size_t size, void *data)
+{
+    (void)data;
+    struct pollfd output = {.fd = STDERR_FILENO, .events = POLLOUT};
+    return poll(&output, 1, STALLED_MS) == 1 && output.revents == POLLOUT &&
+           write(STDERR_FILENO, line, size) >= 0;
+}
+
+void trace_dump(int signal_number)
+{
+    static const char last[] = "end of trace\n";
+    if (getpid() != installed.pid) return;
+    int saved = errno;
+    char title[TRACE_LINE_SIZE];
+    char *end = stpcpy(stpcpy(stpcpy(title, installed.title), sigabbrev_np(signal_number)), ":\n");
+    if (installed.sink(title, (size_t)(end - title), NULL)) {
+        trace_read(installed.sink, NULL);
+        installed.sink(last, sizeof last - 1, NULL);
+    }
+    errno = saved;
+}
+
+/* The signal is sent again with the same details, and arrives when this returns. So the core dump,
+ * or the former handler, sees the faulting address and instruction. */
+static void on_crash(int number, siginfo_t *details, void *context)
+{
+    (void)context;
+    trace_dump(number);
+    for (size_t i = 0; i < CRASHES; i++)
+        sigaction(crashes[i], &installed.former[i], NULL);
+    if (syscall(SYS_rt_tgsigqueueinfo, getpid(), gettid(), number, details) != 0) raise(number);
+}
+
+void trace_install(const char *program, trace_sink *sink)
+{
+    assert(installed.pid == 0);
+    /* The program may override syscall(), and look up libc's at the first call: not in a crash. */
+    installed.pid = (pid_t)syscall(SYS_getpid);
+    installed.sink = sink != NULL ? sink : write_stderr;
+    snprintf(installed.title, sizeof installed.title, "trace of the %s, pid %d, on SIG", program,
+             installed.pid);
+
+    /* For an overflow of the main thread's stack. A sanitizer has brought its own. */
+    static char spare[64 * 1024];
+    stack_t present;
+    if (sigaltstack(NULL, &present) == 0 && (present.ss_flags & SS_DISABLE))
+        sigaltstack(&(stack_t){.ss_sp = spare, .ss_size = sizeof spare}, NULL);
+
+    struct sigaction crash = {.sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+    sigfillset(&crash.sa_mask);
+    for (size_t i = 0; i < CRASHES; i++)
+        sigaction(crashes[i], &crash, &installed.former[i]);
+    /* A handler, not the event loop: the trace is wanted most when the loop hangs. */
+    sigaction(SIGUSR2, &(struct sigaction){.sa_handler = trace_dump, .sa_flags = SA_RESTART}, NULL);
+}

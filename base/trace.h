@@ -1,0 +1,34 @@
+/* trace.h — the last transitions of this process, kept in memory for when something goes wrong.
+ * For shells, never for pure code. libc alone; no allocation, no lock; any thread. */
+#ifndef BROOD_BASE_TRACE_H
+#define BROOD_BASE_TRACE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* Each topic has its own ring, so that a thousand children that move do not push out the lease or
+ * the election that made them move. */
+enum trace_topic { TRACE_SERVER, TRACE_LEASE, TRACE_CHILD, TRACE_TOPICS };
+
+#define TRACE_LINES 256     /* of each topic */
+#define TRACE_LINE_SIZE 248 /* a longer line is cut */
+
+/* Adds the line "SECONDS-SINCE-1970 TOPIC TEXT". Only names, states and numbers belong there: no
+ * command, no environment, nothing that a child has said. Keeps errno. */
+void trace_note(enum trace_topic topic, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Takes one line with its newline. False: it wants no more. */
+typedef bool trace_sink(const char *line, size_t size, void *data);
+/* Topic by topic, oldest first. Skips a line that is overwritten meanwhile. Async-signal-safe. */
+void trace_read(trace_sink *sink, void *data);
+
+/* From now on SIGUSR2 and a crash, which includes a failed assertion, write the trace to `sink`.
+ * The crash then takes its usual course: core dump, exit status, a sanitizer's report. A forked
+ * process writes nothing. `sink` must be async-signal-safe; NULL: stderr, unless that is stalled.
+ * Once, from the main thread. */
+void trace_install(const char *program, trace_sink *sink);
+/* What those signals do, for a program that blocks SIGUSR2 and reads it from a signalfd. */
+void trace_dump(int signal_number);
+
+#endif
