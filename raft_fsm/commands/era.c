@@ -155,6 +155,7 @@ void era_take_strays(struct state *state, const char *node,
 void era_rise_above(struct state *state, const Brood__AgentRegistration *registration)
 {
     uint64_t newest = registration->past != NULL ? registration->past->newest_index : 0;
-    if (state->era.number > 1 && newest < LIMIT_REVISION)
-        state->revision = MAX(state->revision, newest + 1);
+    /* The lost history went on after this agent last heard of it, so the margin is needed again. */
+    if (state->era.number > 1 && newest >= state->revision && newest < LIMIT_REVISION)
+        state->revision = MIN(newest + LIMIT_ERA_BURST, LIMIT_REVISION);
 }

@@ -53,7 +53,8 @@ static Brood__LiveChild **one_child(const char *name, uint64_t epoch)
 /* What it says of its one child. */
 enum said { NOTHING, LIVES = 1, IDLE = 2, WAITS = LIVES | IDLE };
 
-static struct apply_result back(const char *node, const char *name, uint64_t epoch, enum said said)
+static Brood__Command *registering(const char *node, const char *name, uint64_t epoch,
+                                   enum said said)
 {
     Brood__Command *command = register_node(node, node, "boot");
     Brood__AgentRegistration *registration = command->register_node->registration;
@@ -63,7 +64,12 @@ static struct apply_result back(const char *node, const char *name, uint64_t epo
     registration->children = one_child(registration->n_children ? name : NULL, epoch);
     registration->past->n_idle = (said & IDLE) != 0;
     registration->past->idle = one_child(registration->past->n_idle ? name : NULL, epoch);
-    return apply(state, command);
+    return command;
+}
+
+static struct apply_result back(const char *node, const char *name, uint64_t epoch, enum said said)
+{
+    return apply(state, registering(node, name, epoch, said));
 }
 
 static void comes_back(const char *node, const char *name, uint64_t epoch, enum said said)
@@ -313,6 +319,32 @@ START_TEST(an_agent_that_has_heard_of_more_lifts_the_revision)
 }
 END_TEST
 
+/* Both eras begin at the same revision, and the node with the newest epoch never returns. */
+START_TEST(a_second_recovery_from_one_copy_repeats_no_epoch)
+{
+    put("web");
+    g_autoptr(GByteArray) copy = bytes_of(state);
+    begin();
+    comes_back("n1", NULL, 0, NOTHING);
+    uint64_t seen_by_n1 = state_revision(state);
+    comes_back("n2", NULL, 0, NOTHING);
+    settle();
+    ck_assert(placed("web", "n2"));
+    uint64_t lost_epoch = epoch_of("web");
+
+    state_free(state);
+    state = snapshot_restore(copy->data, copy->len, NULL);
+    begin();
+    Brood__Command *command = registering("n1", NULL, 0, NOTHING);
+    command->register_node->registration->past->has_newest_index = true;
+    command->register_node->registration->past->newest_index = seen_by_n1;
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    settle();
+    ck_assert(placed("web", "n1"));
+    ck_assert_uint_gt(epoch_of("web"), lost_epoch);
+}
+END_TEST
+
 START_TEST(of_the_servers_only_the_recovered_one_is_left)
 {
     Brood__Command *put = g_new(Brood__Command, 1);
@@ -363,6 +395,7 @@ Suite *suite_era(void)
     tcase_add_test(tests, one_that_waits_to_be_started_again_gets_a_new_epoch);
     tcase_add_test(tests, an_end_that_nobody_was_told_of_is_waited_for);
     tcase_add_test(tests, an_agent_that_has_heard_of_more_lifts_the_revision);
+    tcase_add_test(tests, a_second_recovery_from_one_copy_repeats_no_epoch);
     tcase_add_test(tests, of_the_servers_only_the_recovered_one_is_left);
     suite_add_tcase(suite, tests);
     return suite;
