@@ -43,6 +43,11 @@ bool state_index_is_lost(const struct state *state, uint64_t index)
     return index > state->era.copied_revision && index < state->era.index;
 }
 
+static bool is_held(const struct child_record *child)
+{
+    return child->spec->partition == BROOD__PARTITION_POLICY__HOLD;
+}
+
 bool state_node_is_awaited(const struct state *state, const struct node_record *node)
 {
     return node->session <= state->era.index;
@@ -67,9 +72,24 @@ static const struct node_record *may_be_held_by(const struct state *state,
                                                 const struct child_record *child)
 {
     struct awaited awaited = {.state = state};
-    if (child->spec->partition == BROOD__PARTITION_POLICY__HOLD)
-        state_each_node(state, NULL, find_awaited, &awaited);
+    if (is_held(child)) state_each_node(state, NULL, find_awaited, &awaited);
     return awaited.found;
+}
+
+/* A node on which a stray of this child may be alive, or NULL. On a lost node only held ones are.
+ */
+static const char *stray_node(const struct state *state, const struct child_record *child)
+{
+    const struct stray before = {.name = (char *)child->name, .node = (char *)""};
+    for (GTreeNode *at = g_tree_upper_bound(state->strays, &before); at != NULL;
+         at = g_tree_node_next(at)) {
+        const struct stray *stray = g_tree_node_key(at);
+        if (strcmp(stray->name, child->name) != 0) break;
+        const struct node_record *node = state_node(state, stray->node);
+        if (node != NULL && (node->state != BROOD__NODE_STATE__NODE_LOST || is_held(child)))
+            return node->name;
+    }
+    return NULL;
 }
 
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
@@ -82,7 +102,7 @@ bool state_may_place(const struct state *state, const struct child_record *child
                    "leases of before are over");
         return false;
     }
-    const char *stray = state_stray_node(state, child->name);
+    const char *stray = stray_node(state, child);
     if (stray != NULL) {
         g_snprintf(reason, reason_size,
                    "a process of it from before the recovery is being killed on '%s'", stray);
@@ -129,14 +149,6 @@ void state_add_stray(struct state *state, const char *name, const char *node, ui
     g_tree_replace(state->strays, stray, stray);
 }
 
-const char *state_stray_node(const struct state *state, const char *name)
-{
-    const struct stray before = {.name = (char *)name, .node = (char *)""};
-    GTreeNode *first = g_tree_upper_bound(state->strays, &before);
-    const struct stray *stray = first != NULL ? g_tree_node_key(first) : NULL;
-    return stray != NULL && strcmp(stray->name, name) == 0 ? stray->node : NULL;
-}
-
 /* The child's own event has it looked at again: a node's would have all that wait for a place. */
 static void note_end(struct state *state, const struct stray *stray)
 {
@@ -158,37 +170,19 @@ bool state_end_stray(struct state *state, const char *node, const char *name, ui
     return true;
 }
 
-struct ending {
-    const struct state *state;
-    const char *node;
-    bool held_too;
-    GPtrArray *over;
-};
-
-static bool is_held(const struct state *state, const char *name)
+static GPtrArray *strays_on(const struct state *state, const char *node)
 {
-    const struct child_record *child = state_child(state, name);
-    return child != NULL && child->spec->partition == BROOD__PARTITION_POLICY__HOLD;
-}
-
-static gboolean collect_over(gpointer key, gpointer value, gpointer data)
-{
-    struct ending *ending = data;
-    const struct stray *stray = value;
-    (void)key;
-    if (strcmp(stray->node, ending->node) == 0 &&
-        (ending->held_too || !is_held(ending->state, stray->name))) {
-        g_ptr_array_add(ending->over, value);
+    GPtrArray *found = g_ptr_array_new();
+    for (GTreeNode *at = g_tree_node_first(state->strays); at != NULL; at = g_tree_node_next(at)) {
+        struct stray *stray = g_tree_node_key(at);
+        if (strcmp(stray->node, node) == 0) g_ptr_array_add(found, stray);
     }
-    return FALSE;
+    return found;
 }
 
-void state_end_strays(struct state *state, const char *node, bool held_too)
+void state_end_strays(struct state *state, const char *node)
 {
-    if (g_tree_nnodes(state->strays) == 0) return;
-    g_autoptr(GPtrArray) over = g_ptr_array_new();
-    struct ending ending = {.state = state, .node = node, .held_too = held_too, .over = over};
-    g_tree_foreach(state->strays, collect_over, &ending);
-    for (guint i = 0; i < over->len; i++)
-        g_tree_remove(state->strays, g_ptr_array_index(over, i));
+    g_autoptr(GPtrArray) strays = strays_on(state, node);
+    for (guint i = 0; i < strays->len; i++)
+        g_tree_remove(state->strays, g_ptr_array_index(strays, i));
 }

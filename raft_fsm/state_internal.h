@@ -66,13 +66,10 @@ struct stray {
 };
 GTree *strays_new(void);
 void state_add_stray(struct state *state, const char *name, const char *node, uint64_t epoch);
-/* The first node that has one of that name; NULL: none has. */
-const char *state_stray_node(const struct state *state, const char *name);
 /* Nothing of it lives any more; false: it is none. */
 bool state_end_stray(struct state *state, const char *node, const char *name, uint64_t epoch);
-/* The node's lease is over: of its strays only those live on that are held. With `held_too` nothing
- * lives there at all. */
-void state_end_strays(struct state *state, const char *node, bool held_too);
+/* Forgets all strays of a node. The end of its lease is no reason to: held ones outlive it. */
+void state_end_strays(struct state *state, const char *node);
 
 /* snapshot.c: appends the length of the record, then the record. */
 void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record);

@@ -413,7 +413,7 @@ static void node_leaves(struct state *state, const char *name)
     state_store_node(state, next, "state");
     rebalance_on_leave(state);
     overlaps_end(state, name, NULL, 0);
-    state_end_strays(state, name, true);
+    state_end_strays(state, name);
     node_release_children(state, name, RELEASE_NODE_GONE, true);
 }
 

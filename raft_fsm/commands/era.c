@@ -138,7 +138,7 @@ void era_take_strays(struct state *state, const char *node,
                      const Brood__AgentRegistered *answer)
 {
     if (state->era.number == 1) return;
-    state_end_strays(state, node, true);
+    state_end_strays(state, node);
     if (registration->past == NULL) return; /* it would not say that it has killed them */
     g_autoptr(GHashTable) idle = by_name(registration->past->idle, registration->past->n_idle);
     g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);

@@ -264,7 +264,7 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
                     BROOD__NODE_STATE__NODE_LOST, -1, reason);
     node_release_children(state, name, RELEASE_NODE_GONE, true);
     overlaps_end(state, name, NULL, 0);
-    state_end_strays(state, name, true);
+    state_end_strays(state, name);
 }
 
 static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node_record *next)
@@ -308,7 +308,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     result->changed = true;
     if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {
         overlaps_end(state, command->name, NULL, 0);
-        state_end_strays(state, command->name, true);
+        state_end_strays(state, command->name);
         state_remove_node(state, command->name);
         return;
     }
@@ -324,7 +324,6 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     case BROOD__NODE_CHANGE__KIND__LOST:
         node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, "its lease has ended");
         node_release_children(state, command->name, RELEASE_NODE_LOST, false);
-        state_end_strays(state, command->name, false);
         break;
     case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
         node_confirm_dead(state, command->confirmed, next);

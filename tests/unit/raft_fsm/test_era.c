@@ -345,6 +345,20 @@ START_TEST(a_second_recovery_from_one_copy_repeats_no_epoch)
 }
 END_TEST
 
+/* The node is cut off before it receives the order to kill. */
+START_TEST(a_held_stray_outlives_its_lease_though_the_state_lacks_its_name)
+{
+    begin();
+    comes_back("n1", NULL, 0, NOTHING), comes_back("n2", "db", 7, LIVES);
+    settle();
+    apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
+    put_held("db");
+    ck_assert(!placed("db", "n1"));
+    comes_back("n2", NULL, 0, NOTHING);
+    ck_assert(placed("db", "n1"));
+}
+END_TEST
+
 START_TEST(of_the_servers_only_the_recovered_one_is_left)
 {
     Brood__Command *put = g_new(Brood__Command, 1);
@@ -396,6 +410,7 @@ Suite *suite_era(void)
     tcase_add_test(tests, an_end_that_nobody_was_told_of_is_waited_for);
     tcase_add_test(tests, an_agent_that_has_heard_of_more_lifts_the_revision);
     tcase_add_test(tests, a_second_recovery_from_one_copy_repeats_no_epoch);
+    tcase_add_test(tests, a_held_stray_outlives_its_lease_though_the_state_lacks_its_name);
     tcase_add_test(tests, of_the_servers_only_the_recovered_one_is_left);
     suite_add_tcase(suite, tests);
     return suite;
