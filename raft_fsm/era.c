@@ -186,3 +186,19 @@ void state_end_strays(struct state *state, const char *node)
     for (guint i = 0; i < strays->len; i++)
         g_tree_remove(state->strays, g_ptr_array_index(strays, i));
 }
+
+static bool find_held(const struct child_record *child, void *data)
+{
+    bool *found = data;
+    *found = is_held(child);
+    return !*found;
+}
+
+bool state_node_may_hold_strays(const struct state *state, const struct node_record *node)
+{
+    g_autoptr(GPtrArray) strays = strays_on(state, node->name);
+    bool found = false;
+    if (state_node_is_awaited(state, node) || strays->len > 0)
+        state_each_child(state, NULL, find_held, &found);
+    return found;
+}

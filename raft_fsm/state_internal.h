@@ -70,6 +70,8 @@ void state_add_stray(struct state *state, const char *name, const char *node, ui
 bool state_end_stray(struct state *state, const char *node, const char *name, uint64_t epoch);
 /* Forgets all strays of a node. The end of its lease is no reason to: held ones outlive it. */
 void state_end_strays(struct state *state, const char *node);
+/* Whether a held child may still run on this node from before a recovery. */
+bool state_node_may_hold_strays(const struct state *state, const struct node_record *node);
 
 /* snapshot.c: appends the length of the record, then the record. */
 void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record);

@@ -81,14 +81,15 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
         return true;
     }
     enum kinship kinship = kinship_of(state, node, command);
-    if (kinship == KIN_SUCCESSOR || node->state == BROOD__NODE_STATE__NODE_LEFT) return true;
-    if (node->state != BROOD__NODE_STATE__NODE_LOST) {
+    if (kinship == KIN_SUCCESSOR) return true;
+    if (node->state != BROOD__NODE_STATE__NODE_LOST &&
+        node->state != BROOD__NODE_STATE__NODE_LEFT) {
         return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), and its lease may still run",
                          kinship_sentence(kinship), node->name, node->registration->id,
                          node->registration->address);
     }
-    if (state_node_child_count(state, node->name) > 0) {
+    if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
         return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), which may still run children: confirm that "
                          "it is dead, or choose another name",

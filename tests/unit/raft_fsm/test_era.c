@@ -359,6 +359,26 @@ START_TEST(a_held_stray_outlives_its_lease_though_the_state_lacks_its_name)
 }
 END_TEST
 
+/* The former n2 had left, has reported a stray, or was never heard again. */
+START_TEST(another_machine_takes_no_name_that_a_held_child_waits_for)
+{
+    comes_back("n1", NULL, 0, NOTHING), comes_back("n2", NULL, 0, NOTHING);
+    leave("n1");
+    if (_i == 0) leave("n2");
+    begin();
+    ck_assert_int_eq(apply_code(state, register_node("n1", "new-1", "boot")), FAULT_NONE);
+    if (_i == 1) comes_back("n2", "db", 7, LIVES);
+    settle();
+    put_held("db");
+    apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
+    ck_assert_int_eq(apply_code(state, register_node("n2", "new-2", "boot")), FAULT_EXISTS);
+    ck_assert(!placed("db", "n1"));
+    apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
+    ck_assert_int_eq(apply_code(state, register_node("n2", "new-2", "boot")), FAULT_NONE);
+    ck_assert(placed("db", "n1"));
+}
+END_TEST
+
 START_TEST(of_the_servers_only_the_recovered_one_is_left)
 {
     Brood__Command *put = g_new(Brood__Command, 1);
@@ -411,6 +431,7 @@ Suite *suite_era(void)
     tcase_add_test(tests, an_agent_that_has_heard_of_more_lifts_the_revision);
     tcase_add_test(tests, a_second_recovery_from_one_copy_repeats_no_epoch);
     tcase_add_test(tests, a_held_stray_outlives_its_lease_though_the_state_lacks_its_name);
+    tcase_add_loop_test(tests, another_machine_takes_no_name_that_a_held_child_waits_for, 0, 3);
     tcase_add_test(tests, of_the_servers_only_the_recovered_one_is_left);
     suite_add_tcase(suite, tests);
     return suite;
