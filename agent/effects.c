@@ -318,16 +318,17 @@ static void carry_out_report(struct agent *agent, const char *name)
     session_report(agent->session, passing ? STARTING_REPORT_MS : 0);
 }
 
-/* Reports that the epoch has no process here and will get none. After a recovery from an older
- * copy, the leader waits for this before it starts the child elsewhere. */
-static void agent_report_dead(struct agent *agent, const char *name, uint64_t epoch)
+/* Reports that a disowned epoch is dead, or else that it cannot be killed. After a recovery from an
+ * older copy, the leader waits for its death before it starts the child elsewhere. */
+static void report_unwanted(struct agent *agent, const char *name, uint64_t epoch, bool dead)
 {
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     status.name = (char *)name;
     status.has_epoch = status.has_state = status.has_ended = TRUE;
     status.epoch = epoch;
-    status.state = BROOD__CHILD_STATE__STOPPED;
-    status.ended = TRUE;
+    status.state = dead ? BROOD__CHILD_STATE__STOPPED : BROOD__CHILD_STATE__STOPPING;
+    status.ended = dead;
+    status.has_unkillable = status.unkillable = !dead;
     reports_put(agent->reports, &status);
     session_report(agent->session, 0);
 }
@@ -345,7 +346,8 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_SAVE: carry_out_save(agent, effect->name); break;
     case EFFECT_FORGET: carry_out_forget(agent, effect->name); break;
     case EFFECT_REPORT: carry_out_report(agent, effect->name); break;
-    case EFFECT_REPORT_DEAD: agent_report_dead(agent, effect->name, effect->epoch); break;
+    case EFFECT_REPORT_DEAD: report_unwanted(agent, effect->name, effect->epoch, true); break;
+    case EFFECT_REPORT_STUCK: report_unwanted(agent, effect->name, effect->epoch, false); break;
     case EFFECT_CHECK: child_checks_look(agent->checks, effect->name); break;
     }
 }
@@ -468,7 +470,7 @@ void agent_on_registered(const Brood__AgentRegistered *answer, void *data)
         const Brood__LiveChild *killed = answer->kill[i];
         if (killed->name != NULL &&
             !supervisor_is_alive(agent->supervisor, killed->name, killed->epoch))
-            agent_report_dead(agent, killed->name, killed->epoch); /* it was, a moment ago */
+            report_unwanted(agent, killed->name, killed->epoch, true); /* it was, a moment ago */
     }
 }
 

@@ -160,14 +160,27 @@ static void note_end(struct state *state, const struct stray *stray)
     state_note_child(state, child, "stray_ended", reason);
 }
 
-bool state_end_stray(struct state *state, const char *node, const char *name, uint64_t epoch)
+/* The event is the node's, because the state may have no child of that name. */
+static void note_unkillable(struct state *state, const struct stray *stray)
 {
-    const struct stray wanted = {.name = (char *)name, .node = (char *)node, .epoch = epoch};
-    const struct stray *stray = name != NULL ? g_tree_lookup(state->strays, &wanted) : NULL;
-    if (stray == NULL) return false;
-    note_end(state, stray);
-    g_tree_remove(state->strays, &wanted);
-    return true;
+    g_autofree char *reason =
+        g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
+                        stray->name, stray->epoch);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", stray->node, -1, -1, reason);
+}
+
+bool state_take_stray_status(struct state *state, const char *node,
+                             const Brood__ChildStatus *status)
+{
+    const struct stray stray = {.name = status->name, .node = (char *)node, .epoch = status->epoch};
+    if (stray.name == NULL || g_tree_lookup(state->strays, &stray) == NULL) return false;
+    if (status->ended) {
+        note_end(state, &stray);
+        g_tree_remove(state->strays, &stray);
+    } else if (status->unkillable) {
+        note_unkillable(state, &stray);
+    }
+    return status->ended || status->unkillable;
 }
 
 static GPtrArray *strays_on(const struct state *state, const char *node)

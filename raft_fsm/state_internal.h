@@ -66,8 +66,9 @@ struct stray {
 };
 GTree *strays_new(void);
 void state_add_stray(struct state *state, const char *name, const char *node, uint64_t epoch);
-/* Nothing of it lives any more; false: it is none. */
-bool state_end_stray(struct state *state, const char *node, const char *name, uint64_t epoch);
+/* An agent reports that a stray is dead, or cannot be killed. False: the status says neither. */
+bool state_take_stray_status(struct state *state, const char *node,
+                             const Brood__ChildStatus *status);
 /* Forgets all strays of a node. The end of its lease is no reason to: held ones outlive it. */
 void state_end_strays(struct state *state, const char *node);
 /* Whether a held child may still run on this node from before a recovery. */

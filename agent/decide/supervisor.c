@@ -519,6 +519,7 @@ static void step_unkillable(struct supervisor *supervisor, struct child *child)
     child->unkillable = true;
     child_show(child, supervisor->now_ms, supervisor->wall_ms);
     if (child->state != CHILD_DISOWNED) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    else if (child->unwanted) supervisor_add_effect(supervisor, child, EFFECT_REPORT_STUCK);
 }
 
 /* An event about one live process. */

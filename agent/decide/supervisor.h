@@ -71,6 +71,7 @@ enum supervisor_effect_kind {
     EFFECT_FORGET,       /* remove the record */
     EFFECT_REPORT,       /* tell the control plane the status */
     EFFECT_REPORT_DEAD,  /* tell it that a disowned epoch has no process left */
+    EFFECT_REPORT_STUCK, /* or that its process cannot be killed */
     EFFECT_CHECK,        /* its checks have changed: see supervisor_watched */
 };
 

@@ -371,7 +371,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
         status->name != NULL ? state_child(state, status->name) : NULL;
     if (child == NULL || child->node == NULL || strcmp(child->node, node) != 0 ||
         child->epoch != status->epoch) {
-        bool over = status->ended && state_end_stray(state, node, status->name, status->epoch);
+        bool over = state_take_stray_status(state, node, status);
         return overlap_take_answer(state, node, status) || over; /* of an assignment that is over */
     }
     /* Accept the end even from an agent that has forgotten the incarnation: it reports the end only

@@ -141,13 +141,9 @@ void era_take_strays(struct state *state, const char *node,
     state_end_strays(state, node);
     if (registration->past == NULL) return; /* it would not say that it has killed them */
     g_autoptr(GHashTable) idle = by_name(registration->past->idle, registration->past->n_idle);
-    g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
     for (size_t i = 0; i < answer->n_kill; i++) {
         const Brood__LiveChild *live = answer->kill[i];
-        const Brood__LiveChild *told =
-            live->name != NULL ? g_hash_table_lookup(known, live->name) : NULL;
-        /* What cannot be killed is reported as such; to wait for it would be to wait for ever. */
-        if (told == NULL || told->unkillable || has(idle, live->name, live->epoch)) continue;
+        if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
         state_add_stray(state, live->name, node, live->epoch);
     }
 }

@@ -94,6 +94,7 @@ static void carry_out(struct rig *rig, struct rig_node *node,
     case EFFECT_HANDOFF_ASK:
     case EFFECT_HANDOFF_GIVE:
     case EFFECT_REPORT_DEAD:
+    case EFFECT_REPORT_STUCK:
     case EFFECT_CONFLICT_ASK:
     case EFFECT_SAVE:
     case EFFECT_FORGET:

@@ -78,6 +78,7 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
     case EFFECT_CHECK: break;
     case EFFECT_HANDOFF_ASK: g_string_append_printf(text, "ask %s", effect->name); break;
     case EFFECT_REPORT_DEAD: g_string_append_printf(text, "report %s dead", effect->name); break;
+    case EFFECT_REPORT_STUCK: g_string_append_printf(text, "report %s stuck", effect->name); break;
     case EFFECT_CONFLICT_ASK: g_string_append_printf(text, "tell %s", effect->name); break;
     case EFFECT_HANDOFF_GIVE: g_string_append_printf(text, "give %s", effect->name); break;
     case EFFECT_SAVE: g_string_append_printf(text, "save %s", effect->name); break;

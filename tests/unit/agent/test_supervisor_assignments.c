@@ -259,6 +259,15 @@ START_TEST(a_new_epoch_waits_until_nothing_lives_of_the_old_one)
 }
 END_TEST
 
+START_TEST(a_disowned_child_that_cannot_be_killed_is_reported)
+{
+    running("web epoch=5", "web");
+    disown(s, "web", 5), expect(s, "forget web; kill web");
+    unkillable(s, "web"), expect(s, "report web stuck");
+    killed(s, "web", SIGKILL), expect(s, "report web dead");
+}
+END_TEST
+
 START_TEST(a_disowned_child_is_killed_and_its_death_is_told)
 {
     running("web epoch=5", "web");
@@ -398,6 +407,7 @@ Suite *suite_wanted(void)
     tcase_add_test(changes, an_epoch_that_is_over_is_not_started_again);
     tcase_add_test(changes, a_new_epoch_follows_an_end_that_is_not_yet_acknowledged);
     tcase_add_test(changes, a_new_epoch_waits_until_nothing_lives_of_the_old_one);
+    tcase_add_test(changes, a_disowned_child_that_cannot_be_killed_is_reported);
     tcase_add_test(changes, a_disowned_child_is_killed_and_its_death_is_told);
     tcase_add_test(changes, a_disowned_successor_is_not_started);
     tcase_add_test(changes, a_successor_that_is_stopped_meanwhile_is_told_as_stopped);

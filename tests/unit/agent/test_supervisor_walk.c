@@ -83,6 +83,7 @@ static void check_effects(struct walk *walk)
             ck_assert_ptr_nonnull(supervisor_assignment(walk->s->supervisor, effect->name));
             break;
         case EFFECT_REPORT_DEAD: ck_assert_int_eq(place->state, PROCESS_NONE); break;
+        case EFFECT_REPORT_STUCK: ck_assert_int_ne(place->state, PROCESS_NONE); break;
         case EFFECT_FORGET:
         case EFFECT_CHECK: break;
         }

@@ -115,6 +115,20 @@ static void leave(const char *node)
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
 }
 
+/* It is dead, or else unkillable. */
+static void report_stray(const char *node, const char *name, uint64_t epoch, bool dead)
+{
+    Brood__Command *command = report(
+        state, name, dead ? BROOD__CHILD_STATE__STOPPED : BROOD__CHILD_STATE__STOPPING, dead);
+    g_free(command->report->node);
+    command->report->node = g_strdup(node);
+    command->report->report->session = state_node(state, node)->session;
+    Brood__ChildStatus *status = command->report->report->children[0];
+    status->epoch = epoch;
+    status->has_unkillable = status->unkillable = !dead;
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+
 static void restore_from_snapshot(void)
 {
     g_autoptr(GByteArray) bytes = bytes_of(state);
@@ -216,12 +230,7 @@ START_TEST(what_runs_elsewhere_is_dead_before_its_name_starts_again)
     ck_assert(!placed("web", "n1"));
     restore_from_snapshot();
     ck_assert(!placed("web", "n2"));
-    Brood__Command *dead = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
-    g_free(dead->report->node);
-    dead->report->node = g_strdup("n2");
-    dead->report->report->session = state_node(state, "n2")->session;
-    dead->report->report->children[0]->epoch = later;
-    ck_assert_int_eq(apply_code(state, dead), FAULT_NONE);
+    report_stray("n2", "web", later, true);
     ck_assert(placed("web", "n1"));
 }
 END_TEST
@@ -379,6 +388,26 @@ START_TEST(another_machine_takes_no_name_that_a_held_child_waits_for)
 }
 END_TEST
 
+/* Its agent finds that out after it has registered, or knew it before. */
+START_TEST(an_unkillable_stray_is_an_event_and_its_name_waits)
+{
+    put("web");
+    begin();
+    comes_back("n1", NULL, 0, NOTHING);
+    Brood__Command *command = registering("n2", "web", 7, LIVES);
+    Brood__LiveChild *live = command->register_node->registration->children[0];
+    live->has_unkillable = live->unkillable = _i == 1;
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    settle();
+    report_stray("n2", "web", 7, false);
+    const struct events *events = state_events(state);
+    ck_assert_str_eq(events_at(events, events_end_position(events) - 1)->type, "unkillable");
+    ck_assert(!placed("web", "n1"));
+    report_stray("n2", "web", 7, true);
+    ck_assert(placed("web", "n1"));
+}
+END_TEST
+
 START_TEST(of_the_servers_only_the_recovered_one_is_left)
 {
     Brood__Command *put = g_new(Brood__Command, 1);
@@ -432,6 +461,7 @@ Suite *suite_era(void)
     tcase_add_test(tests, a_second_recovery_from_one_copy_repeats_no_epoch);
     tcase_add_test(tests, a_held_stray_outlives_its_lease_though_the_state_lacks_its_name);
     tcase_add_loop_test(tests, another_machine_takes_no_name_that_a_held_child_waits_for, 0, 3);
+    tcase_add_loop_test(tests, an_unkillable_stray_is_an_event_and_its_name_waits, 0, 2);
     tcase_add_test(tests, of_the_servers_only_the_recovered_one_is_left);
     suite_add_tcase(suite, tests);
     return suite;
