@@ -92,32 +92,6 @@ def cluster_ask(address, method, path, body=None, timeout=10):
     return answer.status, answer.json if "json" in answer.headers.get("Content-Type", "") else answer.text
 
 
-class Writers:
-    """tests/bench/writers while it runs."""
-
-    def __init__(self, bench, addresses, *arguments):
-        self.process = subprocess.Popen([bench.options.writers, *map(str, arguments), *addresses], stdout=subprocess.PIPE, text=True)
-        self.gaps, self.refused = [], []
-
-    def finish(self, end=False):
-        """Waits for it, and returns its figures by name. Fills `gaps` with (from, to) pairs on time.monotonic()'s clock."""
-        if end:
-            self.process.terminate()
-        out, _ = self.process.communicate(timeout=3600)
-        found = {}
-        for line in out.splitlines():
-            fields = line.split()
-            if fields[0] == "gap":
-                self.gaps.append((float(fields[1]), float(fields[2])))
-            elif fields[0] == "refused":
-                self.refused.append(line)
-            else:
-                found[fields[0]] = float(fields[1])
-        for line in self.refused[:3]:
-            note(f"writers: {line}")
-        return found
-
-
 class Bench:
     def __init__(self, options):
         self.options = options

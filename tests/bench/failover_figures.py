@@ -4,8 +4,9 @@ import random
 import shutil
 import time
 
-from bench import Table, Writers, group, note, percentile
+from bench import Table, group, note, percentile
 from servers import Etcd, Servers
+from writer import Load
 
 KILLS_AT_ONCE = 5  # of one contender, before the next one's turn
 
@@ -29,8 +30,8 @@ def kill_leader(bench, members, dice):
     others = [members.address(number) for number in members.numbers() if number != leader]
     began = time.monotonic()
     members.server(leader).process.kill()
-    found = Writers(bench, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
-                    *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
+    found = Load(bench.options.build, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
+                 *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
     members.server(leader).end()
     members.start()
     return (found["first"] - began) * 1000 if "first" in found else None

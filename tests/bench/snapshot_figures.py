@@ -4,9 +4,10 @@ import os
 import subprocess
 import time
 
-from bench import NOWHERE, Writers, cluster_ask, group, median, note, say
+from bench import NOWHERE, cluster_ask, group, median, note, say
 from harness import free_port, wait_until
 from servers import Servers
+from writer import Load
 
 CHILDREN = 100000
 
@@ -58,7 +59,7 @@ def snapshot_figures(bench):
         quiet, beside, saves, copies = [], [], [], []
         for _ in range(bench.options.repeats):
             for figures in (quiet, beside):
-                writers = Writers(bench, servers.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 3 * bench.seconds)
+                writers = Load(bench.options.build, servers.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 3 * bench.seconds)
                 while figures is beside and writers.process.poll() is None:
                     saves.append(timed([bench.options.brood, "-s", f"http://{address}", "snapshot", "save", file]))
                     copies.append(timed(["dd", f"if={file}", f"of={file}.copy", "bs=1M", "conv=fsync", "status=none"]))

@@ -1,6 +1,9 @@
 """Writes that go on while something breaks, and what of them was acknowledged."""
 
+import atexit
 import http.client
+import os
+import subprocess
 import threading
 import time
 
@@ -62,3 +65,31 @@ class Writer(threading.Thread):
             expect(name in there, f"{name} was acknowledged and is not there")
             expect_equal(there[name]["spec"]["env"]["NUMBER"], name.rpartition("-")[2], f"what {name} holds")
             expect_equal(there[name]["generation"], 1, f"generation of {name}")
+
+
+class Load:
+    """tests/bench/writers while it runs: for rates that Python does not reach."""
+
+    def __init__(self, build, addresses, *arguments):
+        program = os.path.join(build, "tests/bench/writers")
+        self.process = subprocess.Popen([program, *map(str, arguments), *addresses], stdout=subprocess.PIPE, text=True)
+        atexit.register(self.process.kill)
+        self.gaps, self.refused = [], []
+
+    def finish(self, end=False):
+        """Waits for it, and returns its figures by name. Fills `gaps` with (from, to) pairs on time.monotonic()'s clock."""
+        if end:
+            self.process.terminate()
+        out, _ = self.process.communicate(timeout=3600)
+        found = {}
+        for line in out.splitlines():
+            fields = line.split()
+            if fields[0] == "gap":
+                self.gaps.append((float(fields[1]), float(fields[2])))
+            elif fields[0] == "refused":
+                self.refused.append(line)
+            else:
+                found[fields[0]] = float(fields[1])
+        for line in self.refused[:3]:
+            print(f"# writers: {line}", flush=True)
+        return found

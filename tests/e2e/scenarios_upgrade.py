@@ -5,10 +5,10 @@ import os
 import signal
 import time
 
-from harness import expect_equal, remark, scenario, wait_until
-from writer import Writer
+from harness import expect, expect_equal, remark, scenario, wait_until
+from writer import Load
 
-CHILDREN = 12
+CHILDREN, RATE = 12, 500
 
 
 def restart_servers(cluster):
@@ -34,7 +34,7 @@ def expect_one_state(cluster):
     """What two releases have made of the same log, one after the other, is the same on every server."""
     def shown(server):
         return [[child[field] for field in ("state", "pid", "epoch", "generation", "create_index", "modify_index")]
-                for child in cluster.children("stale&prefix=w", server=server) if not child["spec"]["name"].startswith("written")]
+                for child in cluster.children("stale&prefix=w", server=server)]
     for server in range(2, cluster.server_count + 1):
         wait_until(f"server {server} shows what server 1 does", lambda s=server: shown(s) == shown(1))
 
@@ -54,7 +54,9 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
     for number in range(CHILDREN):
         cluster.put(cluster.witness_spec(f"w{number}"), wait=None)
     cluster.wait_all_running(CHILDREN)
-    writer = Writer(cluster, "written", 500)
+    # So many names that each write has its own.
+    load = Load(cluster.build, cluster.addresses(), "--clients", 64, "--rate", RATE / cluster.slow ** 2, "--names", 10 ** 6,
+                "--seconds", 180 * cluster.slow)
     former = os.environ.get("BROOD_FORMER", cluster.build)
     there, back = (restart_servers, restart_agents), (restart_agents, restart_servers)
     for build, steps in ((cluster.build, there), (former, back)):
@@ -65,6 +67,9 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
         expect_one_state(cluster)
     for number in range(CHILDREN):
         expect_equal(len(cluster.starts(f"w{number}")), 1, f"starts of w{number}")
-    writer.finish()
-    writer.check()
-    remark(f"{len(writer.acknowledged)} writes acknowledged, none lost; longest pause {writer.longest_pause():.2f} s")
+    found = load.finish(end=True)
+    expect(found["acknowledged"] and not found["failed"] and not found["unanswered"], f"the writes: {found}")
+    written = sorted((int(child["spec"]["env"]["COUNT"]), child["generation"]) for child in cluster.children("prefix=k"))
+    expect(written == [(number, 1) for number in range(int(found["acknowledged"]))],
+           f"{len(written)} children are not what {found['acknowledged']:.0f} acknowledged writes made, once each")
+    remark(f"{len(written)} writes acknowledged, {found['rate']:.0f} a second, none lost; longest pause {found['longest_gap']:.0f} ms")

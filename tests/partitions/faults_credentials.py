@@ -1,46 +1,15 @@
 """Certificates, their authority and the secret are replaced while connections break and writes go on."""
 
-import http.client
-import itertools
 import random
 import signal
 import threading
-import time
 
 from connections import break_connection, connections
 from harness import expect, expect_equal, remark, wait_until
 from machines import RAFT_PORT, scenario
+from writer import Load
 
-WRITERS, RATE, BREAK_S = 16, 64, 0.5  # writers, writes a second of each, between two broken connections
-
-
-class StrictWriter(threading.Thread):
-    """Writes to the leader at a fixed rate without retries: any failed write fails the test."""
-
-    def __init__(self, cluster, prefix, leader):
-        super().__init__(daemon=True)
-        self.cluster, self.prefix, self.leader = cluster, prefix, leader
-        self.done, self.fault, self.ending = 0, None, threading.Event()
-        self.start()
-
-    def run(self):
-        begun = time.monotonic()
-        for number in itertools.count():
-            if self.ending.is_set():
-                return
-            try:
-                answer = self.cluster.request("PUT", f"/v1/names/{self.prefix}-{number % 100}", {"address": f"10.0.{number % 250}.1"},
-                                              server=self.leader)
-                if answer.status not in (200, 201):
-                    self.fault = str(answer)
-            except (OSError, http.client.HTTPException) as error:
-                self.fault = repr(error)
-            if self.fault:
-                return
-            self.done += 1
-            late = begun + number / RATE - time.monotonic()
-            if late > 0:
-                time.sleep(late)
+RATE, BREAK_S = 1000, 0.5  # writes a second; between two broken connections
 
 
 class Breaker(threading.Thread):
@@ -69,11 +38,9 @@ def replace(desk, name, texts, rest):
             rest()
 
 
-def watch(cluster, writers, before):
+def watch(cluster, before):
     now = cluster.get("/v1/cluster").json
     expect_equal((now["leader"]["id"], now["term"]), before, "the leader and its term")
-    for writer in writers:
-        expect(writer.fault is None, f"a write failed: {writer.fault}")
     return now
 
 
@@ -83,13 +50,13 @@ def certificates_authority_and_secret_are_replaced_under_writes_while_connection
     cluster.front = leader
     before = (leader, cluster.get("/v1/cluster").json["term"])
     old_authority, old_secret = desk.read("ca.pem"), desk.read("peer-secret")
-    writers = [StrictWriter(cluster, f"w{number}", leader) for number in range(WRITERS)]
-    breaker, begun = Breaker(cluster), time.monotonic()
+    load = Load(cluster.build, [cluster.address(leader)], "--clients", 64, "--rate", RATE, "--names", 1600, "--seconds", 120 * cluster.slow)
+    breaker = Breaker(cluster)
 
     def rest():
         broken = breaker.broken + 2
         wait_until("two more connections have been broken", lambda: breaker.broken >= broken, 20 * cluster.slow, 0.05)
-        watch(cluster, writers, before)
+        watch(cluster, before)
 
     desk.new()
     replace(desk, "ca.pem", [old_authority + desk.read("ca.pem"), None, desk.read("ca.pem")], rest)
@@ -98,13 +65,12 @@ def certificates_authority_and_secret_are_replaced_under_writes_while_connection
     rest()
     breaker.ending.set()
     breaker.join()
-    for writer in writers:
-        writer.ending.set()
-        writer.join()
-    alarms = [alarm["code"] for alarm in watch(cluster, writers, before)["alarms"]]
+    found = load.finish(end=True)
+    faults = ("failed", "unanswered", "retried_503", "retried_504", "retried_broken")
+    expect(found["acknowledged"] and not any(found[fault] for fault in faults), f"a write failed or was repeated: {found}")
+    alarms = [alarm["code"] for alarm in watch(cluster, before)["alarms"]]
     expect("credentials_refused" not in alarms, f"alarms: {alarms}")
-    written, took = sum(writer.done for writer in writers), time.monotonic() - begun
-    remark(f"{written} writes, {written / took:.0f} a second, {breaker.broken} broken connections, no election")
+    remark(f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, {breaker.broken} broken connections, no election")
 
 
 @scenario(short=True, sealed=True)
