@@ -70,6 +70,7 @@ class Agent:
             sent = time.monotonic()
             status, _ = await self.leases.ask("POST", self.path + "/lease", {"session": self.session}, self.lease / 10)
             if status != 200:
+                self.fleet.ran_out.add(self.name)  # by the leader's count
                 return
             self.fleet.longest_s = max(self.fleet.longest_s, time.monotonic() - self.granted)
             if time.monotonic() - self.granted > self.lease:

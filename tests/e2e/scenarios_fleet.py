@@ -1,9 +1,13 @@
 """What a thousand nodes ask of three servers: no lease may run out because of what else the leader has to do."""
 
+import os
+import time
+
 from fleet import Fleet
 from harness import expect, expect_equal, remark, scenario, wait_until
 
 NODES = 1000
+CHILDREN = int(os.environ.get("BROOD_CHILDREN", 10000))  # whole thousands
 NOWHERE = {"require": ["planet == mars"]}
 
 
@@ -21,16 +25,17 @@ def loop_turn_ms(cluster, server):
 
 @scenario(agents=0, lease_ms=10000, seconds=180, alone=True)
 def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
-    """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed."""
+    """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full size: BROOD_CHILDREN=100000."""
     nodes = int(NODES / cluster.slow)
     fleet = Fleet([cluster.address(server) for server in (1, 2, 3)], nodes)
     wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == nodes, 60, 0.5)
-    leader = cluster.leader()
+    leader, term, begun = cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"], time.monotonic()
     cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
-    for part in range(10):
+    for part in range(CHILDREN // 1000):
         cluster.apply(manifest(f"part{part}-", 1000), supervisor=f"part{part}")
-    wait_until("10,000 children run", lambda: sum(len(agent.running) for agent in fleet.agents) == 10000, 60, 0.2)
-    expect_equal(cluster.leader(), leader, "the leader after the manifests")
+    wait_until("all children run", lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN, 120, 0.2)
+    placed_s = time.monotonic() - begun
+    expect_equal((cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"]), (leader, term), "the leader and its term after the manifests")
     turn_ms = loop_turn_ms(cluster, leader)
     cluster.kill(f"server-{leader}")
     wait_until("another leads", lambda: cluster.leader() != leader, 10)
@@ -39,4 +44,4 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     fleet.end()
     expect(not fleet.failures(), f"the fleet itself failed: {fleet.failures()[:1]}")
     expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
-    remark(f"longest turn {turn_ms:.0f} ms, longest time between two renewals {fleet.longest_s:.1f} s of 10")
+    remark(f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} ms, longest time between two renewals {fleet.longest_s:.1f} s of 10")
