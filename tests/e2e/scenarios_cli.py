@@ -166,3 +166,16 @@ def following_commands_tell_what_happens(cluster):
         for process in (logs, events):
             process.kill()
             process.wait()
+
+
+@scenario(servers=1, agents=1)
+def a_lower_count_names_the_children_that_it_leaves_running(cluster):
+    for name, fields in (("alone", {}), ("owned", {"supervisor": "owner"})):
+        def apply(count):
+            manifest = dict(fields, children=[{"name": name, "command": ["/bin/sleep", "100000"], "count": count}])
+            return cluster.run("apply", "-f", write_json(cluster, "counted.json", manifest)).stdout
+        expect("--prune" not in apply(4), "a first manifest is said to leave something out")
+        said = apply(2)
+        hint = "".join(line for line in said.splitlines() if "--prune" in line)
+        expect_equal([number for number in range(4) if f"{name}-{number}" in hint], [2, 3], f"those named in {said!r}")
+        cluster.wait_all_running(4, query=f"prefix={name}")
