@@ -1,6 +1,7 @@
 #include "tests/simulation/checks.h"
 #include "agent/session.h"
 #include "raft_fsm/commands/apply.h"
+#include "raft_fsm/era.h"
 #include "raft_fsm/snapshot.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/fake_channel.h"
@@ -30,6 +31,7 @@ static struct {
     uint64_t acknowledged; /* the highest revision acknowledged to an operator */
     unsigned excused[NODES_MAX + 1];
     uint64_t excused_overlaps;
+    bool recovered;
 } checks;
 
 void checks_open(const struct checks_options *options)
@@ -112,7 +114,11 @@ static void check_fence_grows(const struct task *task)
     } else {
         bool grows = task->epoch > past->epoch ||
                      (task->epoch == past->epoch && task->incarnation > past->incarnation);
-        if (!grows) {
+        /* A recovery may make the older of two overlapping epochs current again: docs/RECOVERY.md.
+         */
+        bool revived = checks.recovered && process_may_overlap(task->name) &&
+                       task->epoch < past->epoch && task->incarnation > 1;
+        if (!grows && !revived) {
             world_fail("the fence of %s does not grow: %" G_GUINT64_FORMAT
                        "/%u on n%u after %" G_GUINT64_FORMAT "/%u",
                        task->name, task->epoch, task->incarnation, task->node, past->epoch,
@@ -234,6 +240,13 @@ void checks_acknowledged(uint64_t revision)
     checks.acknowledged = MAX(checks.acknowledged, revision);
 }
 
+void checks_forget_history(void)
+{
+    checks.recovered = true;
+    g_hash_table_remove_all(checks.entries);
+    g_hash_table_remove_all(checks.digests);
+}
+
 static void check_entry(uint64_t revision, const uint8_t *bytes, size_t size)
 {
     uint64_t digest = digest_of(bytes, size);
@@ -262,6 +275,8 @@ static void look_at(const struct state *state, const uint8_t *bytes, size_t size
         if (g_hash_table_remove(checks.lost, command->register_node->name))
             coverage_count(COVERED_NODE_RETURNED);
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
+    } else if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) {
+        fake_channels_recovered(state);
     } else if (command->kind_case == BROOD__COMMAND__KIND_REPORT) {
         for (size_t i = 0; i < command->report->report->n_children; i++) {
             if (command->report->report->children[i]->limit_reached)
@@ -311,6 +326,8 @@ static void check_all_stopped(const struct state *state, const char *supervisor)
         if (child->turn == TURN_NONE || checks.excused[task->node] > 0) continue;
         bool is_older = task->epoch != child->epoch || child->node == NULL;
         if (is_older && process_may_overlap(task->name)) continue;
+        /* A stray from before a recovery: its name is held back, which check_alone verifies. */
+        if (is_older && !state_may_place(state, child, NULL, 0)) continue;
         if (starts_before_the_rest(state, child)) continue;
         world_fail("'%s' starts its children again, and %s still lives on n%u", supervisor,
                    task->name, task->node);

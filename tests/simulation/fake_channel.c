@@ -199,6 +199,19 @@ static void begin_to_wait(const struct child_record *child)
     coverage_count(COVERED_HANDOFF_EXPORTED);
 }
 
+static bool wait_as_copied(const struct child_record *child, void *data)
+{
+    (void)data;
+    if (child->handoff_state != NULL) begin_to_wait(child);
+    return true;
+}
+
+void fake_channels_recovered(const struct state *state)
+{
+    g_hash_table_remove_all(world.waiting);
+    state_each_child(state, NULL, wait_as_copied, NULL);
+}
+
 static void check_delivery(const struct waiting *waiting, const Brood__ChildStatus *status)
 {
     struct warden_identity identity = {.epoch = status->epoch};

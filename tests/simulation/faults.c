@@ -44,8 +44,7 @@ static const struct {
     [FAULT_CLOCK_RATE] = {"clock-rate", COVERED_CLOCK_RATE, true, true, 5},
     [FAULT_CLOCK_STEP] = {"clock-step", COVERED_CLOCK_STEP, false, true, 3},
     [FAULT_OLD_DISK] = {"old-disk", COVERED_SERVER_DISK, false, false, 0},
-    /* In scenarios alone: the checks do not know what an older copy may lose. */
-    [FAULT_RECOVERY] = {"recovery", COVERED_SERVER_DISK, false, false, 0},
+    [FAULT_RECOVERY] = {"recovery", COVERED_SERVER_DISK, false, false, 10},
     [FAULT_STALE_LEADER] = {"stale-leader", COVERED_SERVER_STOPPED, true, false, 5},
     [FAULT_LOSE_LEADER_AND_NODE] = {"kill-leader-and-node", COVERED_NODE_REBOOTED, true, false, 4},
 };
@@ -381,14 +380,20 @@ void faults_begin(const GArray *faults, const bool *skipped)
 
 /* ---- drawing */
 
-static enum fault_kind draw_kind(bool gentle)
+static bool is_drawn(const struct faults_profile *profile, enum fault_kind kind)
+{
+    if (profile->gentle) return kinds[kind].gentle;
+    return kind != FAULT_RECOVERY || profile->recoveries;
+}
+
+static enum fault_kind draw_kind(const struct faults_profile *profile)
 {
     unsigned sum = 0;
     for (unsigned i = 0; i < FAULT_KINDS; i++)
-        if (!gentle || kinds[i].gentle) sum += kinds[i].weight;
+        if (is_drawn(profile, i)) sum += kinds[i].weight;
     uint64_t at = luck_below(LUCK_PLAN, sum);
     for (unsigned i = 0; i < FAULT_KINDS; i++) {
-        if (gentle && !kinds[i].gentle) continue;
+        if (!is_drawn(profile, i)) continue;
         if (at < kinds[i].weight) return i;
         at -= kinds[i].weight;
     }
@@ -427,13 +432,14 @@ GArray *faults_draw(const struct faults_profile *profile)
     GArray *faults = g_array_new(FALSE, FALSE, sizeof(struct fault_event));
     moment at = 0;
     for (;;) {
-        struct fault_event fault = {.kind = draw_kind(profile->gentle)};
+        struct fault_event fault = {.kind = draw_kind(profile)};
         at += profile->gentle ? profile->lease + luck_below(LUCK_PLAN, profile->gap)
                               : luck_below(LUCK_PLAN, 2 * profile->gap);
         fault.at = at;
         fault.lasts = draw_length(profile);
         if (fault.kind == FAULT_HANG_AGENT && luck_happens(LUCK_PLAN, 300))
             fault.lasts += LIMIT_AGENT_HANGS_MS * MILLISECOND; /* it is replaced */
+        if (fault.kind == FAULT_RECOVERY) fault.lasts *= 4;    /* the age of the copy */
         fault.target = 1 + (unsigned)luck_below(
                                LUCK_PLAN, kinds[fault.kind].node ? nodes_count() : servers_count());
         fault.other = draw_other(fault.kind);

@@ -51,7 +51,8 @@ struct fault_event {
 
 struct faults_profile {
     bool gentle;
-    moment until; /* the last fault begins before */
+    bool recoveries; /* FAULT_RECOVERY is among the faults */
+    moment until;    /* the last fault begins before */
     moment lease;
     moment gap; /* between two faults, on average */
 };

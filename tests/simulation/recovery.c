@@ -1,6 +1,7 @@
 #include "tests/simulation/recovery.h"
 #include "raft_fsm/commands/apply.h"
 #include "raft_fsm/era.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/server.h"
 
 #define TAKES (2 * SECOND)
@@ -16,7 +17,12 @@ struct recovery *recovery_copy(unsigned number, moment lasts)
     struct recovery *recovery = g_new0(struct recovery, 1);
     const struct server *server = server_get(number);
     const struct state *state = server_state(server);
-    if (state == NULL) return recovery;
+    const struct server *leader = servers_leader();
+    /* The real command replays the log first. Here the applied state stands for the log, so it must
+     * not be behind. */
+    if (state == NULL || leader == NULL ||
+        state_revision(state) < state_revision(server_state(leader)))
+        return recovery;
     raft_disk_copy(&recovery->disk, &server->disk);
     recovery->era =
         era_command_new(state, state_at_ms(state) + (lasts + TAKES) / MILLISECOND, NULL);
@@ -50,12 +56,15 @@ static void recover(void *data)
         server_kill(i); /* the end of another fault may have started it */
         term = MAX(term, server_get(i)->disk.term);
     }
+    checks_forget_history();
     for (unsigned i = 1; i <= servers_count(); i++) {
         struct raft_disk *disk = &server_get(i)->disk;
         struct raft_directory_mark mark = disk->mark;
+        moment latency = disk->latency;
         raft_disk_close(disk);
         raft_disk_copy(disk, &recovery->disk);
         disk->mark = mark;
+        disk->latency = latency;
         disk->term = term + 1;
         disk->vote = 0;
         write_era(disk, recovery->era);

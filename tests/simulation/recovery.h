@@ -9,7 +9,7 @@ struct recovery;
 /* Copies the server's directory now, for a loss after `lasts`. */
 struct recovery *recovery_copy(unsigned server, moment lasts);
 /* Kills all servers, and brings them back a while later; frees the copy. Nothing happens to them
- * where there is none, because the server did not run then. */
+ * where there is none, because the server was down or behind then. */
 void recovery_begin(struct recovery *recovery, void (*done)(void));
 
 #endif

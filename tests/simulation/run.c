@@ -24,7 +24,8 @@ static struct setting draw_setting(uint64_t seed)
 {
     static const int64_t leases[] = {2000, 3000, 5000, 10000, 10000};
     struct setting setting = {.crashes_one_in = 3 + (unsigned)luck_below(LUCK_PLAN, 12)};
-    bool gentle = seed % 8 == 0;
+    bool recoveries = seed >= FIRST_SEED_WITH_RECOVERIES;
+    bool gentle = !recoveries && seed % 8 == 0;
     int64_t lease_ms = leases[luck_below(LUCK_PLAN, G_N_ELEMENTS(leases))];
     moment length = luck_between(LUCK_PLAN, 200, 500) * SECOND;
     setting.servers = (struct servers_options){
@@ -36,6 +37,7 @@ static struct setting draw_setting(uint64_t seed)
     setting.nodes = 3 + (unsigned)luck_below(LUCK_PLAN, 3);
     setting.faults =
         (struct faults_profile){.gentle = gentle,
+                                .recoveries = recoveries,
                                 .until = length,
                                 .lease = (moment)setting.servers.lease_ms * MILLISECOND,
                                 .gap = luck_between(LUCK_PLAN, 4, 25) * SECOND};

@@ -4,6 +4,10 @@
 
 #include "tests/simulation/faults.h"
 
+/* From this seed on, all servers are also lost and recovered from older copies. Below it no
+ * acknowledged write may ever be lost. */
+#define FIRST_SEED_WITH_RECOVERIES 1000000
+
 struct run_options {
     uint64_t seed;
     bool shown;          /* the trace is printed */
