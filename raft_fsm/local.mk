@@ -37,4 +37,4 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/spec_change.c \
 	raft_fsm/commands/start_elsewhere.c \
 	raft_fsm/commands/supervisors.c
-RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS)
+RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(GNUTLS_LIBS)

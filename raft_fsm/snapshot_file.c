@@ -1,5 +1,6 @@
 #include "raft_fsm/snapshot_file.h"
 
+#include <gnutls/crypto.h>
 #include <string.h>
 
 #define FORMAT 1
@@ -12,10 +13,18 @@
 
 /* ------------------------------------------------------------------ writing */
 
+/* GnuTLS uses the processor's instructions for SHA-256; GLib does not. */
+static gnutls_hash_hd_t checksum_new(void)
+{
+    gnutls_hash_hd_t checksum;
+    if (gnutls_hash_init(&checksum, GNUTLS_DIG_SHA256) != 0) abort(); /* out of memory */
+    return checksum;
+}
+
 struct snapshot_file {
     struct snapshot *snapshot;
     struct snapshot_place place;
-    GChecksum *checksum;
+    gnutls_hash_hd_t checksum;
     bool begun, over;
 };
 
@@ -25,7 +34,7 @@ struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
     struct snapshot_file *file = g_new0(struct snapshot_file, 1);
     snapshot_describe(snapshot, origin);
     file->snapshot = snapshot;
-    file->checksum = g_checksum_new(G_CHECKSUM_SHA256);
+    file->checksum = checksum_new();
     return file;
 }
 
@@ -33,7 +42,6 @@ bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t e
 {
     static const uint8_t no_record[LENGTH_BYTES] = {0};
     uint8_t digest[DIGEST_BYTES];
-    gsize digest_size = sizeof digest;
     guint before = bytes->len;
 
     if (file->over) return false;
@@ -41,9 +49,9 @@ bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t e
     file->begun = true;
     file->over = !snapshot_write(file->snapshot, &file->place, bytes, before + enough);
     if (file->over) g_byte_array_append(bytes, no_record, sizeof no_record);
-    g_checksum_update(file->checksum, bytes->data + before, bytes->len - before);
+    gnutls_hash(file->checksum, bytes->data + before, bytes->len - before);
     if (!file->over) return true;
-    g_checksum_get_digest(file->checksum, digest, &digest_size);
+    gnutls_hash_output(file->checksum, digest);
     g_byte_array_append(bytes, digest, sizeof digest);
     return false;
 }
@@ -52,7 +60,7 @@ void snapshot_file_free(struct snapshot_file *file)
 {
     if (file == NULL) return;
     snapshot_free(file->snapshot);
-    g_checksum_free(file->checksum);
+    gnutls_hash_deinit(file->checksum, NULL);
     g_free(file);
 }
 
@@ -116,11 +124,15 @@ static bool find_end(const uint8_t *bytes, size_t size, size_t *at)
 
 static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
 {
-    g_autoptr(GString) kept = g_string_new(NULL);
+    uint8_t computed[DIGEST_BYTES];
+    gnutls_hash_hd_t checksum = checksum_new();
+    gnutls_hash(checksum, bytes, size);
+    gnutls_hash_deinit(checksum, computed);
+    GString *text = g_string_new(NULL);
     for (size_t i = 0; i < DIGEST_BYTES; i++)
-        g_string_append_printf(kept, "%02x", bytes[size + i]);
-    *digest = g_compute_checksum_for_data(G_CHECKSUM_SHA256, bytes, size);
-    return strcmp(*digest, kept->str) == 0;
+        g_string_append_printf(text, "%02x", computed[i]);
+    *digest = g_string_free(text, FALSE);
+    return memcmp(computed, bytes + size, DIGEST_BYTES) == 0;
 }
 
 /* Of the first record; NULL: it has none. */

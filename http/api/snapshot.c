@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#define PIECE_BYTES ((size_t)64 * 1024)
+#define PIECE_BYTES ((size_t)16 * 1024) /* other requests wait while one is made */
 
 struct download {
     struct snapshot_file *file;
