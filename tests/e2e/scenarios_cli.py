@@ -1,5 +1,6 @@
 """The command line: what it does, and its exit codes."""
 
+import concurrent.futures
 import json
 import os
 import signal
@@ -179,3 +180,43 @@ def a_lower_count_names_the_children_that_it_leaves_running(cluster):
         hint = "".join(line for line in said.splitlines() if "--prune" in line)
         expect_equal([number for number in range(4) if f"{name}-{number}" in hint], [2, 3], f"those named in {said!r}")
         cluster.wait_all_running(4, query=f"prefix={name}")
+
+
+@scenario(servers=1, agents=1)
+def a_wait_does_not_take_another_client_s_child_for_its_own(cluster):
+    """What is waited for never becomes ready. The child that replaces it runs at once."""
+    def request(spec):
+        return cluster.request("PUT", f"/v1/children/{spec['name']}?wait=running", spec).status
+
+    def apply(spec):
+        return cluster.run("apply", "--wait", "-f", write_json(cluster, "waited.json", spec)).returncode
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for wait, refusals in ((request, (404, 409)), (apply, (FAILED, NOT_FOUND, CONFLICT))):
+            for how in ("changed", "removed"):
+                name = f"{wait.__name__}-{how}"
+                waiter = pool.submit(wait, {"name": name, "command": ["/bin/sleep", "100000"], "ready": {"type": "notify"}})
+                cluster.wait_state(name, "starting")
+                if how == "removed":
+                    check(cluster, DONE, "rm", name)
+                cluster.put({"name": name, "command": ["/bin/sleep", "200000"]})
+                expect(waiter.result() in refusals, f"{name}: the wait ended with {waiter.result()}")
+
+
+@scenario(servers=1, agents=2)
+def a_drain_names_the_child_that_fits_nowhere_else(cluster):
+    cluster.put({"name": "bound", "command": ["/bin/sleep", "100000"], "placement": {"require": ["zone == a"]}})
+    done = cluster.run("drain", "n1")
+    expect(done.returncode != DONE and all(word in done.stdout + done.stderr for word in ("bound", "zone")), f"the drain: {done}")
+
+
+@scenario(servers=1, agents=1)
+def apply_says_what_its_wait_has_not_shown(cluster):
+    """That a child without a readiness check works, that a job succeeds, that a stopped child runs."""
+    sleep = {"command": ["/bin/sleep", "100000"]}
+    children = [dict(sleep, name="job", restart="temporary"), dict(sleep, name="off")]
+    cluster.put(children[1])
+    check(cluster, DONE, "stop", "off")
+    said = check(cluster, DONE, "apply", "--wait", "-o", "json", "-f", write_json(cluster, "both.json", {"children": children}))
+    results = {step["name"]: [step["result"][field] for field in ("state", "has_readiness", "goes_on")] for step in json.loads(said)["plan"]}
+    expect_equal(results, {"job": ["running", False, True], "off": ["stopped", False, False]}, "the results")
