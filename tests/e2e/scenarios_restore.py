@@ -13,13 +13,14 @@ from scenarios_membership import Writer, names_at, wait_voters
 
 LEASE_MS = 20000  # children outlive a loss of a third of this; the era is settled after it
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 24))
-AGE_S = int(os.environ.get("BROOD_SNAPSHOT_AGE_S", 0))  # of the snapshot when the servers are lost, at least
+AGE_S = int(os.environ.get("BROOD_SNAPSHOT_AGE_S", 0))  # of the snapshot when the servers are lost; 0: a month, by shifted clocks
+MONTH_S = 30 * 24 * 3600
 NAME, NEXT_HOST = "servers.brood.test", "127.0.0.7"
 
 
 def restore(cluster, file, server, *more):
     return subprocess.run([cluster.brood, "snapshot", "restore", file, "--data-dir", server.directory, "--id", str(server.number),
-                           "--http", server.http, "--raft", server.raft, *more],
+                           "--http", server.http, "--raft", server.raft, *more], env=dict(os.environ, **server.environment),
                           capture_output=True, text=True, timeout=60 * cluster.slow, check=False)
 
 
@@ -66,6 +67,15 @@ class Lost:
         self.first.__exit__()
         for server in (self.next, *self.joining):
             server.end()
+
+    def skip_a_month(self):
+        """On the clocks of the next servers."""
+        step = os.path.join(self.cluster.directory, "clock-step")
+        with open(step, "w", encoding="ascii") as file:
+            file.write(str(MONTH_S))
+        for server in (self.next, *self.joining):
+            server.environment = {"LD_PRELOAD": os.path.join(self.cluster.build, "tests/partitions/clock.so"), "BROOD_CLOCK_STEP": step,
+                                  "ASAN_OPTIONS": "verify_asan_link_order=0:" + os.environ.get("ASAN_OPTIONS", "")}
 
     def point_name_at(self, host):
         with open(self.hosts, "w", encoding="ascii") as file:
@@ -122,6 +132,8 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         lost.lose()
         writer.finish()
 
+        if not AGE_S:
+            lost.skip_a_month()
         age_s = time.time() - os.path.getmtime(file)
         done = restore(cluster, file, lost.next)
         expect_equal(done.returncode, 0, f"restore: {done.stdout}{done.stderr}")
@@ -129,7 +141,7 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         lost.point_name_at(NEXT_HOST)
         wait_voters(lost.next, {7})
         restored_index = lost.next.ask("GET", "/v1/cluster")[1]["index"]
-        expect(restored_index > index, "the index went back")
+        expect(restored_index > index + 1000 * (AGE_S or MONTH_S), f"the index went from {index} to {restored_index} only")
         for joined in lost.joining:
             joined.start()
             wait_voters(lost.next, range(7, joined.number + 1), 40)
@@ -143,8 +155,8 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         for number in range(3):
             pid = cluster.starts(f"later-{number}")[-1][2]
             wait_until(f"later-{number}, which it does not know, has ended", lambda gone=pid: not process_lives(gone), 60 * cluster.slow)
-        remark(f"{CHILDREN} children, the snapshot {age_s:.0f} s and {moves} moves old; all {CHILDREN - len(changed)} unchanged ones kept "
-               f"their process; index {index}, then {restored_index}")
+        remark(f"{CHILDREN} children, the snapshot {age_s:.0f} s{'' if AGE_S else ', a shifted month'} and {moves} moves old; "
+               f"all {CHILDREN - len(changed)} unchanged ones kept their process; index {index}, then {restored_index}")
 
 
 @scenario(servers=1, agents=1, seconds=60)
