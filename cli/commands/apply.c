@@ -142,7 +142,7 @@ static int await_step(struct api *api, cJSON *step, struct wait *wait)
     if (!wait_child(api, name, wait, &reply)) {
         if (reply.exit_code == EXIT_FAILED) reply.exit_code = EXIT_ROLLOUT_FAILED;
         /* A child that somebody stopped stays so; that is no failure of this manifest. */
-        if (reply.exit_code != EXIT_CONFLICT || !wait_stays_down(reply.json))
+        if (reply.exit_code != EXIT_CONFLICT || !wait_was_only_stopped(reply.json, wait))
             exit_code = reply_fail(&reply);
         else if (is_chatty()) printf("%s\n", reply.error);
     }
