@@ -1,6 +1,7 @@
 """From one release to another and back, one process at a time: children run on, and no write is lost."""
 
 import json
+import json
 import os
 import signal
 import time
@@ -9,6 +10,8 @@ from harness import expect, expect_equal, remark, scenario, wait_until
 from writer import Load
 
 CHILDREN, RATE = 12, 500
+# The first release refuses a server.json with any other field.
+FIRST_FIELDS = {"id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id"}
 
 
 def restart_servers(cluster):
@@ -65,6 +68,8 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
             restart(cluster)
             time.sleep(1.2 * cluster.lease_ms / 1000)  # each lease must have been renewed between the two releases
         expect_one_state(cluster)
+        with open(os.path.join(cluster.data, "server-1", "server.json"), encoding="utf-8") as file:
+            expect_equal(json.load(file).keys() - FIRST_FIELDS, set(), "fields in server.json that prevent a downgrade")
     for number in range(CHILDREN):
         expect_equal(len(cluster.starts(f"w{number}")), 1, f"starts of w{number}")
     found = load.finish(end=True)
