@@ -1,6 +1,9 @@
 # tests/bench: figures, one `name value unit` a line, beside the limit and the peers of the same run.
 noinst_PROGRAMS += tests/bench/fixed tests/bench/writers
 tests_bench_writers_SOURCES = tests/bench/writers.c
+noinst_PROGRAMS += tests/bench/records
+tests_bench_records_SOURCES = tests/bench/records.c
+tests_bench_records_LDADD = $(AGENT_LIBS)
 tests_bench_fixed_SOURCES = tests/bench/fixed.c
 tests_bench_fixed_LDADD = $(MHD_LIBS) $(UV_LIBS)
 EXTRA_DIST += tests/bench/run tests/bench/put.lua tests/bench/etcd-put.lua
