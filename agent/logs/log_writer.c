@@ -264,12 +264,12 @@ enum log_room log_queue_room(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
     g_mutex_lock(&writer->lock);
-    size_t most =
-        writer->pending < LIMIT_OUTPUT_BYTES ? LIMIT_OUTPUT_CHILD_BYTES : LIMIT_OUTPUT_SHARE_BYTES;
+    bool is_tight = writer->pending >= LIMIT_OUTPUT_BYTES;
+    size_t most = is_tight ? LIMIT_OUTPUT_SHARE_BYTES : LIMIT_OUTPUT_CHILD_BYTES;
     bool is_full = queue->pending >= most;
     uint64_t progress_ms = queue->progress_ms;
     g_mutex_unlock(&writer->lock);
-    if (!is_full) return LOG_ROOM;
+    if (!is_full) return is_tight ? LOG_ROOM_LITTLE : LOG_ROOM;
     bool has_waited = clock_boot_ms() >= progress_ms + LIMIT_OUTPUT_WAIT_MS;
     return has_waited ? LOG_ROOM_NEVER : LOG_ROOM_SOON;
 }

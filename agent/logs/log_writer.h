@@ -29,9 +29,12 @@ const char *log_queue_name(const struct log_queue *queue);
 /* The limits for log_file_write. */
 void log_queue_set_limits(struct log_queue *queue, uint64_t max_bytes, unsigned keep);
 
-/* Is there room for more? LOG_ROOM_NEVER: the disk has taken nothing of it for so long that the
- * child must not wait any longer. */
-enum log_room { LOG_ROOM, LOG_ROOM_SOON, LOG_ROOM_NEVER };
+enum log_room {
+    LOG_ROOM,
+    LOG_ROOM_LITTLE, /* all queues together are full: only this child's share is left */
+    LOG_ROOM_SOON,   /* none: the child has to wait */
+    LOG_ROOM_NEVER,  /* none, and the child has waited long enough */
+};
 enum log_room log_queue_room(struct log_queue *queue);
 /* Copies whole lines (log_line.h) into the queue, whether there is room or not. */
 void log_queue_write(struct log_queue *queue, const char *text, size_t size);

@@ -5,6 +5,7 @@
 #include "agent/logs/log_writer.h"
 #include "base/clock.h"
 #include "base/deadline.h"
+#include "model/limits.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -113,10 +114,10 @@ static struct words *words_of(const struct stream *stream)
 enum stream_read { STREAM_READ, STREAM_EMPTY, STREAM_ENDED };
 
 /* Reads once, and discards what it has read if `room` is LOG_ROOM_NEVER. */
-static enum stream_read stream_read(struct stream *stream, enum log_room room)
+static enum stream_read stream_read(struct stream *stream, enum log_room room, size_t most)
 {
     static char buffer[READ_BYTES];
-    ssize_t size = read(stream->fd, buffer, sizeof buffer);
+    ssize_t size = read(stream->fd, buffer, most);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return STREAM_EMPTY;
     if (size <= 0) return STREAM_ENDED;
     struct words *words = words_of(stream);
@@ -156,13 +157,15 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     struct stream *stream = poll->data;
     struct logs *logs = stream->logs;
     enum log_room room = log_queue_room(stream->queue);
+    /* The prefixes of short lines multiply what is read by up to thirty. */
+    size_t most = room == LOG_ROOM_LITTLE ? LIMIT_OUTPUT_SHARE_BYTES / 32 : READ_BYTES;
     (void)events;
     if (room == LOG_ROOM_SOON) {
         uv_poll_stop(poll);
         stream->waits = true;
         g_ptr_array_add(logs->waiting, stream);
         if (logs->waiting->len == 1) deadline_set(&logs->recheck, clock_boot_ms() + RECHECK_MS);
-    } else if (status < 0 || stream_read(stream, room) == STREAM_ENDED) {
+    } else if (status < 0 || stream_read(stream, room, most) == STREAM_ENDED) {
         stream_close(stream);
     }
 }
@@ -239,7 +242,7 @@ static void stream_read_rest(struct stream *stream)
 {
     enum stream_read last = STREAM_READ;
     for (unsigned turns = 0; turns < READS_AT_END && last == STREAM_READ; turns++)
-        last = stream_read(stream, log_queue_room(stream->queue));
+        last = stream_read(stream, log_queue_room(stream->queue), READ_BYTES);
     if (last == STREAM_ENDED) stream_close(stream);
 }
 

@@ -2,12 +2,17 @@
 
 import contextlib
 import ctypes
+import fcntl
+import http.client
 import os
 import shutil
+import signal
 import subprocess
 import time
 
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+
+STILL_SECONDS = int(os.environ.get("BROOD_STILL_SECONDS", 10))  # how long a stall lasts, at least
 
 
 @contextlib.contextmanager
@@ -42,7 +47,7 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
         expect(any(f"{name}: its agent hangs" in alarm["detail"] for alarm in alarms), alarms)
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
         expect(cluster.child("other")["node"] != name, "a new child is placed where the agent hangs")
-        while time.monotonic() < began + 4 * cluster.lease_ms / 1000:  # the lease would have ended long since
+        while time.monotonic() < began + max(STILL_SECONDS, 4 * cluster.lease_ms / 1000):  # the lease would have ended long since
             expect(process_lives(child["pid"]), "the child was ended, for its agent hangs")
             time.sleep(0.1)
         expect_equal(cluster.node(name)["state"], "ready", "the node's state")
@@ -63,7 +68,7 @@ def with_disk_of_its_own(cluster, name):
     shutil.rmtree(disk)
     os.mkdir(disk, 0o711)
     with open(image, "wb") as file:
-        file.truncate(64 * 1024 * 1024)
+        file.truncate(512 * 1024 * 1024)
     subprocess.run(["mkfs.ext4", "-qF", image], check=True)
     if subprocess.run(["mount", "-o", "loop", image, disk], check=False).returncode != 0:
         return None
@@ -106,6 +111,50 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
     expect_equal(cluster.child("quiet")["pid"], pids["quiet"], "the process of a child that has nothing to do with it")
 
 
+def peak_memory_mib(pid):
+    with open(f"/proc/{pid}/status", encoding="ascii") as status:
+        return next(int(line.split()[1]) for line in status if line.startswith("VmHWM:")) / 1024
+
+
+def has_sanitizer(pid):
+    with open(f"/proc/{pid}/exe", "rb") as program:
+        code = program.read()
+    return b"__asan_init" in code or b"__tsan_init" in code
+
+
+@scenario(servers=1, agents=1, seconds=240)
+def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(cluster):
+    """Their lines are short, so that they would take over 1 GB with the prefix that each gets."""
+    disk = with_disk_of_its_own(cluster, "n1")
+    if disk is None:
+        remark("a disk of its own cannot be had here")
+        return
+    count, gate, done = 1000, os.path.join(cluster.directory, "gate"), os.path.join(cluster.directory, "done")
+    script = 'flock -s "$1" cat "$1"; echo >>"$2"; exec sleep 100000'
+    with open(gate, "wb") as closed, open(done, "wb"):
+        closed.write(b"line\n" * 40000)
+        closed.flush()
+        fcntl.flock(closed, fcntl.LOCK_EX)
+        cluster.apply([{"name": "loud", "count": count, "command": ["/bin/sh", "-c", script, "sh", gate, done]}])
+        pids = {child["pid"] for child in cluster.wait_all_running(count, 90)}
+        agent = cluster.pid("agent-n1")
+        before_mib = peak_memory_mib(agent)
+        with frozen(disk):
+            end = time.monotonic() + max(STILL_SECONDS, 2 * cluster.lease_ms / 1000)
+            fcntl.flock(closed, fcntl.LOCK_UN)
+            wait_until("an alarm names the disk", lambda: any(
+                "writing the output of" in alarm["detail"] for alarm in cluster.get("/v1/cluster").json["alarms"]), 30 * cluster.slow, 0.2)
+            wait_until("all have written everything", lambda: os.path.getsize(done) >= count, 90 * cluster.slow, 0.2)
+            time.sleep(max(0, end - time.monotonic()))
+            expect_equal(cluster.node("n1")["state"], "ready", "the node's state")
+    expect(all(process_lives(pid) for pid in pids), "a child was ended")
+    expect_equal(cluster.pid("agent-n1"), agent, "the agent's process")
+    grown_mib = peak_memory_mib(agent) - before_mib
+    remark(f"the agent grew by {grown_mib:.0f} MiB")
+    # LIMIT_OUTPUT_BYTES and a share for each are 80 MiB, in buffers that grow by doubling. A sanitizer keeps what is freed.
+    expect(grown_mib < 160 or has_sanitizer(agent), f"the agent grew by {grown_mib:.0f} MiB")
+
+
 AWAY = """
 #include <errno.h>
 #include <nss.h>
@@ -140,7 +189,7 @@ def with_silent_directory_server(cluster, seconds):
 
 @scenario(servers=1, agents=1, seconds=120)
 def a_silent_directory_server_holds_up_the_starts_that_need_it_alone(cluster):
-    seconds = int(8 * cluster.slow)
+    seconds = max(STILL_SECONDS, int(8 * cluster.slow))
     if not with_silent_directory_server(cluster, seconds):
         remark("a silent directory server cannot be had here")
         return

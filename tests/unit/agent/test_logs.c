@@ -313,6 +313,36 @@ START_TEST(a_loss_that_is_reported_after_the_end_removes_no_output)
 }
 END_TEST
 
+START_TEST(short_lines_of_many_children_stay_within_the_limit_of_all)
+{
+    enum { CHILDREN = 100, LINES = 65536, STORED_LINE_BYTES = 26 };
+    g_autofree char *lines = g_strnfill(LINES, '\n');
+    g_autofree char *path = logs_child_directory(logs, "web"), *file = newest_file();
+    ck_assert_int_eq(g_mkdir(path, 0700), 0);
+    ck_assert_int_eq(mkfifo(file, 0600), 0);
+    int disk = open(file, O_RDWR | O_CLOEXEC), pipes[CHILDREN][2];
+    ck_assert_int_eq(write(out_fd, lines, LINES), LINES); /* the thread blocks on this */
+    read_pipe(out_fd);
+    for (int i = 0; i < CHILDREN; i++) {
+        g_autofree char *name = g_strdup_printf("loud-%d", i);
+        ck_assert_int_eq(pipe2(pipes[i], O_CLOEXEC | O_NONBLOCK), 0);
+        ck_assert_int_eq(write(pipes[i][1], lines, LINES), LINES);
+        logs_attach(logs, name, 1, 1, (int[2]){pipes[i][0], -1}, &limits);
+    }
+    uv_run(&loop, UV_RUN_NOWAIT);
+    ssize_t queued = 0;
+    for (int i = 0; i < CHILDREN; i++) {
+        close(pipes[i][1]);
+        queued += (LINES - read(pipes[i][0], lines, LINES)) * STORED_LINE_BYTES;
+    }
+    ck_assert_int_gt(queued, LIMIT_OUTPUT_BYTES / 2);
+    ck_assert_int_le(queued, LIMIT_OUTPUT_BYTES + CHILDREN * LIMIT_OUTPUT_SHARE_BYTES);
+    for (ssize_t left = LINES * STORED_LINE_BYTES; left > 0;)
+        left -= read(disk, lines, LINES);
+    close(disk);
+}
+END_TEST
+
 START_TEST(files_are_rotated_and_read_as_one)
 {
     limits.max_bytes = 60, limits.keep = 2;
@@ -470,6 +500,7 @@ Suite *suite_logs(void)
     tcase_add_test(files, what_the_disk_refuses_is_counted_where_it_is_missing);
     tcase_add_test(files, nobody_waits_for_a_disk_that_stands_still);
     tcase_add_test(files, a_loss_that_is_reported_after_the_end_removes_no_output);
+    tcase_add_test(files, short_lines_of_many_children_stay_within_the_limit_of_all);
     tcase_add_test(files, files_are_rotated_and_read_as_one);
     tcase_add_test(files, a_follower_reads_on_over_rotations);
     tcase_add_test(files, an_epoch_can_be_asked_for);
