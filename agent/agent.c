@@ -466,15 +466,20 @@ void agent_close(struct agent *agent)
     g_free(agent->pid_file);
 }
 
-/* Becomes the new warden, which starts a new worker. Returns only when that is not possible. */
-static void become_warden(const struct agent_options *options)
+/* Becomes the new warden, which starts a new agent. It leaves the cleaning up to exec: agent_close
+ * would wait for worker threads, which may be blocked. */
+static _Noreturn void become_warden(struct agent *agent)
 {
+    const struct agent_options *options = agent->options;
+    child_checks_close(agent->checks); /* kills their commands */
+    logs_close(agent->logs);           /* flushes the output */
     sigset_t none;
     sigemptyset(&none);
     signal(SIGPIPE, SIG_DFL);
     sigprocmask(SIG_SETMASK, &none, NULL);
     execv(options->warden_argv[0], options->warden_argv);
     log_warning("run '%s': %s", options->warden_argv[0], g_strerror(errno));
+    _exit(1);
 }
 
 /* -1 with errno; EWOULDBLOCK if a live warden holds the lock. Retries, because a process that the
@@ -531,7 +536,7 @@ int agent_main(const struct agent_options *options)
     bool clean = agent.leaving && !agent.warden_lost;
     if (agent.warden_lost) agent_outlive_warden(&agent);
     if (clean) unlink(agent.pid_file);
+    if (agent.warden_lost && !agent.leaving && options->warden_argv != NULL) become_warden(&agent);
     agent_close(&agent);
-    if (agent.warden_lost && !agent.leaving && options->warden_argv != NULL) become_warden(options);
     return clean ? 0 : 1;
 }

@@ -155,6 +155,30 @@ def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(clus
     expect(grown_mib < 160 or has_sanitizer(agent), f"the agent grew by {grown_mib:.0f} MiB")
 
 
+@scenario(servers=1, agents=1, restart=False, seconds=60)
+def an_agent_replaces_its_dead_warden_although_a_reader_of_logs_hangs(cluster):
+    cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
+    pid = cluster.child("web")["pid"]
+    logs = os.path.join(cluster.data, "agent-n1", "logs", "web")
+    os.makedirs(logs)
+    for name in ("output.log", "output.log.1"):
+        os.mkfifo(os.path.join(logs, name))
+
+    def has_reader():
+        """Lets the reader pass the first FIFO. Opening the second one blocks it for ever."""
+        with contextlib.suppress(OSError):
+            os.close(os.open(os.path.join(logs, "output.log"), os.O_WRONLY | os.O_NONBLOCK))
+            return True
+        return False
+    with contextlib.closing(http.client.HTTPConnection(cluster.url(1).removeprefix("http://"))) as connection:
+        connection.request("GET", "/v1/children/web/logs")
+        wait_until("the agent reads the log", has_reader, 15 * cluster.slow)
+        agent = cluster.pid("agent-n1")
+        cluster.kill("warden-n1", signal.SIGKILL)
+        wait_until("the child runs again", lambda: cluster.child("web")["pid"] not in (None, pid), 15 * cluster.slow)
+        expect_equal(cluster.pid("warden-n1"), agent, "the new warden")
+
+
 AWAY = """
 #include <errno.h>
 #include <nss.h>
