@@ -169,7 +169,9 @@ static void agent_left(bool told, void *data)
 
 void agent_leave_check(struct agent *agent)
 {
-    if (agent->finished || agent->telling || supervisor_any_alive(agent->supervisor)) return;
+    if (!agent->ready || agent->finished || agent->telling ||
+        supervisor_any_alive(agent->supervisor))
+        return;
     agent->telling = true;
     deadline_set(&agent->leave_limit, UINT64_MAX);
     /* Erase the stored lease first, or the next agent could start children that run elsewhere by
@@ -203,10 +205,11 @@ static void agent_leave(struct agent *agent)
     deadline_set(&agent->exit_soon, UINT64_MAX);
     log_info("leaving node=%s children=%zu", agent->options->name,
              supervisor_count(agent->supervisor));
-    if (!agent->ready) {
-        agent_finish(agent);
-        return;
-    }
+    if (agent->ready) agent_leave_begin(agent);
+}
+
+void agent_leave_begin(struct agent *agent)
+{
     session_hold(agent->session);
     deadline_set(&agent->leave_limit, clock_boot_ms() + SLACK_MS);
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE,

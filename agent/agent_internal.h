@@ -86,6 +86,7 @@ extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set
 bool agent_empty_leftovers(struct agent *agent);
 
 /* agent.c */
+void agent_leave_begin(struct agent *agent);                   /* once it knows its children */
 void agent_leave_await(struct agent *agent, int64_t limit_ms); /* a child that is stopping */
 void agent_leave_check(struct agent *agent);                   /* something has ended */
 

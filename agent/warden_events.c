@@ -89,6 +89,7 @@ static void on_ready(void *data)
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = agent->lease});
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LISTED});
     session_start(agent->session, &agent->lease);
+    if (agent->leaving) agent_leave_begin(agent);
 }
 
 static void on_started(const struct warden_started *message, const int output[2], int channel,

@@ -5,26 +5,24 @@
 #include "agent/warden/request.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
-#include "libbrood/brood.h"
 
 static struct request_strings strings; /* too large for a stack that must not grow */
 
-bool dispatch(void *message, size_t size)
+uint32_t dispatch(void *message, size_t size)
 {
     const char *fault =
         size > WARDEN_MESSAGE_SIZE_MAX ? "it is too large" : request_check(message, size, &strings);
     if (fault != NULL) {
         log_line("a message of the agent (%zu bytes) is refused: %s", size, fault);
-        return false;
+        return 0;
     }
-    switch (((const struct warden_header *)message)->kind) {
+    uint32_t kind = ((const struct warden_header *)message)->kind;
+    switch (kind) {
     case WARDEN_START: start_child(message, &strings); break;
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
     case WARDEN_LEASE: fence_extend(message); break;
     case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
-    case WARDEN_SERVING: brood_notify("READY=1"); break;
-    case WARDEN_SHUTDOWN: return true;
     }
-    return false;
+    return kind;
 }

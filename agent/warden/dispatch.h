@@ -2,11 +2,11 @@
 #ifndef BROOD_AGENT_WARDEN_DISPATCH_H
 #define BROOD_AGENT_WARDEN_DISPATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
-/* Checks the message (request.h) and carries it out; one that is not well formed is refused with a
- * line in the log, whatever its bytes are. True: the agent is leaving. */
-bool dispatch(void *message, size_t size);
+/* Checks the message (request.h), carries it out and returns its kind; WARDEN_SERVING and
+ * WARDEN_SHUTDOWN are left to the caller. A malformed one is logged, and 0 returned. */
+uint32_t dispatch(void *message, size_t size);
 
 #endif

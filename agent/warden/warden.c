@@ -63,12 +63,27 @@ struct options {
 static struct {
     int signals;
     bool agent_agreed; /* it sent WARDEN_SHUTDOWN, so it has stopped the children */
+    bool may_retry;    /* an agent has worked before, so a leave may start one more */
     bool leaving;      /* asked to by a signal or by the agent */
     bool childless;    /* no process was live at the last deadline */
     uint64_t leave_ms; /* the next deadline of the leave, or NEVER_MS */
 } warden = {.signals = -1, .leave_ms = NEVER_MS};
 
 /* ---- leaving ---- */
+
+/* Only an agent can tell the servers, which otherwise wait for the lease to end. */
+static void leave_without_agent(void)
+{
+    if (warden.may_retry) worker_start();
+    warden.may_retry = false;
+    if (!worker_is_alive()) stop_all();
+}
+
+/* Not SIGTERM: it would merge with one that was sent to the agent alone and is still pending. */
+static void tell_agent_to_leave(void)
+{
+    worker_signal(SIGINT);
+}
 
 static void leave(const char *why)
 {
@@ -81,7 +96,7 @@ static void leave(const char *why)
     loop_wake_at(warden.leave_ms);
     worker_retire();
     start_refuse_all();
-    if (!worker_is_alive()) stop_all();
+    if (!worker_is_alive()) leave_without_agent();
 }
 
 static bool has_left(void)
@@ -100,6 +115,7 @@ static void on_leave_limit(uint64_t now_ms)
     if (childless && warden.childless) {
         log_line("the agent does not end: it is killed");
         warden.leave_ms = NEVER_MS;
+        warden.may_retry = false;
         worker_signal(SIGKILL);
         return;
     }
@@ -111,6 +127,20 @@ static void on_leave_limit(uint64_t now_ms)
 
 /* ---- what the agent asks for ---- */
 
+static void on_message(void *message, size_t size)
+{
+    uint32_t kind = dispatch(message, size);
+    if (kind == WARDEN_SHUTDOWN) {
+        warden.agent_agreed = true;
+        leave("the agent says so");
+    } else if (kind == WARDEN_SERVING && warden.leaving) {
+        tell_agent_to_leave();
+    } else if (kind == WARDEN_SERVING) {
+        warden.may_retry = true;
+        brood_notify("READY=1");
+    }
+}
+
 /* Up to `limit` messages. */
 static void receive(unsigned limit)
 {
@@ -119,12 +149,7 @@ static void receive(unsigned limit)
         size_t size;
         switch (link_receive(&message, &size)) {
         case LINK_NOTHING: return;
-        case LINK_MESSAGE:
-            if (dispatch(message, size)) {
-                warden.agent_agreed = true;
-                leave("the agent says so");
-            }
-            break;
+        case LINK_MESSAGE: on_message(message, size); break;
         case LINK_GONE:
             link_close();
             /* An agent without its socket is useless. */
@@ -154,7 +179,7 @@ static void on_end(const siginfo_t *ended)
     if (link_is_open()) link_flush();
     receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
     worker_on_end(code, signal);
-    if (warden.leaving && !warden.agent_agreed) stop_all();
+    if (warden.leaving && !warden.agent_agreed) leave_without_agent();
 }
 
 static void reap(void)
@@ -180,9 +205,8 @@ static void on_signals(void)
                      signals[i].ssi_signo == SIGHUP ? "SIGHUP" : "SIGUSR1");
             worker_signal(SIGKILL); /* the agent is built to survive a crash */
         } else {
+            tell_agent_to_leave(); /* not the one that leave may start: it has no handler yet */
             leave(signals[i].ssi_signo == SIGTERM ? "SIGTERM" : "SIGINT");
-            /* Not SIGTERM: it could merge with a pending one from another sender. */
-            worker_signal(SIGINT);
         }
     }
 }

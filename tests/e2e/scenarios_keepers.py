@@ -177,6 +177,23 @@ def an_agent_that_is_asked_to_end_leaves_nothing_and_its_children_move(cluster):
     expect_equal(cluster.node("n1")["state"], "left", "the node's state")
 
 
+@scenario(servers=1, agents=2, restart=False, seconds=60)
+def a_node_that_leaves_while_its_agent_is_restarted_tells_the_servers(cluster):
+    """n1 gets SIGTERM between two agents; the agent of n2 dies with the order unread."""
+    children = witnesses(cluster, 4, "beat=50")
+    after = cluster.events()[-1]["index"]
+    agent = cluster.kill("agent-n1", signal.SIGKILL)
+    wait_until("the agent is gone", lambda: not os.path.exists(f"/proc/{agent}"), 15 * cluster.slow, 0.001)
+    wardens = [cluster.kill("warden-n1", signal.SIGTERM)]
+    agent = cluster.kill("agent-n2", signal.SIGSTOP)
+    wardens.append(cluster.kill("warden-n2", signal.SIGTERM))
+    os.kill(agent, signal.SIGKILL)
+    wait_until("the wardens have ended", lambda: not any(map(process_lives, wardens)), 15 * cluster.slow)
+    expect(not any(process_lives(child["pid"]) for child in children), "a child lives on")
+    told = {event["name"] for event in cluster.events(after) if event["topic"] == "node" and event.get("reason") == "its agent was stopped"}
+    expect_equal(told, {"n1", "n2"}, "the nodes that reported their leave")
+
+
 @scenario(servers=1, agents=2, seconds=60)
 def a_signal_to_the_agent_s_network_half_ends_that_half_alone(cluster):
     """Of two ids in two files an operator takes the wrong one: his node must not be emptied. Both at once, as a service manager
