@@ -158,11 +158,12 @@ static bool make_directory(const char *path, const struct warden_start *start,
 {
     struct stat status;
     /* stat first: mkdir can block on a frozen disk even if the directory exists. */
-    if (stat(path, &status) != 0 && mkdir(path, 0700) != 0 && errno == ENOENT) {
+    bool there = stat(path, &status) == 0;
+    if (!there && mkdir(path, 0700) != 0 && errno == ENOENT) {
         g_autofree char *parent = g_path_get_dirname(path);
         if (g_mkdir_with_parents(parent, 0711) == 0) mkdir(path, 0700);
     }
-    bool there = stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+    there = (there || stat(path, &status) == 0) && S_ISDIR(status.st_mode);
     bool is_own = there && status.st_uid == start->uid && status.st_gid == start->gid;
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, true,

@@ -231,6 +231,8 @@ static _Noreturn void become_command(const struct launch_order *order, pid_t par
     /* Otherwise that user could not open /dev/stderr. */
     if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
         give_up("its output cannot be had");
+    for (int number = 1; number < NSIG; number++)
+        signal(number, SIG_DFL); /* exec would keep those that the agent ignores */
     if (!process_become(start, directory, parent, &step)) give_up(steps[step]);
     exec_command(order->arguments, order->variables);
     give_up("it cannot be run");

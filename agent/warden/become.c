@@ -66,16 +66,6 @@ static bool become_user(const struct warden_start *start)
            setresuid(start->uid, start->uid, start->uid) == 0;
 }
 
-/* Ignored signals stay ignored across exec. */
-static void reset_signals(void)
-{
-    sigset_t none;
-    for (int number = 1; number < NSIG; number++)
-        signal(number, SIG_DFL);
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-}
-
 bool process_become(const struct warden_start *start, const char *directory, pid_t parent,
                     enum warden_step *step)
 {
@@ -95,7 +85,9 @@ bool process_become(const struct warden_start *start, const char *directory, pid
     }
     *step = WARDEN_STEP_DIRECTORY;
     if (chdir(directory) != 0) return false;
-    reset_signals();
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
     return true;
 }
 

@@ -7,8 +7,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Sets umask, file limit, priorities, user, directory and signals, and makes the process die with
- * `parent`. False with errno and the failed `step`. */
+/* Sets umask, file limit, priorities, user, directory and signal mask, and makes the process die
+ * with `parent`. False with errno and the failed `step`. */
 bool process_become(const struct warden_start *start, const char *directory, pid_t parent,
                     enum warden_step *step);
 
