@@ -68,8 +68,9 @@ static void find(const struct process *process, unsigned depth)
     close(processes);
 }
 
-/* The kernel tells it in hundredths of a second since the machine was started, rounded down. */
-static bool was_started_before(pid_t pid, uint64_t time_ms)
+/* The kernel gives start times in ticks of 10 ms. Within the tick of `time_ms` the order of pids
+ * decides: `last_pid` was the newest then. */
+static bool was_started_before(pid_t pid, uint64_t time_ms, pid_t last_pid)
 {
     char path[32], line[1024];
     unsigned long long start = 0;
@@ -82,14 +83,23 @@ static bool was_started_before(pid_t pid, uint64_t time_ms)
                name_end + 1,
                " %*c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu",
                &start) == 1 &&
-           (start + 1) * 10 <= time_ms;
+           (start < time_ms / 10 || (start == time_ms / 10 && pid <= last_pid));
+}
+
+pid_t members_last_pid(void)
+{
+    char text[16];
+    return kernel_file_read(AT_FDCWD, "/proc/sys/kernel/ns_last_pid", text, sizeof text)
+               ? atoi(text)
+               : 0;
 }
 
 void members_signal(const struct process *process, int number, uint64_t before_ms)
 {
     find(process, DEPTH_MAX);
     for (size_t i = 0; i < count; i++)
-        if (members[i] != process->pid && was_started_before(members[i], before_ms))
+        if (members[i] != process->pid &&
+            was_started_before(members[i], before_ms, process->asked_last_pid))
             kill(members[i], number);
 }
 

@@ -64,6 +64,7 @@ void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t k
     if (process->asked != number) {
         process->asked = number;
         process->asked_ms = now_ms;
+        process->asked_last_pid = members_last_pid();
         process->rest_asked = false;
         send_signal(process, number);
         send_signal(process, SIGCONT); /* a stopped process cannot handle the signal */

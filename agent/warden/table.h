@@ -59,6 +59,7 @@ struct process {
     uint64_t kill_ms;   /* when a stop turns into a kill; NEVER_MS */
     int64_t shutdown_ms;
     uint64_t asked_ms;
+    pid_t asked_last_pid; /* members_last_pid at that moment */
     int32_t asked;
     uint32_t left;
     char left_names[WARDEN_LEFT_SIZE];

@@ -104,6 +104,11 @@ bool cgroup_remove_tree(const struct process *process)
     return cgroup_remove(process);
 }
 
+pid_t members_last_pid(void)
+{
+    return 0;
+}
+
 void members_signal(const struct process *child, int number, uint64_t before_ms)
 {
     g_assert(child->identity.slot != 0 && number > 0 && number <= 64 && before_ms != 0);

@@ -84,6 +84,19 @@ START_TEST(who_was_not_asked_by_the_main_process_is_asked_before_the_kill)
 }
 END_TEST
 
+/* Mostly the worker starts in the same 10 ms tick as the stop; the test is repeated to hit that. */
+START_TEST(a_worker_that_started_just_before_the_stop_is_asked_too)
+{
+    struct rig *rig = rig_open();
+    start(rig, "trap 'exit 0' TERM; (echo up; exec sleep 1000)", PATIENT_MS);
+    expect_line(rig_expect(rig, WARDEN_STARTED, "web").output[0], "up\n");
+    rig_stop(rig, "web", SIGTERM, 4000);
+    ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 0);
+    rig_expect(rig, WARDEN_EMPTY, "web");
+    rig_free(rig);
+}
+END_TEST
+
 /* What it has begun in answer to the signal is not cut short, until its time is over. */
 START_TEST(one_that_takes_too_long_is_killed_and_that_is_told)
 {
@@ -135,6 +148,7 @@ TCase *test_warden_stop(void)
     tcase_add_test(stop, so_it_is_without_cgroups);
     tcase_add_test(stop, what_is_left_after_a_good_end_has_time_too);
     tcase_add_test(stop, who_was_not_asked_by_the_main_process_is_asked_before_the_kill);
+    tcase_add_loop_test(stop, a_worker_that_started_just_before_the_stop_is_asked_too, 0, 3);
     tcase_add_test(stop, one_that_takes_too_long_is_killed_and_that_is_told);
     tcase_add_test(stop, a_stop_can_be_given_more_time_and_then_less);
     return stop;

@@ -218,6 +218,11 @@ bool cgroup_is_populated(int watch)
 
 /* ---- members.h */
 
+pid_t members_last_pid(void)
+{
+    return 0;
+}
+
 void members_signal(const struct process *process, int number, uint64_t before_ms)
 {
     (void)before_ms; /* a simulated child's processes all start together */
