@@ -179,6 +179,29 @@ def an_agent_replaces_its_dead_warden_although_a_reader_of_logs_hangs(cluster):
         expect_equal(cluster.pid("warden-n1"), agent, "the new warden")
 
 
+@scenario(servers=1, agents=1, seconds=120)
+def a_program_that_cannot_be_opened_holds_up_its_own_start_and_check_alone(cluster):
+    """A file lease blocks exec as a dead file server does, for up to 45 s."""
+    program = shutil.copy("/bin/sh", os.path.join(cluster.directory, "remote"))
+    env = {"PATH": f"{cluster.directory}:/usr/bin:/bin"}
+    cluster.put({"name": "steady", "command": ["/bin/sleep", "1000"]})
+    steady = cluster.child("steady")["pid"]
+    with open(program, "rb") as file:
+        fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # which is ignored
+        fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        end = time.monotonic() + STILL_SECONDS
+        cluster.put({"name": "late", "command": ["remote", "-c", "exec sleep 1000"], "env": env}, wait=None)
+        cluster.put({"name": "checked", "command": ["sleep", "1000"], "env": env,
+                     "ready": {"type": "command", "command": ["remote", "-c", ":"], "timeout_ms": 600000}}, wait=None)
+        wait_until("the program is being opened", lambda: fcntl.fcntl(file, fcntl.F_GETLEASE) != fcntl.F_WRLCK, 15 * cluster.slow)
+        cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
+        time.sleep(max(0, end - time.monotonic()))
+        expect_equal([cluster.child(name)["state"] for name in ("late", "checked")], ["starting"] * 2, "those that wait")
+        expect(not cluster.node("n1")["set_aside"], cluster.node("n1"))
+    cluster.wait_all_running(4)
+    expect(process_lives(steady), "a child was ended that has nothing to do with it")
+
+
 AWAY = """
 #include <errno.h>
 #include <nss.h>

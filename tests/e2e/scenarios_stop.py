@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import os
+import sys
 import time
 
 from harness import expect, expect_equal, process_lives, scenario, wait_until
@@ -97,3 +98,24 @@ def a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
     cluster.kill("warden-n1", 15)
     wait_until("the child has ended", lambda: not process_lives(pid), 60)
     expect(os.path.exists(left_note), f"it was killed after {time.monotonic() - began:.0f} s")
+
+
+EXTENDER = """
+import os, signal, socket, time
+def notify(text):
+    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(text, os.environ["NOTIFY_SOCKET"].replace("@", chr(0)))
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+notify(b"READY=1")
+signal.sigwait([signal.SIGTERM])
+notify(b"EXTEND_TIMEOUT_USEC=600000000")
+time.sleep(%f)
+"""
+
+
+@scenario(servers=1, agents=1, seconds=60)
+def a_daemon_that_asks_for_more_time_to_stop_is_not_killed(cluster):
+    seconds = 2 * cluster.slow
+    cluster.put({"name": "db", "command": [sys.executable, "-c", EXTENDER % (seconds + 1)], "ready": {"type": "notify"},
+                 "shutdown_ms": int(seconds * 1000)})
+    done = cluster.run("stop", "db")
+    expect_equal((done.returncode, cluster.child("db")["last_exit"]["code"]), (0, 0), "exit codes of brood stop and of the child")
