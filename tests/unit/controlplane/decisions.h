@@ -26,7 +26,8 @@ TCase *bad_node_tests(void);
 TCase *brake_tests(void);
 TCase *names_tests(void);
 TCase *waiting_tests(void);
-/* Those of the other files. */
-void add_other_decisions(Suite *suite);
+TCase *rebalance_tests(void);
+TCase *reconciler_tests(void);
+TCase *scheduler_tests(void);
 
 #endif

@@ -42,18 +42,18 @@ static void run_many(const char *prefix, unsigned count, const char *node)
 /* "web n1 n3; …" */
 static char *planned(size_t limit)
 {
-    struct rebalance_moves *plan = rebalance_moves_new(state, NULL, NULL, limit);
+    struct rebalance_moves *batch = rebalance_moves_new(state, NULL, NULL, limit);
     GString *text = g_string_new(NULL);
-    for (guint i = 0; i < plan->moves->len; i++) {
-        const Brood__Move *move = g_ptr_array_index(plan->moves, i);
+    for (guint i = 0; i < batch->moves->len; i++) {
+        const Brood__Move *move = g_ptr_array_index(batch->moves, i);
         g_string_append_printf(text, "%s%s %s %s", i > 0 ? "; " : "", move->name, move->from,
                                move->to);
     }
-    rebalance_moves_free(plan);
+    rebalance_moves_free(batch);
     return g_string_free(text, FALSE);
 }
 
-static void ck_planned(const char *expected)
+static void ck_moves(const char *expected)
 {
     g_autofree char *text = planned(1000);
     ck_assert_str_eq(text, expected);
@@ -63,7 +63,7 @@ START_TEST(a_node_that_came_gets_its_share_and_no_more_is_moved)
 {
     run_many("a", 3, "n1"), run_many("b", 3, "n2");
     add_node("n3", "c");
-    ck_planned("a-0 n1 n3; b-0 n2 n3");
+    ck_moves("a-0 n1 n3; b-0 n2 n3");
     g_autofree char *first = planned(1);
     ck_assert_str_eq(first, "a-0 n1 n3");
 }
@@ -72,7 +72,7 @@ END_TEST
 START_TEST(even_nodes_are_left_alone)
 {
     run_many("a", 3, "n1"), run_many("b", 2, "n2"), run_many("c", 3, "n3");
-    ck_planned("");
+    ck_moves("");
 }
 END_TEST
 
@@ -80,7 +80,7 @@ START_TEST(weights_count)
 {
     weigh("n1", 1), weigh("n2", 3);
     run_many("a", 4, "n1");
-    ck_planned("a-0 n1 n2; a-1 n1 n2; a-2 n1 n2");
+    ck_moves("a-0 n1 n2; a-1 n1 n2; a-2 n1 n2");
 }
 END_TEST
 
@@ -107,7 +107,7 @@ START_TEST(what_must_stay_stays)
     }
     run_many("waits", 1, "n1");
     apply_code(state, report(state, "waits-0", BROOD__CHILD_STATE__BACKOFF, false));
-    ck_planned("");
+    ck_moves("");
 }
 END_TEST
 
@@ -126,7 +126,7 @@ START_TEST(those_that_keep_apart_are_not_brought_together)
         spec->groups[0] = g_strdup("web");
         run_as(command, "n1"); /* as when they were started before they were told */
     }
-    ck_planned("web-0 n1 n2");
+    ck_moves("web-0 n1 n2");
 }
 END_TEST
 
@@ -145,7 +145,7 @@ START_TEST(a_child_whose_constraint_is_broken_or_preference_better_elsewhere_goe
     spec->placement->prefer = g_new0(char *, 1);
     spec->placement->prefer[0] = g_strdup("zone == b");
     run_as(command, "n1");
-    ck_planned("must n1 n2; would n1 n2");
+    ck_moves("must n1 n2; would n1 n2");
 }
 END_TEST
 
@@ -169,14 +169,14 @@ START_TEST(on_a_ring_each_goes_to_the_node_of_its_hash)
         elsewhere += here < scheduler_ring_score(name, state_node(state, "n2")) ||
                      here < scheduler_ring_score(name, state_node(state, "n3"));
     }
-    struct rebalance_moves *plan = rebalance_moves_new(state, NULL, NULL, 1000);
-    ck_assert_uint_eq(plan->moves->len, elsewhere);
-    for (guint i = 0; i < plan->moves->len; i++) {
-        const Brood__Move *move = g_ptr_array_index(plan->moves, i);
+    struct rebalance_moves *batch = rebalance_moves_new(state, NULL, NULL, 1000);
+    ck_assert_uint_eq(batch->moves->len, elsewhere);
+    for (guint i = 0; i < batch->moves->len; i++) {
+        const Brood__Move *move = g_ptr_array_index(batch->moves, i);
         ck_assert(scheduler_ring_score(move->name, state_node(state, move->to)) >
                   scheduler_ring_score(move->name, state_node(state, "n1")));
     }
-    rebalance_moves_free(plan);
+    rebalance_moves_free(batch);
 }
 END_TEST
 
@@ -186,11 +186,11 @@ START_TEST(binpack_empties_the_emptier_node)
     run_as(put_with("a", BROOD__PLACEMENT__STRATEGY__BINPACK), "n1");
     run_as(put_with("b", BROOD__PLACEMENT__STRATEGY__BINPACK), "n1");
     run_as(put_with("c", BROOD__PLACEMENT__STRATEGY__BINPACK), "n2");
-    ck_planned("c n2 n1");
+    ck_moves("c n2 n1");
 }
 END_TEST
 
-START_TEST(a_plan_that_was_cut_short_is_gone_on_with)
+START_TEST(a_search_that_was_cut_short_resumes)
 {
     add_node("n1", "a"), add_node("n2", "b");
     run_as(put_with("a", BROOD__PLACEMENT__STRATEGY__BINPACK), "n1");
@@ -318,7 +318,7 @@ START_TEST(one_that_is_asked_for_its_state_is_on_its_way_until_it_chooses_to_sta
     run_as(put_channel_child("a-2"), "n1"), run_as(put_channel_child("a-3"), "n1");
     apply_code(state, rebalance_command(state, false));
     ck_step(rebalance, 1000, "a-0");
-    ck_planned("a-1 n1 n2"); /* a-0 counts where it goes, and is not moved again */
+    ck_moves("a-1 n1 n2"); /* a-0 counts where it goes, and is not moved again */
     ck_step(rebalance, 59000, "");
     answer("a-0", BROOD__HANDOFF_ANSWER__KIND__RESUME);
     ck_step(rebalance, 59100, "");
@@ -335,7 +335,7 @@ START_TEST(one_that_is_asked_for_its_state_is_on_its_way_until_it_chooses_to_sta
 }
 END_TEST
 
-START_TEST(one_that_is_asked_for_its_state_already_is_not_planned_for)
+START_TEST(one_that_is_asked_for_its_state_already_gets_no_second_move)
 {
     static const char *const names[] = {"a-0", "a-1"};
     add_node("n1", "a"), add_node("n2", "b");
@@ -346,7 +346,7 @@ START_TEST(one_that_is_asked_for_its_state_already_is_not_planned_for)
         ck_assert_int_eq(apply_code(state, move), FAULT_NONE);
         ck_assert_uint_ne(state_child(state, names[i])->handoff_index, 0);
     }
-    ck_planned("");
+    ck_moves("");
 }
 END_TEST
 
@@ -363,7 +363,7 @@ START_TEST(a_move_that_never_ends_does_not_hold_it_up_for_ever)
 }
 END_TEST
 
-static TCase *rebalance_tests(void)
+TCase *rebalance_tests(void)
 {
     TCase *tests = tcase_create("rebalance");
     tcase_add_checked_fixture(tests, set_up, tear_down);
@@ -376,21 +376,12 @@ static TCase *rebalance_tests(void)
                    a_child_whose_constraint_is_broken_or_preference_better_elsewhere_goes_there);
     tcase_add_test(tests, on_a_ring_each_goes_to_the_node_of_its_hash);
     tcase_add_test(tests, binpack_empties_the_emptier_node);
-    tcase_add_test(tests, a_plan_that_was_cut_short_is_gone_on_with);
+    tcase_add_test(tests, a_search_that_was_cut_short_resumes);
     tcase_add_test(tests, no_two_are_moved_off_one_node_at_once);
     tcase_add_test(tests, a_new_leader_goes_on_with_it);
     tcase_add_test(tests, a_child_that_will_not_go_is_asked_once);
     tcase_add_test(tests, one_that_is_asked_for_its_state_is_on_its_way_until_it_chooses_to_stay);
-    tcase_add_test(tests, one_that_is_asked_for_its_state_already_is_not_planned_for);
+    tcase_add_test(tests, one_that_is_asked_for_its_state_already_gets_no_second_move);
     tcase_add_test(tests, a_move_that_never_ends_does_not_hold_it_up_for_ever);
     return tests;
-}
-
-void add_other_decisions(Suite *suite)
-{
-    suite_add_tcase(suite, bad_node_tests());
-    suite_add_tcase(suite, brake_tests());
-    suite_add_tcase(suite, names_tests());
-    suite_add_tcase(suite, rebalance_tests());
-    suite_add_tcase(suite, waiting_tests());
 }

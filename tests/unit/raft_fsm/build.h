@@ -6,11 +6,14 @@
 #include "raft_fsm/snapshot.h"
 #include <check.h>
 
-Suite *suite_apply_children(void);
-Suite *suite_apply_nodes(void);
-Suite *suite_apply_servers(void);
-Suite *suite_apply_handoff(void);
-Suite *suite_apply_overlap(void);
+Suite *suite_children(void);
+Suite *suite_apply(void);
+Suite *suite_manifest(void);
+Suite *suite_supervisors(void);
+Suite *suite_nodes(void);
+Suite *suite_cluster(void);
+Suite *suite_handoff(void);
+Suite *suite_overlap(void);
 Suite *suite_snapshot(void);
 TCase *child_map_tests(void), *snapshot_file_tests(void); /* of that suite */
 Suite *suite_names(void);
@@ -21,7 +24,7 @@ Suite *suite_spec_change(void);
 Suite *suite_node_returns(void);
 Suite *suite_era(void);
 
-/* Commands are made anew, and freed by `apply`. */
+/* Commands are allocated, and freed by `apply`. */
 Brood__Command *put_child(const char *name, const char *program);
 Brood__Command *child_request(const char *name, Brood__ChildRequest__Kind kind, const char *node);
 Brood__Command *put_member(const char *group, const char *name, bool leave);

@@ -2,9 +2,26 @@
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/raft_fsm/test_raft_fsm
 tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
-	tests/unit/raft_fsm/test_main.c tests/unit/raft_fsm/test_apply_children.c tests/unit/raft_fsm/test_apply_nodes.c \
-	tests/unit/raft_fsm/test_apply_servers.c tests/unit/raft_fsm/test_apply_handoff.c tests/unit/raft_fsm/test_apply_overlap.c tests/unit/raft_fsm/test_snapshot.c tests/unit/raft_fsm/test_snapshot_file.c tests/unit/raft_fsm/test_child_map.c tests/unit/raft_fsm/test_properties.c tests/unit/raft_fsm/test_start_elsewhere.c tests/unit/raft_fsm/test_spec_change.c tests/unit/raft_fsm/test_names.c tests/unit/raft_fsm/test_node_returns.c tests/unit/raft_fsm/test_sibling_restart.c \
+	tests/unit/raft_fsm/build.c \
+	tests/unit/raft_fsm/build.h \
+	tests/unit/raft_fsm/test_apply.c \
+	tests/unit/raft_fsm/test_child_map.c \
+	tests/unit/raft_fsm/test_children.c \
+	tests/unit/raft_fsm/test_cluster.c \
 	tests/unit/raft_fsm/test_era.c \
-	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
+	tests/unit/raft_fsm/test_handoff.c \
+	tests/unit/raft_fsm/test_main.c \
+	tests/unit/raft_fsm/test_manifest.c \
+	tests/unit/raft_fsm/test_names.c \
+	tests/unit/raft_fsm/test_node_returns.c \
+	tests/unit/raft_fsm/test_nodes.c \
+	tests/unit/raft_fsm/test_overlap.c \
+	tests/unit/raft_fsm/test_properties.c \
+	tests/unit/raft_fsm/test_sibling_restart.c \
+	tests/unit/raft_fsm/test_snapshot.c \
+	tests/unit/raft_fsm/test_snapshot_file.c \
+	tests/unit/raft_fsm/test_spec_change.c \
+	tests/unit/raft_fsm/test_start_elsewhere.c \
+	tests/unit/raft_fsm/test_supervisors.c
 tests_unit_raft_fsm_test_raft_fsm_LDADD = $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS) -lpthread
 endif

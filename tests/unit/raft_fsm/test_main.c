@@ -3,19 +3,22 @@
 
 int main(void)
 {
-    SRunner *runner = srunner_create(suite_apply_children());
-    srunner_add_suite(runner, suite_apply_nodes());
+    SRunner *runner = srunner_create(suite_children());
+    srunner_add_suite(runner, suite_nodes());
     srunner_add_suite(runner, suite_node_returns());
     srunner_add_suite(runner, suite_era());
-    srunner_add_suite(runner, suite_apply_servers());
+    srunner_add_suite(runner, suite_cluster());
     srunner_add_suite(runner, suite_names());
-    srunner_add_suite(runner, suite_apply_handoff());
-    srunner_add_suite(runner, suite_apply_overlap());
+    srunner_add_suite(runner, suite_handoff());
+    srunner_add_suite(runner, suite_overlap());
     srunner_add_suite(runner, suite_sibling_restart());
     srunner_add_suite(runner, suite_snapshot());
     srunner_add_suite(runner, suite_properties());
     srunner_add_suite(runner, suite_start_elsewhere());
     srunner_add_suite(runner, suite_spec_change());
+    srunner_add_suite(runner, suite_apply());
+    srunner_add_suite(runner, suite_manifest());
+    srunner_add_suite(runner, suite_supervisors());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

@@ -1,4 +1,4 @@
-/* How the parts of a plan meet other commands; over nodes and agents: tests/integration. */
+/* How the parts of a restart meet other commands; over nodes and agents: tests/integration. */
 #include "raft_fsm/state.h"
 #include "tests/unit/raft_fsm/build.h"
 
@@ -41,8 +41,8 @@ static void put_all(void)
     done(command);
 }
 
-/* The first one's end begins a plan, and what that says of the second holds, although that was on
- * the node, too, and is released by the same command. */
+/* The first one's end begins a restart, and what that says of the second holds, although that was
+ * on the node, too, and is released by the same command. */
 static void end_with_node(Brood__Command *end)
 {
     done(register_node("n1", "id-1", "boot-1"));
@@ -89,7 +89,7 @@ END_TEST
 
 /* It ended because its program is gone, while its siblings stopped: it is started with them, and
  * only then does it count. */
-START_TEST(what_could_start_later_waits_for_its_turn_when_it_ends_within_a_plan)
+START_TEST(what_could_start_later_waits_for_its_turn_when_it_ends_within_a_restart)
 {
     done(register_node("n1", "id-1", "boot-1"));
     Brood__Command *command = put_supervisor("all", -1);
@@ -121,13 +121,13 @@ END_TEST
 
 Suite *suite_sibling_restart(void)
 {
-    Suite *suite = suite_create("plans");
-    TCase *tests = tcase_create("plans");
+    Suite *suite = suite_create("sibling_restart");
+    TCase *tests = tcase_create("sibling_restart");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, children_lost_with_one_node_wait_for_each_other);
     tcase_add_test(tests, children_of_a_rebooted_node_wait_for_each_other);
     tcase_add_test(tests, an_update_of_what_waits_for_its_turn_leaves_it_its_reason);
-    tcase_add_test(tests, what_could_start_later_waits_for_its_turn_when_it_ends_within_a_plan);
+    tcase_add_test(tests, what_could_start_later_waits_for_its_turn_when_it_ends_within_a_restart);
     suite_add_tcase(suite, tests);
     return suite;
 }

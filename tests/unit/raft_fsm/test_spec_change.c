@@ -335,7 +335,7 @@ START_TEST(another_program_does_not_stay_where_the_former_one_had_fled_to)
 }
 END_TEST
 
-START_TEST(a_name_that_is_given_anew_has_not_failed_anywhere)
+START_TEST(a_name_that_is_used_again_has_not_failed_anywhere)
 {
     bring_into(WAITS);
     apply_code(state, child_request("web", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
@@ -372,7 +372,7 @@ Suite *suite_spec_change(void)
     tcase_add_test(tests, a_manifest_whose_plan_says_none_changes_nothing);
     tcase_add_test(tests, what_another_program_did_is_forgotten_and_another_word_forgets_nothing);
     tcase_add_test(tests, another_program_does_not_stay_where_the_former_one_had_fled_to);
-    tcase_add_test(tests, a_name_that_is_given_anew_has_not_failed_anywhere);
+    tcase_add_test(tests, a_name_that_is_used_again_has_not_failed_anywhere);
     tcase_add_test(tests, the_last_ends_of_a_replaced_program_do_not_hold_up_the_next);
     suite_add_tcase(suite, tests);
     return suite;

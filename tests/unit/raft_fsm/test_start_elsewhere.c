@@ -188,8 +188,8 @@ END_TEST
 
 Suite *suite_start_elsewhere(void)
 {
-    Suite *suite = suite_create("tried");
-    TCase *tests = tcase_create("tried");
+    Suite *suite = suite_create("start_elsewhere");
+    TCase *tests = tcase_create("start_elsewhere");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_command_that_does_not_exist_is_tried_on_three_nodes_and_no_more);
     tcase_add_test(tests, where_there_is_no_other_node_it_has_failed_at_once);

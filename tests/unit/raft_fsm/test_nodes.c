@@ -496,7 +496,7 @@ START_TEST(a_report_that_was_overtaken_is_not_taken)
     ck_state("web", RUNNING);
     ck_assert_int_eq(apply_code(state, register_node("n1", "n1", "boot")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, numbered(1, BROOD__CHILD_STATE__STARTING)), FAULT_NONE);
-    ck_state("web", STARTING); /* a new session counts anew */
+    ck_state("web", STARTING); /* a new session counts from 0 */
 }
 END_TEST
 
@@ -510,9 +510,9 @@ START_TEST(only_what_is_new_is_given_to_an_agent)
 }
 END_TEST
 
-Suite *suite_apply_nodes(void)
+Suite *suite_nodes(void)
 {
-    Suite *suite = suite_create("apply_nodes");
+    Suite *suite = suite_create("nodes");
     TCase *tests = tcase_create("nodes");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_child_that_is_to_be_stopped_says_so_again_when_its_node_is_heard);

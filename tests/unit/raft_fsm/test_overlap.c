@@ -200,9 +200,9 @@ START_TEST(one_that_may_live_on_is_not_moved_when_its_spec_says_fence_by_now)
 }
 END_TEST
 
-Suite *suite_apply_overlap(void)
+Suite *suite_overlap(void)
 {
-    Suite *suite = suite_create("apply_overlap");
+    Suite *suite = suite_create("overlap");
     TCase *tests = tcase_create("overlap");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, one_that_may_live_on_is_not_moved_when_its_spec_says_fence_by_now);

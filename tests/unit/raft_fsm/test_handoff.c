@@ -315,9 +315,9 @@ START_TEST(a_snapshot_keeps_the_question_and_the_state)
 }
 END_TEST
 
-Suite *suite_apply_handoff(void)
+Suite *suite_handoff(void)
 {
-    Suite *suite = suite_create("apply_handoff");
+    Suite *suite = suite_create("handoff");
     TCase *tests = tcase_create("hand-off");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_moved_child_is_asked_first_and_its_state_goes_with_it);

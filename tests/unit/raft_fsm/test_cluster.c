@@ -258,9 +258,9 @@ START_TEST(a_snapshot_of_a_newer_format_is_refused)
 }
 END_TEST
 
-Suite *suite_apply_servers(void)
+Suite *suite_cluster(void)
 {
-    Suite *suite = suite_create("apply_servers");
+    Suite *suite = suite_create("cluster");
     TCase *tests = tcase_create("servers");
     tcase_add_test(tests, a_server_that_joins_is_known_and_may_say_it_again);
     tcase_add_test(tests, one_that_lost_its_directory_is_not_taken_for_the_same);

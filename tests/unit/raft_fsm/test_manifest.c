@@ -1,0 +1,126 @@
+/* A manifest and its supervisor. */
+#include "base/message.h"
+#include "model/limits.h"
+#include "tests/unit/raft_fsm/build.h"
+#include <string.h>
+
+static struct state *state;
+
+static void set_up(void)
+{
+    state = state_new();
+}
+
+static void tear_down(void)
+{
+    state_free(state);
+}
+
+/* One child in a supervisor of its own, which the manifest names. */
+static Brood__Command *manifest(const char *supervisor, const char *name)
+{
+    Brood__Command *child = put_child(name, "/bin/true");
+    Brood__Command *command = g_new(Brood__Command, 1);
+    brood__command__init(command);
+    command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
+    Brood__ApplyManifest *apply = command->apply_manifest = g_new(Brood__ApplyManifest, 1);
+    brood__apply_manifest__init(apply);
+    apply->supervisor = g_strdup(supervisor);
+    apply->n_children = 1;
+    apply->children = g_new0(Brood__ChildSpec *, 1);
+    apply->children[0] = g_steal_pointer(&child->put_child->spec);
+    apply->children[0]->supervisor = g_strdup(supervisor); /* it was the schema's default */
+    brood__command__free_unpacked(child, NULL);
+    return command;
+}
+
+START_TEST(a_manifest_makes_no_supervisor_too_many)
+{
+    for (int i = 1; i < LIMIT_SUPERVISORS; i++) { /* `default` is there */
+        g_autofree char *name = g_strdup_printf("s%d", i);
+        ck_assert_int_eq(apply_code(state, put_supervisor(name, -1)), FAULT_NONE);
+    }
+    ck_assert_int_eq(apply_code(state, manifest("another", "web")), FAULT_LIMIT);
+    ck_assert_ptr_null(state_child(state, "web"));
+    ck_assert_int_eq(apply_code(state, manifest("s1", "web")), FAULT_NONE);
+    ck_assert_ptr_nonnull(state_child(state, "web"));
+}
+END_TEST
+
+START_TEST(a_manifest_takes_over_what_is_anothers_only_when_it_says_so)
+{
+    ck_assert_int_eq(apply_code(state, manifest("theirs", "web")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, manifest("ours", "web")), FAULT_CONFLICT);
+    ck_assert_str_eq(state_child(state, "web")->spec->supervisor, "theirs");
+    Brood__Command *adopting = manifest("ours", "web");
+    adopting->apply_manifest->has_adopt = adopting->apply_manifest->adopt = true;
+    ck_assert_int_eq(apply_code(state, adopting), FAULT_NONE);
+    ck_assert_str_eq(state_child(state, "web")->spec->supervisor, "ours");
+}
+END_TEST
+
+static Brood__Command *manifest_with_limit(const char *supervisor, uint32_t max_restarts)
+{
+    Brood__Command *command = manifest(supervisor, "web");
+    Brood__SupervisorSpec *spec = g_new(Brood__SupervisorSpec, 1);
+    brood__supervisor_spec__init(spec);
+    spec->name = g_strdup(supervisor);
+    spec->has_max_restarts = true;
+    spec->max_restarts = max_restarts;
+    command->apply_manifest->supervisor_spec = spec;
+    return command;
+}
+
+START_TEST(a_setting_that_a_manifest_leaves_out_is_taken_back_where_a_manifest_has_made_it)
+{
+    ck_assert_int_eq(apply_code(state, manifest_with_limit("shop", 3)), FAULT_NONE);
+    ck_assert_uint_eq(state_supervisor(state, "shop")->spec->max_restarts, 3);
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    state_free(state);
+    state = snapshot_restore(bytes->data, bytes->len, NULL);
+    ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
+    ck_assert(!state_supervisor(state, "shop")->spec->has_max_restarts);
+    Brood__Command *put = put_supervisor("shop", 7);
+    ck_assert_int_eq(apply_code(state, put), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
+    ck_assert_uint_eq(state_supervisor(state, "shop")->spec->max_children, 7);
+}
+END_TEST
+
+START_TEST(a_setting_stays_that_is_put_as_a_manifest_has_made_it)
+{
+    ck_assert_int_eq(apply_code(state, manifest_with_limit("shop", 3)), FAULT_NONE);
+    Brood__Command *put = put_supervisor("shop", -1);
+    put->put_supervisor->spec->has_max_restarts = true;
+    put->put_supervisor->spec->max_restarts = 3;
+    ck_assert_int_eq(apply_code(state, put), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
+    ck_assert(state_supervisor(state, "shop")->spec->has_max_restarts);
+}
+END_TEST
+
+START_TEST(max_children_counts_what_a_manifest_prunes)
+{
+    ck_assert_int_eq(apply_code(state, put_supervisor("shop", 1)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, manifest("shop", "db")), FAULT_LIMIT);
+    Brood__Command *command = manifest("shop", "db");
+    MESSAGE_SET(command->apply_manifest, prune, true);
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+END_TEST
+
+Suite *suite_manifest(void)
+{
+    Suite *suite = suite_create("manifest");
+    TCase *tests = tcase_create("manifest");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, a_manifest_makes_no_supervisor_too_many);
+    tcase_add_test(tests, a_manifest_takes_over_what_is_anothers_only_when_it_says_so);
+    tcase_add_test(tests,
+                   a_setting_that_a_manifest_leaves_out_is_taken_back_where_a_manifest_has_made_it);
+    tcase_add_test(tests, a_setting_stays_that_is_put_as_a_manifest_has_made_it);
+    tcase_add_test(tests, max_children_counts_what_a_manifest_prunes);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
