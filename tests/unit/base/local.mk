@@ -1,4 +1,17 @@
+# base. It links the model only because the tests of message.c need a schema.
 if HAVE_CHECK
+check_PROGRAMS += tests/unit/base/test_base
+tests_unit_base_test_base_SOURCES = \
+	tests/unit/base/suites.h \
+	tests/unit/base/test_address.c \
+	tests/unit/base/test_deadline.c \
+	tests/unit/base/test_hash.c \
+	tests/unit/base/test_little_endian.c \
+	tests/unit/base/test_main.c \
+	tests/unit/base/test_message.c \
+	tests/unit/base/test_new_file.c
+tests_unit_base_test_base_LDADD = $(MODEL_LIBS) $(UV_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/base/test_trace
 tests_unit_base_test_trace_SOURCES = tests/unit/base/test_trace.c
 tests_unit_base_test_trace_LDADD = $(BASE_LIBS) $(CHECK_LIBS)

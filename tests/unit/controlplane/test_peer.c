@@ -1,6 +1,5 @@
 /* What two servers say before libraft sees a byte: every wrong byte is refused, and of Raft's own
  * messages no length is believed. */
-#include "base/address.h"
 #include "controlplane/peers/peer_frame.h"
 #include "controlplane/peers/peer_hello.h"
 #include "controlplane/peers/peer_proof.h"
@@ -9,38 +8,6 @@
 #include <glib.h>
 #include <stdlib.h>
 #include <string.h>
-
-/* ---- addresses */
-
-START_TEST(an_address_is_a_host_and_a_port)
-{
-    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
-    static const char *const wrong[] = {"",        "a",    "a:",    ":1",     "a:0",
-                                        "a:65536", "a:1x", "::1:1", "[::1:1", "[]:1",
-                                        "a:-1",    "a: 1", "[a]1:", "1.2.3",  "a:000001"};
-    ck_assert(address_split("s-1.example.com:4701", host, port));
-    ck_assert_str_eq(host, "s-1.example.com");
-    ck_assert_str_eq(port, "4701");
-    ck_assert(address_split("[2001:db8::1]:65535", host, port));
-    ck_assert_str_eq(host, "2001:db8::1");
-    for (size_t i = 0; i < G_N_ELEMENTS(wrong); i++)
-        ck_assert_msg(!address_split(wrong[i], host, port), "%s", wrong[i]);
-}
-END_TEST
-
-START_TEST(loopback_is_told_from_what_only_looks_so)
-{
-    static const char *const inside[] = {"127.0.0.1:1", "127.255.0.9:1", "[::1]:1", "localhost:1"};
-    static const char *const outside[] = {"128.0.0.1:1",     "127.0.0.1.example.com:1",
-                                          "127.1:1",         "127.0.0.x:1",
-                                          "localhost.com:1", "[::]:1",
-                                          "0.0.0.0:1",       "127.0.0.1"};
-    for (size_t i = 0; i < G_N_ELEMENTS(inside); i++)
-        ck_assert_msg(address_is_loopback(inside[i]), "%s", inside[i]);
-    for (size_t i = 0; i < G_N_ELEMENTS(outside); i++)
-        ck_assert_msg(!address_is_loopback(outside[i]), "%s", outside[i]);
-}
-END_TEST
 
 /* ---- the introduction */
 
@@ -398,8 +365,6 @@ int main(void)
     TCase *hello = tcase_create("the introduction");
     TCase *frames = tcase_create("Raft's messages");
 
-    tcase_add_test(hello, an_address_is_a_host_and_a_port);
-    tcase_add_test(hello, loopback_is_told_from_what_only_looks_so);
     tcase_add_test(hello, a_hello_is_read_as_it_was_written);
     tcase_add_test(hello, a_challenge_and_a_verdict_are_read_as_they_were_written);
     tcase_add_test(hello, every_wrong_byte_of_a_hello_is_refused);

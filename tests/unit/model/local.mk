@@ -8,5 +8,4 @@ tests_unit_model_test_model_SOURCES = tests/unit/model/test_model.c tests/unit/m
 	tests/unit/model/test_constraint.c tests/unit/model/test_signals.c tests/unit/model/test_message_check.c \
 	tests/unit/model/test_arena.c tests/unit/model/test_json_text.c
 tests_unit_model_test_model_LDADD = $(MODEL_LIBS) $(CHECK_LIBS)
-tests_unit_model_test_model_DEPENDENCIES = model/libmodel.a
 endif

@@ -56,10 +56,10 @@ START_TEST(a_command_without_a_kind_is_whole)
 }
 END_TEST
 
-Suite *whole_suite(void)
+Suite *message_check_suite(void)
 {
-    Suite *suite = suite_create("whole");
-    TCase *cases = tcase_create("whole");
+    Suite *suite = suite_create("message_check");
+    TCase *cases = tcase_create("message_check");
     tcase_add_test(cases, names_are_set);
     tcase_add_test(cases, enums_are_known_also_in_lists);
     tcase_add_test(cases, a_command_without_a_kind_is_whole);

@@ -1,0 +1,14 @@
+/* suites.h — the tests of base/, one case for each source. */
+#ifndef BROOD_TESTS_UNIT_BASE_SUITES_H
+#define BROOD_TESTS_UNIT_BASE_SUITES_H
+
+#include <check.h>
+
+TCase *address_tests(void);
+TCase *deadline_tests(void);
+TCase *hash_tests(void);
+TCase *little_endian_tests(void);
+TCase *message_tests(void);
+TCase *new_file_tests(void);
+
+#endif

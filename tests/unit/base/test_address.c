@@ -1,0 +1,62 @@
+#include "base/address.h"
+#include "tests/unit/base/suites.h"
+#include <glib.h>
+
+START_TEST(an_address_is_a_host_and_a_port)
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    static const char *const wrong[] = {"",        "a",    "a:",    ":1",     "a:0",
+                                        "a:65536", "a:1x", "::1:1", "[::1:1", "[]:1",
+                                        "a:-1",    "a: 1", "[a]1:", "1.2.3",  "a:000001"};
+    ck_assert(address_split("s-1.example.com:4701", host, port));
+    ck_assert_str_eq(host, "s-1.example.com");
+    ck_assert_str_eq(port, "4701");
+    ck_assert(address_split("[2001:db8::1]:65535", host, port));
+    ck_assert_str_eq(host, "2001:db8::1");
+    for (size_t i = 0; i < G_N_ELEMENTS(wrong); i++)
+        ck_assert_msg(!address_split(wrong[i], host, port), "%s", wrong[i]);
+}
+END_TEST
+
+START_TEST(loopback_is_told_from_what_only_looks_so)
+{
+    static const char *const inside[] = {"127.0.0.1:1", "127.255.0.9:1", "[::1]:1", "localhost:1"};
+    static const char *const outside[] = {"128.0.0.1:1",     "127.0.0.1.example.com:1",
+                                          "127.1:1",         "127.0.0.x:1",
+                                          "localhost.com:1", "[::]:1",
+                                          "0.0.0.0:1",       "127.0.0.1"};
+    for (size_t i = 0; i < G_N_ELEMENTS(inside); i++)
+        ck_assert_msg(address_is_loopback(inside[i]), "%s", inside[i]);
+    for (size_t i = 0; i < G_N_ELEMENTS(outside); i++)
+        ck_assert_msg(!address_is_loopback(outside[i]), "%s", outside[i]);
+}
+END_TEST
+
+START_TEST(a_port_is_one_to_65535_in_plain_digits)
+{
+    static const char *const wrong[] = {"", "0", "65536", "+1", " 1", "1 ", "0x1", "000001"};
+    ck_assert_uint_eq(address_read_port("1"), 1);
+    ck_assert_uint_eq(address_read_port("65535"), 65535);
+    for (size_t i = 0; i < G_N_ELEMENTS(wrong); i++)
+        ck_assert_msg(address_read_port(wrong[i]) == 0, "%s", wrong[i]);
+}
+END_TEST
+
+START_TEST(others_can_reach_neither_a_wildcard_nor_a_url)
+{
+    static const char *const wrong[] = {"0.0.0.0:1", "[::]:1", "http://a:1", "a:0", "a"};
+    ck_assert(address_is_reachable("[::1]:4700"));
+    for (size_t i = 0; i < G_N_ELEMENTS(wrong); i++)
+        ck_assert_msg(!address_is_reachable(wrong[i]), "%s", wrong[i]);
+}
+END_TEST
+
+TCase *address_tests(void)
+{
+    TCase *tests = tcase_create("address");
+    tcase_add_test(tests, an_address_is_a_host_and_a_port);
+    tcase_add_test(tests, loopback_is_told_from_what_only_looks_so);
+    tcase_add_test(tests, a_port_is_one_to_65535_in_plain_digits);
+    tcase_add_test(tests, others_can_reach_neither_a_wildcard_nor_a_url);
+    return tests;
+}
