@@ -53,27 +53,16 @@ bool state_node_is_awaited(const struct state *state, const struct node_record *
     return node->session <= state->era.index;
 }
 
-struct awaited {
-    const struct state *state;
-    const struct node_record *found;
-};
-
-static bool find_awaited(const struct node_record *node, void *data)
-{
-    struct awaited *awaited = data;
-    if (state_node_is_awaited(awaited->state, node)) awaited->found = node;
-    return awaited->found == NULL;
-}
-
 /* What is held outlives its lease: on any node of which nothing is heard it may run. Also on one
  * that had left, which may have come back since; and a name that is made again may have run before.
  */
 static const struct node_record *may_be_held_by(const struct state *state,
                                                 const struct child_record *child)
 {
-    struct awaited awaited = {.state = state};
-    if (is_held(child)) state_each_node(state, NULL, find_awaited, &awaited);
-    return awaited.found;
+    if (!is_held(child)) return NULL;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (state_node_is_awaited(state, at.node)) return at.node;
+    return NULL;
 }
 
 /* A node on which a stray of this child may be alive, or NULL. On a lost node only held ones are.

@@ -129,13 +129,6 @@ static bool tally_child(const struct child_record *child, void *data)
     return true;
 }
 
-static gboolean tally_node(gpointer key, gpointer value, gpointer data)
-{
-    (void)key;
-    ((struct tally *)data)->assigned -= GPOINTER_TO_SIZE(value);
-    return FALSE;
-}
-
 static bool audit_supervisor(const struct supervisor_record *record, void *data)
 {
     struct audit *audit = data;
@@ -147,7 +140,8 @@ static bool audit_supervisor(const struct supervisor_record *record, void *data)
         audit->broken = "a supervisor's counts are wrong";
     struct tally tally = {0};
     state_each_supervised(audit->state, record->name, tally_child, &tally);
-    g_tree_foreach(slot->by_node, tally_node, &tally);
+    for (GTreeNode *at = g_tree_node_first(slot->by_node); at != NULL; at = g_tree_node_next(at))
+        tally.assigned -= GPOINTER_TO_SIZE(g_tree_node_value(at));
     if (tally.waiting != slot->waiting || tally.assigned != 0)
         audit->broken = "a supervisor's counts of turns or nodes are wrong";
     if (record->step == SIBLINGS_STARTING && tally.waiting == 0)

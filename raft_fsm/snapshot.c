@@ -1,4 +1,5 @@
 #include "raft_fsm/snapshot.h"
+#include "base/little_endian.h"
 #include "base/message.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
@@ -190,8 +191,7 @@ void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record)
     size_t size = brood__snapshot_record__get_packed_size(record);
     guint at = bytes->len;
     g_byte_array_set_size(bytes, (guint)(at + 4 + size));
-    for (int i = 0; i < 4; i++)
-        bytes->data[at + (guint)i] = (uint8_t)(size >> (8 * i));
+    little_endian_put(bytes->data + at, size, 4);
     brood__snapshot_record__pack(record, bytes->data + at + 4);
 }
 
@@ -209,12 +209,12 @@ static void append_supervisor(GByteArray *bytes, const struct supervisor_record 
     message.n_restarts_ms = record->window != NULL ? record->window->count : 0;
     message.restarts_ms = record->window != NULL ? record->window->at_ms : NULL;
     message.reason = record->reason;
-    message.has_plan_starting = record->step != SIBLINGS_IDLE;
-    message.plan_starting = record->step == SIBLINGS_STARTING;
     message.plan_reason = record->restart_reason;
-    message.has_plan_begun_ms = message.has_plan_not_before_ms = message.has_plan_starting;
-    message.plan_begun_ms = record->restart_begun_ms;
-    message.plan_not_before_ms = record->restart_not_before_ms;
+    if (record->step != SIBLINGS_IDLE) {
+        MESSAGE_SET(&message, plan_starting, record->step == SIBLINGS_STARTING);
+        MESSAGE_SET(&message, plan_begun_ms, record->restart_begun_ms);
+        MESSAGE_SET(&message, plan_not_before_ms, record->restart_not_before_ms);
+    }
     message.spec = record->spec;
     MESSAGE_SET(&message, create_index, record->create_index);
     MESSAGE_SET(&message, modify_index, record->modify_index);
@@ -275,13 +275,12 @@ static void fill_status(const struct child_record *child, Brood__ChildStatus *st
 
 static void fill_handoff(const struct child_record *child, Brood__SnapshotChild *message)
 {
-    bool is_asked = child->handoff_index != 0;
-    message->has_handoff_index = message->has_handoff_leaves = is_asked;
-    message->has_handoff_within_ms = message->has_handoff_stop_ms = is_asked;
-    message->handoff_index = child->handoff_index;
-    message->handoff_leaves = child->handoff_leaves;
-    message->handoff_within_ms = child->handoff_within_ms;
-    message->handoff_stop_ms = child->handoff_stop_ms;
+    if (child->handoff_index != 0) {
+        MESSAGE_SET(message, handoff_index, child->handoff_index);
+        MESSAGE_SET(message, handoff_leaves, child->handoff_leaves);
+        MESSAGE_SET(message, handoff_within_ms, child->handoff_within_ms);
+        MESSAGE_SET(message, handoff_stop_ms, child->handoff_stop_ms);
+    }
     message->has_handoff_state_index = child->handoff_state != NULL;
     message->handoff_state_index = child->handoff_state_index;
     message->handoff_state =

@@ -1,4 +1,5 @@
 /* snapshot_restore.c — bytes → state. The bytes may be damaged, so everything is validated. */
+#include "base/little_endian.h"
 #include "base/message.h"
 #include "model/arena.h"
 #include "raft_fsm/format.h"
@@ -245,29 +246,26 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     }
 }
 
+/* Restores the record at `*at` and steps over it. Returns what is wrong with it, or NULL. */
+static const char *restore_next(struct state *state, const uint8_t *bytes, size_t size, size_t *at)
+{
+    if (size - *at < 4) return "it ends within a length";
+    size_t length = (size_t)little_endian_get(bytes + *at, 4);
+    if (length > size - *at - 4) return "it ends within a record";
+    message_autofree Brood__SnapshotRecord *record =
+        brood__snapshot_record__unpack(NULL, length, bytes + *at + 4);
+    const char *fault = record == NULL ? "a record cannot be read" : restore_record(state, record);
+    if (fault == NULL) *at += 4 + length;
+    return fault;
+}
+
 struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error)
 {
     struct state *state = state_new();
     const char *fault = size == 0 ? "it is empty" : NULL;
     size_t at = 0;
-    while (fault == NULL && at < size) {
-        uint32_t length = 0;
-        if (size - at < 4) {
-            fault = "it ends within a length";
-            break;
-        }
-        for (int i = 0; i < 4; i++)
-            length |= (uint32_t)bytes[at + (size_t)i] << (8 * i);
-        if (length > size - at - 4) {
-            fault = "it ends within a record";
-            break;
-        }
-        Brood__SnapshotRecord *record =
-            brood__snapshot_record__unpack(NULL, length, bytes + at + 4);
-        fault = record == NULL ? "a record cannot be read" : restore_record(state, record);
-        message_free(record);
-        if (fault == NULL) at += 4 + length;
-    }
+    while (fault == NULL && at < size)
+        fault = restore_next(state, bytes, size, &at);
     g_tree_remove_all(state->restarting); /* already advanced before the snapshot */
     g_tree_remove_all(state->touched_places);
     if (fault == NULL) fault = state_check_invariants(state);

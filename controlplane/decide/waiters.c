@@ -275,12 +275,11 @@ void waiters_wake_due(struct waiters *waiters, uint64_t now_ms, GPtrArray *woken
 
 static void wake_kind(struct waiters *waiters, int kind, GPtrArray *woken)
 {
-    GHashTableIter names;
-    gpointer first = NULL;
-
     while (waiters->lists[kind] != NULL)
         wake(waiters, waiters->lists[kind], woken);
     if (waiters->named[kind] == NULL) return;
+    GHashTableIter names;
+    gpointer first;
     g_hash_table_iter_init(&names, waiters->named[kind]);
     while (g_hash_table_iter_next(&names, NULL, &first)) {
         wake(waiters, first, woken);

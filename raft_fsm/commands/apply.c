@@ -1,5 +1,6 @@
 #include "raft_fsm/commands/apply.h"
 #include "base/hash.h"
+#include "base/little_endian.h"
 #include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"
@@ -260,19 +261,6 @@ void apply_result_clear(struct apply_result *result)
 
 #define ENTRY_MAGIC 0x31646f6f7262u /* "brood1" in memory */
 
-static void put_number(uint8_t *at, uint64_t value)
-{
-    value = GUINT64_TO_LE(value);
-    memcpy(at, &value, sizeof value);
-}
-
-static uint64_t get_number(const uint8_t *at)
-{
-    uint64_t value;
-    memcpy(&value, at, sizeof value);
-    return GUINT64_FROM_LE(value);
-}
-
 static size_t padded(size_t size)
 {
     return (size + 7) & ~(size_t)7;
@@ -287,25 +275,25 @@ void entry_pack(const Brood__Command *command, uint64_t proposer, uint64_t seque
 {
     size_t size = brood__command__pack(command, entry + ENTRY_HEADER_SIZE);
     memset(entry + ENTRY_HEADER_SIZE + size, 0, padded(size) - size);
-    put_number(entry, ENTRY_MAGIC);
+    little_endian_put(entry, ENTRY_MAGIC, 8);
     entry_set_proposer(entry, proposer, sequence);
-    put_number(entry + 24, size);
+    little_endian_put(entry + 24, size, 8);
 }
 
 void entry_set_proposer(uint8_t *entry, uint64_t proposer, uint64_t sequence)
 {
-    g_assert(get_number(entry) == ENTRY_MAGIC);
-    put_number(entry + 8, proposer);
-    put_number(entry + 16, sequence);
+    g_assert(little_endian_get(entry, 8) == ENTRY_MAGIC);
+    little_endian_put(entry + 8, proposer, 8);
+    little_endian_put(entry + 16, sequence, 8);
 }
 
 bool entry_read_header(const uint8_t *entry, size_t size, struct entry_header *header)
 {
-    if (size < ENTRY_HEADER_SIZE || get_number(entry) != ENTRY_MAGIC) return false;
-    uint64_t inside = get_number(entry + 24);
+    if (size < ENTRY_HEADER_SIZE || little_endian_get(entry, 8) != ENTRY_MAGIC) return false;
+    uint64_t inside = little_endian_get(entry + 24, 8);
     if (inside > size - ENTRY_HEADER_SIZE) return false;
-    header->proposer = get_number(entry + 8);
-    header->sequence = get_number(entry + 16);
+    header->proposer = little_endian_get(entry + 8, 8);
+    header->sequence = little_endian_get(entry + 16, 8);
     header->size = inside;
     return true;
 }

@@ -29,7 +29,6 @@ static bool is_same(const Brood__ServerRecord *there, const Brood__AddServer *co
 static bool check_new_server(const struct state *state, const Brood__AddServer *command,
                              struct fault *fault)
 {
-    const Brood__ServerRecord *there;
     const Brood__ServerRecord *old = state_find_server(state, command->replaces);
     if (old != NULL && g_strcmp0(old->raft, command->raft) != 0) {
         return fault_set(fault, FAULT_CONFLICT, "/replaces",
@@ -45,7 +44,7 @@ static bool check_new_server(const struct state *state, const Brood__AddServer *
     }
     if (old == NULL && state_server_count(state) >= LIMIT_SERVERS)
         return fault_set(fault, FAULT_LIMIT, "", "a cluster has at most %d servers", LIMIT_SERVERS);
-    there = find_by_address(state, command->replaces, command->raft);
+    const Brood__ServerRecord *there = find_by_address(state, command->replaces, command->raft);
     if (there == NULL) there = find_by_address(state, command->replaces, command->http);
     if (there != NULL) {
         return fault_set(fault, FAULT_EXISTS, "",

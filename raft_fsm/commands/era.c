@@ -10,12 +10,6 @@ static void note_era(struct state *state, const char *type, const char *reason)
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, reason);
 }
 
-static bool collect_node(const struct node_record *node, void *data)
-{
-    g_ptr_array_add(data, node_ref(node));
-    return true;
-}
-
 /* Its agent registers as soon as it is heard, whatever it was to the state: that may be long ago.
  */
 static void await_node(struct state *state, const struct node_record *node)
@@ -53,7 +47,6 @@ static void keep_only_server(struct state *state, const Brood__ServerRecord *ser
 void apply_begin_era(struct state *state, const Brood__BeginEra *command,
                      struct apply_result *result)
 {
-    g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
     state->era.copied_revision = state->revision - 1;
     state->revision = MAX(state->revision, MIN(command->index, LIMIT_REVISION));
     state->era.number += 1;
@@ -63,7 +56,9 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     g_tree_remove_all(state->strays);
     note_era(state, "era_begun", "the state was recovered from an older copy");
     if (command->server != NULL) keep_only_server(state, command->server);
-    state_each_node(state, NULL, collect_node, nodes);
+    g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        g_ptr_array_add(nodes, node_ref(at.node));
     for (guint i = 0; i < nodes->len; i++)
         await_node(state, g_ptr_array_index(nodes, i));
     result->changed = true;

@@ -101,30 +101,31 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
     return true;
 }
 
-/* The supervisor spec to put, or NULL. A manifest that names a supervisor without settings creates
- * it, or resets what an earlier manifest set; that spec is built in `plain`. Settings made by a PUT
- * stay. */
-static const Brood__SupervisorSpec *supervisor_to_put(const struct state *state,
-                                                      const Brood__ApplyManifest *command,
-                                                      Brood__SupervisorSpec *plain)
+/* The manifest's PutSupervisor; its spec is NULL if there is none. A manifest that names a
+ * supervisor without settings creates it, or resets what an earlier manifest set; that spec is
+ * built in `plain`. Settings made by a PUT stay. */
+static Brood__PutSupervisor supervisor_to_put(const struct state *state,
+                                              const Brood__ApplyManifest *command,
+                                              Brood__SupervisorSpec *plain)
 {
-    if (command->supervisor_spec != NULL) return command->supervisor_spec;
-    if (command->supervisor == NULL) return NULL;
+    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    MESSAGE_SET(&put, by_manifest, true);
+    put.spec = command->supervisor_spec;
+    if (put.spec != NULL || command->supervisor == NULL) return put;
     const struct supervisor_record *there = state_supervisor(state, command->supervisor);
-    if (there != NULL && !there->by_manifest) return NULL;
+    if (there != NULL && !there->by_manifest) return put;
     brood__supervisor_spec__init(plain);
     plain->name = command->supervisor;
-    return plain;
+    put.spec = plain;
+    return put;
 }
 
 static bool check_its_supervisor(const struct state *state, const Brood__ApplyManifest *command,
                                  struct apply_result *result)
 {
     Brood__SupervisorSpec plain;
-    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    Brood__PutSupervisor put = supervisor_to_put(state, command, &plain);
     struct apply_result inner = {0};
-    put.spec = (Brood__SupervisorSpec *)supervisor_to_put(state, command, &plain);
-    put.has_by_manifest = put.by_manifest = true;
     bool fits = put.spec == NULL || check_put_supervisor(state, &put, &inner);
     result->supervisor_action = inner.created ? "create" : inner.changed ? "update" : "none";
     if (!fits) {
@@ -268,10 +269,8 @@ static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *
                                struct apply_result *result)
 {
     Brood__SupervisorSpec plain;
-    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    Brood__PutSupervisor put = supervisor_to_put(state, command, &plain);
     struct apply_result inner = {0};
-    put.spec = (Brood__SupervisorSpec *)supervisor_to_put(state, command, &plain);
-    put.has_by_manifest = put.by_manifest = true;
     if (put.spec == NULL) return;
     apply_put_supervisor(state, &put, &inner);
     result->changed = inner.changed;
