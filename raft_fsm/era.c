@@ -5,17 +5,16 @@
 #include <string.h>
 
 #define DAY_MS (UINT64_C(24) * 60 * 60 * 1000)
-#define ELAPSED_MAX_MS (100 * DAY_MS) /* more is what a clock says that is wrong */
+#define ELAPSED_MAX_MS (100 * DAY_MS) /* more means that a clock is wrong */
 
 struct era state_era(const struct state *state)
 {
     return state->era;
 }
 
-/* What a cluster may have applied since its copy was made. Where that is too little, as with a
- * clock that was behind, agents that register lift the revision above the newest that they have
- * heard of.
- */
+/* An upper estimate of the commands applied since the copy was made. If it is too low, for example
+ * because a clock was behind, registering agents raise the revision above the newest that they have
+ * seen. */
 static uint64_t commands_since(uint64_t elapsed_ms)
 {
     uint64_t counted_ms = MIN(elapsed_ms, ELAPSED_MAX_MS);
@@ -53,9 +52,9 @@ bool state_node_is_awaited(const struct state *state, const struct node_record *
     return node->session <= state->era.index;
 }
 
-/* What is held outlives its lease: on any node of which nothing is heard it may run. Also on one
- * that had left, which may have come back since; and a name that is made again may have run before.
- */
+/* A child with the policy `hold` outlives its lease, so it may run on any node that has not
+ * registered. That includes a node that had left, which may have returned after the copy, and a new
+ * child, whose name may have been in use. */
 static const struct node_record *may_be_held_by(const struct state *state,
                                                 const struct child_record *child)
 {
@@ -65,8 +64,8 @@ static const struct node_record *may_be_held_by(const struct state *state,
     return NULL;
 }
 
-/* A node on which a stray of this child may be alive, or NULL. On a lost node only held ones are.
- */
+/* A node on which a stray of this child may be alive, or NULL. On a lost node only held ones
+ * are. */
 static const char *stray_node(const struct state *state, const struct child_record *child)
 {
     const struct stray before = {.name = (char *)child->name, .node = (char *)""};
@@ -138,7 +137,8 @@ void state_add_stray(struct state *state, const char *name, const char *node, ui
     g_tree_replace(state->strays, stray, stray);
 }
 
-/* The child's own event has it looked at again: a node's would have all that wait for a place. */
+/* A child event makes the reconciler retry this child only; a node event would retry all that
+ * wait. */
 static void note_end(struct state *state, const struct stray *stray)
 {
     const struct child_record *child = state_child(state, stray->name);

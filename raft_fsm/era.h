@@ -1,11 +1,11 @@
-/* era.h — a state that is recovered from an older copy begins a new era.
+/* era.h — recovery from an older copy of the state begins a new era.
  *
- * What was decided after the copy was made is not known, and may still run. So all sessions of
- * nodes end, and the revision rises above every index, epoch and fencing token that may have been
- * given out. Agents register anew and say what runs: what the state has there is kept, everything
- * else is killed before its name is started again. Nothing is placed until the era is settled: the
- * leader has then led for longer than any lease of before, so that what no agent has told of is
- * over. */
+ * Decisions made after the copy are unknown, and their processes may still run. So all node
+ * sessions end, and the revision jumps above every index, epoch and fencing token that may have
+ * been issued. Agents register again and list their processes. Those that the state has on that
+ * node are kept. The others are strays, and are killed before their names start again. Nothing is
+ * placed until the era is settled: by then every old lease has ended, and with it the fenced
+ * processes of nodes that did not report. */
 #ifndef BROOD_RAFT_FSM_ERA_H
 #define BROOD_RAFT_FSM_ERA_H
 
@@ -19,18 +19,18 @@ struct era {
 };
 struct era state_era(const struct state *state);
 
-/* The command that begins an era, for whoever has just made an older copy the truth: it must be
- * the first that is applied to it. `at_ms` is the time of day. `server` is the only server from now
- * on; NULL: the servers stay as they are. For brood__command__free_unpacked. */
+/* The command that begins an era, which must be the first one applied to a recovered copy. `at_ms`
+ * is the wall-clock time. `server` is the only server from now on; NULL: the servers stay as they
+ * are. For message_free. */
 Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
                                 const Brood__ServerRecord *server);
 
-/* Was this revision given out after the copy was made? What it stood for is lost. */
+/* Whether the revision was issued after the copy was made, so that its content is lost. */
 bool state_index_is_lost(const struct state *state, uint64_t index);
 /* Has the node not registered since the era began? */
 bool state_node_is_awaited(const struct state *state, const struct node_record *node);
-/* May the child be started anywhere, as far as processes of before are concerned? Otherwise
- * `reason` is why not, in a sentence; NULL: it is not asked for. */
+/* Whether the child can start without meeting a process from before the recovery. If not, `reason`
+ * says why; it may be NULL with size 0. */
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
                      size_t reason_size);
 

@@ -1,5 +1,5 @@
-/* snapshot_file.h — a snapshot as a file: written by a running server, kept by whom it belongs to,
- * and restored by this or a later version.
+/* snapshot_file.h — a snapshot as a file: written by a running server, kept by an operator, and
+ * restored by this or a later version.
  *
  * It is the line "brood snapshot FORMAT", the records of snapshot.h, whose header describes what
  * they hold, an empty record, and the SHA-256 of all that. So it can be written in one pass. */
@@ -10,12 +10,12 @@
 
 /* ---- writing. One thread at a time. */
 struct snapshot_file;
-/* Takes the snapshot over. */
+/* Takes ownership of the snapshot. */
 struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
                                         const struct snapshot_origin *origin);
-/* Appends what comes next, some `enough` bytes; false once that was the end. */
+/* Appends the next part, of about `enough` bytes. Returns false after the last part. */
 bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough);
-/* NULL is taken. */
+/* Accepts NULL. */
 void snapshot_file_free(struct snapshot_file *file);
 
 /* ---- reading */
@@ -24,8 +24,8 @@ struct snapshot_file_contents {
     const uint8_t *records;                  /* for snapshot_restore; within what was read */
     size_t size;
 };
-/* Errors say what is wrong with the file: it is none, it is of a later format, it was cut, or its
- * content does not fit its checksum. */
+/* Errors say what is wrong with the file: it is not a snapshot, it is of a later format, it was
+ * cut, or its content does not fit its checksum. */
 bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
                         GError **error);
 

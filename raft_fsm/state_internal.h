@@ -59,7 +59,7 @@ void external_names_remove(struct external_names *names, const char *name);
 /* 0: there is no such name. */
 uint64_t external_names_refreshed_index(const struct external_names *names, const char *name);
 
-/* raft_fsm/era.c: processes that the state does not have where they run. */
+/* raft_fsm/era.c: processes that a recovered state does not have on their node. */
 struct stray {
     char *name, *node;
     uint64_t epoch;

@@ -11,8 +11,7 @@ struct era_watch {
     uint64_t since_ms; /* since when this leader has known of it */
 };
 
-/* For each look of the leader; a new one begins with an empty watch. True: it is settled, which is
- * to be proposed. */
+/* Call on each tick; a new leader starts with a zeroed watch. True: propose SettleEra. */
 bool era_watch_look(struct era_watch *watch, const struct state *state, uint64_t now_ms);
 
 #endif

@@ -1,5 +1,5 @@
-/* children.c — what an operator asks of a child: put, start, stop, restart, move, signal, remove.
- */
+/* children.c — what an operator asks of a child: put, start, stop, restart, move, signal,
+ * remove. */
 #include "base/message.h"
 #include "model/json.h"
 #include "model/limits.h"

@@ -1,4 +1,5 @@
-/* era.c — what becomes of a state that was recovered from an older copy: see era.h. */
+/* era.c — begins and settles an era, and compares what nodes run with a recovered state. See
+ * era.h. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
@@ -10,16 +11,15 @@ static void note_era(struct state *state, const char *type, const char *reason)
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, reason);
 }
 
-/* Its agent registers as soon as it is heard, whatever it was to the state: that may be long ago.
- */
+/* Ends the node's session, whatever its state in the copy, so that its agent must register
+ * again. */
 static void await_node(struct state *state, const struct node_record *node)
 {
     bool was_alive = node->state == BROOD__NODE_STATE__NODE_READY ||
                      node->state == BROOD__NODE_STATE__NODE_SILENT;
     struct node_record *next = node_copy(node);
     next->session = state->revision;
-    string_set(&next->registration->instance,
-               NULL); /* since then it may have been started any number of times */
+    string_set(&next->registration->instance, NULL); /* the agent may have restarted since */
     if (was_alive) {
         next->state = BROOD__NODE_STATE__NODE_SILENT;
         string_set(&next->reason, "its agent has not registered since the cluster was recovered");
@@ -28,7 +28,7 @@ static void await_node(struct state *state, const struct node_record *node)
     if (was_alive) node_settle_children(state, node->name);
 }
 
-/* Those that are lost, or never were of this cluster. */
+/* The other servers are lost, or belong to the cluster that the copy came from. */
 static void keep_only_server(struct state *state, const Brood__ServerRecord *server)
 {
     for (size_t i = state_server_count(state); i > 0; i--) {
@@ -89,8 +89,7 @@ static bool has(GHashTable *table, const char *name, uint64_t epoch)
     return found != NULL && found->epoch == epoch;
 }
 
-/* The agent may know the assignment as it was changed after the copy: told with a new index, it
- * takes what the state says. */
+/* The agent may hold a version of the assignment from after the copy. A new index overrides it. */
 static void say_again(struct state *state, const struct child_record *child)
 {
     struct child_record *next = child_copy(child);
@@ -120,8 +119,8 @@ void era_take_children(struct state *state, const char *node,
     g_autoptr(GPtrArray) assigned = state_assigned(state, node, 0);
     for (guint i = 0; i < assigned->len; i++) {
         const struct child_record *child = g_ptr_array_index(assigned, i);
-        /* Either it lives, or its end is still to be told: one that waits to be started again may
-         * have been started elsewhere since. */
+        /* Keep a child that runs, or whose end is still to be reported. One in back-off may have
+         * been started elsewhere since. */
         if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch))
             say_again(state, child);
         else release_missing(state, child);
@@ -134,7 +133,7 @@ void era_take_strays(struct state *state, const char *node,
 {
     if (state->era.number == 1) return;
     state_end_strays(state, node);
-    if (registration->past == NULL) return; /* it would not say that it has killed them */
+    if (registration->past == NULL) return; /* an older agent does not report the kills */
     g_autoptr(GHashTable) idle = by_name(registration->past->idle, registration->past->n_idle);
     for (size_t i = 0; i < answer->n_kill; i++) {
         const Brood__LiveChild *live = answer->kill[i];
