@@ -16,7 +16,9 @@ static void publish(const struct controlplane *plane)
 static void trace_event(const struct event *event)
 {
     if (event->topic == BROOD__EVENT__TOPIC__NODE) {
-        trace_note(TRACE_LEASE, "%s %s index=%" PRIu64, event->name, event->type, event->index);
+        const char *state = json_enum_name(&brood__node_state__descriptor, event->state);
+        trace_note(TRACE_LEASE, "%s %s event=%s index=%" PRIu64, event->name,
+                   state != NULL ? state : "-", event->type, event->index);
     } else if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
         const char *state = json_enum_name(&brood__child_state__descriptor, event->state);
         trace_note(TRACE_CHILD, "%s %s event=%s node=%s epoch=%" PRIu64 " index=%" PRIu64,

@@ -219,8 +219,9 @@ static void reset_hidden_signal(int number)
     syscall(SYS_rt_sigaction, number, usual, NULL, 8 /* bytes of a signal set */);
 }
 
-/* All are blocked, none is handled or ignored: so there is nothing to undo in a child but the mask.
- * A SIGHUP that our starter ignored (nohup) stays without effect. */
+/* All but crashes are blocked, and none is ignored. The trace's crash handlers only pass the signal
+ * on in a child, and end with its exec: so a child has nothing to undo but the mask. A SIGHUP that
+ * our starter ignored (nohup) stays without effect. */
 static bool open_signals(void)
 {
     struct sigaction hangup, usual = {.sa_handler = SIG_DFL};
@@ -244,8 +245,7 @@ static bool open_signals(void)
     sigdelset(&all, SIGTRAP);
     sigdelset(&all, SIGSYS);
     sigprocmask(SIG_SETMASK, &all, NULL);
-    trace_install("warden",
-                  log_trace_line); /* in a forked child its handlers only pass a crash on */
+    trace_install("warden", log_trace_line);
     sigaction(SIGUSR2, &usual, NULL);
     warden.signals = signalfd(-1, &wanted, SFD_CLOEXEC | SFD_NONBLOCK);
     return warden.signals >= 0;

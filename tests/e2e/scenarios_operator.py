@@ -140,7 +140,7 @@ def each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
     expect_equal([int(mask, 16) for mask in masks], [0, 0, 0], "signals that the child blocks, ignores and catches")
     leader = cluster.leader()
     server = f"server-{leader}"
-    units = [(server, server, " lease n1 "), ("agent-n1", "agent-n1", " lease renewed "), ("warden-n1", "agent-n1", " lease extended ")]
+    units = [(server, server, " lease n1 node_ready "), ("agent-n1", "agent-n1", " lease renewed "), ("warden-n1", "agent-n1", " lease extended ")]
     pids = {unit: cluster.pid(unit) for unit, _, _ in units}
 
     def expect_trace(text, *parts):
