@@ -4,18 +4,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MAX 9
+#define SERVERS_MAX 9
 
 /* Three servers that vote and answer; the first leads. Tests change what they need. */
-static struct membership_server servers[MAX];
-static struct membership_peer peers[MAX];
+static struct membership_server servers[SERVERS_MAX];
+static struct membership_peer peers[SERVERS_MAX];
 static struct membership_view view;
 static struct fault fault;
 
 static void set_up(void)
 {
     memset(&fault, 0, sizeof fault);
-    for (size_t i = 0; i < MAX; i++) {
+    for (size_t i = 0; i < SERVERS_MAX; i++) {
         servers[i] = (struct membership_server){.id = i + 1};
         peers[i] =
             (struct membership_peer){.id = i + 1, .role = MEMBERSHIP_VOTER, .reachable = true};
