@@ -43,7 +43,7 @@ struct agent_node *node_of_process(const struct process *process)
 static void start_agent(void *data);
 static void start_warden(void *data);
 
-static void bury_agent(void *data)
+static void free_dead_agent(void *data)
 {
     struct agent_node *node = data;
     struct agent *agent = g_steal_pointer(&node->running);
@@ -64,7 +64,7 @@ static void end_agent(struct agent_node *node)
     if (!node->agent.alive) return;
     process_end(&node->agent);
     process_end(&node->renewer);
-    world_as(&node->agent, bury_agent, node);
+    world_as(&node->agent, free_dead_agent, node);
 }
 
 static void warden_maybe_left(struct agent_node *node)

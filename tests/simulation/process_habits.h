@@ -8,8 +8,8 @@
 struct process_habits {
     moment lives;           /* until it ends by itself; MOMENT_NEVER: it does not */
     int code;               /* it ends with */
-    bool stubborn;          /* does not heed SIGTERM */
-    moment stops_within;    /* when it heeds it */
+    bool stubborn;          /* ignores SIGTERM */
+    moment stops_within;    /* unless it is stubborn */
     unsigned grandchildren; /* that it forks, and that do not end with it */
 };
 struct process_habits process_habits(const char *name, uint64_t epoch, uint32_t incarnation);

@@ -60,7 +60,7 @@ static void on_recovered(void *data)
     uv_stop(server->loop);
 }
 
-static void bury(void *data);
+static void free_dead_server(void *data);
 
 static void on_stopped(void *data)
 {
@@ -68,7 +68,7 @@ static void on_stopped(void *data)
     trace("ends itself, to be started anew");
     world_in(SECOND, NULL, reboot, NULL, server);
     process_end(&server->process);
-    bury(server);
+    free_dead_server(server);
 }
 
 static void open_parts(void *data)
@@ -119,7 +119,7 @@ static void on_closed(void *data)
 }
 
 /* Frees a dead server's resources, with no effect that others can see. */
-static void bury(void *data)
+static void free_dead_server(void *data)
 {
     struct server *server = data;
     server_requests_close(server);
@@ -142,7 +142,7 @@ void server_kill(unsigned number)
     struct server *server = server_get(number);
     if (!server->process.alive) return;
     process_end(&server->process);
-    world_as(&server->process, bury, server);
+    world_as(&server->process, free_dead_server, server);
 }
 
 /* ---- all of them */

@@ -234,7 +234,7 @@ Brood__Command *workload_node(const char *name, Brood__NodeChange__Kind kind)
     return command;
 }
 
-/* ---- wishes of its own */
+/* ---- random commands */
 
 /* A child's name decides its supervisor. */
 static const struct {

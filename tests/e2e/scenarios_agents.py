@@ -1,4 +1,4 @@
-"""The keepers of the children: agent and warden, killed one by one and together."""
+"""Agent and warden, killed one by one and together."""
 
 import os
 import resource
@@ -274,7 +274,7 @@ def a_leave_that_cannot_be_written_down_is_not_told(cluster):
     _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
     os.kill(warden, signal.SIGTERM)
-    wait_until("the node's keepers have ended", lambda: not process_lives(warden) and not process_lives(agent), 20 * cluster.slow, 0.05)
+    wait_until("warden and agent have ended", lambda: not process_lives(warden) and not process_lives(agent), 20 * cluster.slow, 0.05)
     expect(cluster.node("n1")["state"] != "left", "the leave was told, though it could not be written down")
     wait_until("its lease has ended", lambda: cluster.node("n1")["state"] == "lost", 10 * cluster.slow, 0.05)
     wait_until("all run elsewhere", lambda: all(child["state"] == "running" and child["node"] == "n2" for child in cluster.children()), 10 * cluster.slow, 0.05)
