@@ -14,6 +14,7 @@ struct candidate {
     const char *refusal;    /* of the present choice; NULL: fits */
     const char *constraint; /* that it does not meet; NULL: it is refused for something else */
     unsigned preferred;
+    bool penalised;   /* for any child: looked up once a round, not once a child */
     uint32_t penalty; /* this child's penalty there */
 };
 
@@ -38,6 +39,8 @@ struct scheduler *scheduler_new(const struct state *state)
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         struct candidate candidate = {.node = at.node,
                                       .children = state_node_child_count(state, at.node->name)};
+        candidate.penalised =
+            state_node_penalty(state, at.node->name, NULL, state_at_ms(state)) > 0;
         g_array_append_val(scheduler->candidates, candidate);
     }
     return scheduler;
@@ -206,8 +209,9 @@ static void look(const struct scheduler *scheduler, struct candidate *candidate,
             candidate->constraint = entry;
         }
     }
-    candidate->penalty = state_node_penalty(scheduler->state, candidate->node->name, child->name,
-                                            state_at_ms(scheduler->state));
+    if (candidate->penalised)
+        candidate->penalty = state_node_penalty(scheduler->state, candidate->node->name,
+                                                child->name, state_at_ms(scheduler->state));
     candidate->preferred =
         candidate->refusal == NULL ? scheduler_preferred(candidate->node, spec) : 0;
 }

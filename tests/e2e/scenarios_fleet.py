@@ -23,7 +23,7 @@ def loop_turn_ms(cluster, server):
     return -1
 
 
-@scenario(agents=0, lease_ms=10000, seconds=180, alone=True)
+@scenario(agents=0, lease_ms=10000, seconds=160 + CHILDREN / 500, alone=True)
 def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full size: BROOD_CHILDREN=100000."""
     nodes = int(NODES / cluster.slow)
@@ -33,7 +33,7 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
     for part in range(CHILDREN // 1000):
         cluster.apply(manifest(f"part{part}-", 1000), supervisor=f"part{part}")
-    wait_until("all children run", lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN, 120, 0.2)
+    wait_until("all children run", lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN, 40 + CHILDREN / 500, 0.2)
     placed_s = time.monotonic() - begun
     expect_equal((cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"]), (leader, term), "the leader and its term after the manifests")
     turn_ms = loop_turn_ms(cluster, leader)
