@@ -15,9 +15,9 @@ static gboolean given_help;
 
 const GOptionEntry global_entries[] = {
     {"server", 's', 0, G_OPTION_ARG_FILENAME, &given_server,
-     "Servers to ask, the next when one does not answer (BROOD_ADDR; http://127.0.0.1:4700)",
-     "URL[,URL]"},
-    {"output", 'o', 0, G_OPTION_ARG_FILENAME, &given_output, "table, wide, json or name", "FORMAT"},
+     "Servers to try in turn (default: $BROOD_ADDR, or http://127.0.0.1:4700)", "URL[,URL]"},
+    {"output", 'o', 0, G_OPTION_ARG_FILENAME, &given_output,
+     "Output format: table (default), wide, json or name", "FORMAT"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -63,7 +63,7 @@ static bool take_global_options(int *exit_code)
     if (output != NULL && !output_parse(output, &global_options.output)) {
         *exit_code = command_fail(
             EXIT_USAGE,
-            "'%s' is no output format: table, wide, json or name; brood export prints YAML",
+            "'%s' is not an output format: table, wide, json or name; brood export prints YAML",
             output);
         return false;
     }
@@ -167,7 +167,7 @@ bool command_line_parse(struct command_line *line, int argc, char **argv, int *e
 bool option_duration(const char *option, const char *text, int64_t *ms)
 {
     if (text == NULL || human_parse_duration(text, ms)) return true;
-    command_fail(EXIT_USAGE, "--%s: '%s' is no duration; write 500ms, 30s, 5m or 1h30m", option,
+    command_fail(EXIT_USAGE, "--%s: '%s' is not a duration; write 500ms, 30s, 5m or 1h30m", option,
                  text);
     return false;
 }
@@ -175,7 +175,7 @@ bool option_duration(const char *option, const char *text, int64_t *ms)
 bool option_size(const char *option, const char *text, uint64_t *bytes)
 {
     if (text == NULL || human_parse_size(text, bytes)) return true;
-    command_fail(EXIT_USAGE, "--%s: '%s' is no size; write 4096, 64KiB or 10MiB", option, text);
+    command_fail(EXIT_USAGE, "--%s: '%s' is not a size; write 4096, 64KiB or 10MiB", option, text);
     return false;
 }
 

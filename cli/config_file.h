@@ -7,7 +7,12 @@
 
 /* What --config is among a command's options. */
 #define CONFIG_FILE_OPTION                                                                         \
-    {"config", 0, 0, G_OPTION_ARG_FILENAME, &config_file, "Read 'name = value' lines; flags win",  \
+    {"config",                                                                                     \
+     0,                                                                                            \
+     0,                                                                                            \
+     G_OPTION_ARG_FILENAME,                                                                        \
+     &config_file,                                                                                 \
+     "Read options from 'name = value' lines; flags override them",                                \
      "FILE"}
 extern char *config_file;
 

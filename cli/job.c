@@ -117,7 +117,7 @@ static int judge(const struct look *look, const cJSON *child)
     bool unplaced = wait_is_unplaced(child) && now_ms >= look->place_deadline_ms;
     if (!unplaced && now_ms < look->deadline_ms) return -1;
     g_autofree char *state = wait_describe(look->job->name, child);
-    return command_fail(unplaced ? EXIT_NOT_PLACED : EXIT_TIMED_OUT, "waited in vain: %s", state);
+    return command_fail(unplaced ? EXIT_NOT_PLACED : EXIT_TIMED_OUT, "timed out: %s", state);
 }
 
 int job_await(struct api *api, const struct job *job, struct reply *reply)

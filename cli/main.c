@@ -7,43 +7,43 @@
 #include <string.h>
 
 const struct command commands[] = {
-    {"run", run_command, "Make a child from a command, and wait until it runs"},
-    {"apply", apply_command, "Make and change children as manifests say"},
-    {"export", export_command, "Print manifests of what there is"},
-    {"status", status_command, "Say whether all is well, or what is wrong"},
+    {"run", run_command, "Run a command as a supervised child"},
+    {"apply", apply_command, "Create and update children from manifests"},
+    {"export", export_command, "Print supervisors and children as manifests"},
+    {"status", status_command, "Check the cluster's health"},
     {"ps", list_command, "List the children, problems first"},
-    {"show", show_command, "Show all that is known of a child"},
-    {"logs", logs_command, "Print what a child wrote"},
-    {"start", start_command, "Start children that were stopped"},
+    {"show", show_command, "Show a child's status, spec and events"},
+    {"logs", logs_command, "Print a child's output"},
+    {"start", start_command, "Start stopped children"},
     {"stop", stop_command, "Stop children"},
-    {"restart", restart_command, "Stop children, then start them"},
-    {"move", move_command, "Stop a child, then start it on another node"},
+    {"restart", restart_command, "Restart children"},
+    {"move", move_command, "Move a child to another node"},
     {"rm", remove_command, "Stop and remove children"},
     {"signal", signal_command, "Send a signal to a child"},
-    {"call", call_command, "Call a child, or all of a group, and print the replies"},
-    {"send", send_command, "Send a message to a child, or to all of a group"},
-    {"whereis", whereis_command, "Say where a name runs"},
-    {"register", register_command, "Give a name to something that brood does not run"},
-    {"unregister", unregister_command, "Give such a name up"},
-    {"rebalance", rebalance_command, "Even the nodes out"},
+    {"call", call_command, "Call a child or a group and print the replies"},
+    {"send", send_command, "Send a message to a child or a group"},
+    {"whereis", whereis_command, "Look up the node, address and ports of a name"},
+    {"register", register_command, "Register a name for an external service"},
+    {"unregister", unregister_command, "Remove a registered name"},
+    {"rebalance", rebalance_command, "Spread children evenly across the nodes"},
     {"supervisors", supervisors_command, "List the supervisors"},
-    {"groups", groups_command, "List the groups or one's members; join and leave"},
+    {"groups", groups_command, "List, join or leave groups"},
     {"nodes", nodes_command, "List the nodes"},
-    {"nodes rm", nodes_remove_command, "Forget a node that is gone for good"},
-    {"drain", drain_command, "Move a node's children away"},
-    {"undrain", undrain_command, "Let a drained node take children again"},
-    {"events", events_command, "Print what happened in the cluster"},
-    {"cluster", cluster_command, "Show the servers; add, remove or replace one"},
-    {"snapshot", snapshot_command, "Keep the cluster's state in a file"},
-    {"snapshot save", snapshot_save_command, "Save it from a running cluster"},
-    {"snapshot inspect", snapshot_inspect_command, "Say what such a file holds"},
+    {"nodes rm", nodes_remove_command, "Remove a node that is permanently gone"},
+    {"drain", drain_command, "Move all children off a node"},
+    {"undrain", undrain_command, "Allow children on a drained node again"},
+    {"events", events_command, "Print cluster events"},
+    {"cluster", cluster_command, "List, add, remove or replace servers"},
+    {"snapshot", snapshot_command, "Back up and restore the cluster's state"},
+    {"snapshot save", snapshot_save_command, "Save the cluster's state to a file"},
+    {"snapshot inspect", snapshot_inspect_command, "Verify and summarise a snapshot file"},
     {"snapshot restore", snapshot_restore_command,
-     "Make a server of such a file, on an empty disk"},
+     "Create a server's data directory from a snapshot"},
     {"api", api_command, "Send any request to the REST API"},
-    {"dev", dev_command, "Run a whole cluster on this machine"},
-    {"server", server_command, "Run a server of the control plane"},
-    {"server check", server_check_command, "Say what a stopped server's directory holds"},
-    {"server recover", server_recover_command, "Go on with one server when most are lost for good"},
+    {"dev", dev_command, "Run a development cluster on this machine"},
+    {"server", server_command, "Run a control plane server"},
+    {"server check", server_check_command, "Check a stopped server's data directory"},
+    {"server recover", server_recover_command, "Recover from the permanent loss of quorum"},
     {"agent", agent_command, "Run children on this machine"},
     {"agent-worker", agent_worker_command, NULL},
     {"manual", manual_command, NULL},     /* for the build: writes the man pages */
@@ -60,12 +60,13 @@ static char *help_text(void)
         if (command->summary == NULL) continue;
         g_string_append_printf(text, "  %-16s %s\n", command->name, command->summary);
     }
-    g_string_append(
-        text, "\nOptions of all commands that ask a server:\n"
-              "  -s, --server URL[,URL]   Servers to ask (BROOD_ADDR; http://127.0.0.1:4700)\n"
-              "  -o, --output FORMAT      table, wide, json or name\n"
-              "  -h, --help               Help on a command: brood COMMAND --help\n"
-              "      --version            Print the version\n");
+    g_string_append(text,
+                    "\nOptions for all commands that contact a server:\n"
+                    "  -s, --server URL[,URL]   Servers to try in turn\n"
+                    "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
+                    "  -o, --output FORMAT      table (default), wide, json or name\n"
+                    "  -h, --help               Help on a command: brood COMMAND --help\n"
+                    "      --version            Print the version\n");
     return g_string_free(text, FALSE);
 }
 

@@ -12,50 +12,55 @@ static char *given_retain, *given_nofile, *given_restart_limit, *given_backoff, 
 static char *given_memory, *given_cpu, *given_pids;
 
 const GOptionEntry spec_options[] = {
-    {"env", 'e', 0, G_OPTION_ARG_FILENAME_ARRAY, &given_env, "An environment variable",
-     "KEY=VALUE"},
-    {"cwd", 0, 0, G_OPTION_ARG_FILENAME, &given_cwd, "The directory to start in (/)", "DIR"},
-    {"user", 'u', 0, G_OPTION_ARG_FILENAME, &given_user, "The user to run as", "USER[:GROUP]"},
+    {"env", 'e', 0, G_OPTION_ARG_FILENAME_ARRAY, &given_env,
+     "Set an environment variable (repeatable)", "KEY=VALUE"},
+    {"cwd", 0, 0, G_OPTION_ARG_FILENAME, &given_cwd, "Working directory (default: /)", "DIR"},
+    {"user", 'u', 0, G_OPTION_ARG_FILENAME, &given_user, "User to run as", "USER[:GROUP]"},
     {"umask", 0, 0, G_OPTION_ARG_FILENAME, &given_umask, "0022", "OCTAL"},
     {"restart", 0, 0, G_OPTION_ARG_FILENAME, &given_restart,
-     "permanent (always), transient (unless it ended well) or temporary (never)", "POLICY"},
+     "When to restart: permanent (always; default), transient (on failure) or temporary (never)",
+     "POLICY"},
     {"success-exit-code", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_success,
-     "An exit code that means it ended well (0)", "N"},
+     "Exit code that counts as success (repeatable; default: 0)", "N"},
     {"success-signal", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_success_signals,
-     "A signal that it may end by and has ended well", "SIGNAL"},
+     "Count termination by this signal as success (repeatable)", "SIGNAL"},
     {"restart-limit", 0, 0, G_OPTION_ARG_FILENAME, &given_restart_limit,
-     "So many restarts in so long, then it moves (5/1m)", "N/DURATION"},
+     "Restarts allowed per period before the child moves to another node (default: 5/1m)",
+     "N/DURATION"},
     {"backoff", 0, 0, G_OPTION_ARG_FILENAME, &given_backoff,
-     "The first wait before a second restart (100ms)", "DURATION"},
+     "Initial restart delay; the first restart is immediate (default: 100ms)", "DURATION"},
     {"port", 'p', 0, G_OPTION_ARG_FILENAME_ARRAY, &given_ports,
-     "A port, in BROOD_PORT_LABEL; 0 or none: the agent picks a free one", "LABEL[=N]"},
+     "Named port, passed in BROOD_PORT_LABEL (repeatable; default: any free port)", "LABEL[=N]"},
     {"require", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_require,
-     "Only on nodes where this holds, such as 'zone == a'", "CONSTRAINT"},
-    {"prefer", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_prefer, "Rather on nodes where this holds",
-     "CONSTRAINT"},
+     "Run only on nodes that match, such as 'zone == a' (repeatable)", "CONSTRAINT"},
+    {"prefer", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_prefer,
+     "Prefer nodes that match (repeatable)", "CONSTRAINT"},
     {"supervisor", 0, 0, G_OPTION_ARG_FILENAME, &given_supervisor,
-     "The supervisor that it belongs to (default)", "NAME"},
-    {"group", 'g', 0, G_OPTION_ARG_FILENAME_ARRAY, &given_groups, "A group that it is in", "NAME"},
-    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_meta, "A note on it", "KEY=VALUE"},
-    {"description", 0, 0, G_OPTION_ARG_FILENAME, &given_description, "A sentence about it", "TEXT"},
+     "Supervisor of the child (default: 'default')", "NAME"},
+    {"group", 'g', 0, G_OPTION_ARG_FILENAME_ARRAY, &given_groups,
+     "Add the child to this group (repeatable)", "NAME"},
+    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_meta, "Metadata entry (repeatable)",
+     "KEY=VALUE"},
+    {"description", 0, 0, G_OPTION_ARG_FILENAME, &given_description, "Free-form description",
+     "TEXT"},
     {"partition", 0, 0, G_OPTION_ARG_FILENAME, &given_partition,
-     "When its node is cut off: fence (stop, and start elsewhere), hold (keep running) or overlap "
-     "(both)",
+     "If the node is cut off: fence (stop, then start elsewhere; default), hold (keep running) or "
+     "overlap (keep running and start elsewhere)",
      "POLICY"},
     {"shutdown", 0, 0, G_OPTION_ARG_FILENAME, &given_shutdown,
-     "From the stop signal to the kill (5s); 0: kill at once; infinity: wait", "DURATION"},
+     "Time from the stop signal to SIGKILL; may be 0 or infinity (default: 5s)", "DURATION"},
     {"stop-signal", 0, 0, G_OPTION_ARG_FILENAME, &given_stop_signal, "SIGTERM", "SIGNAL"},
     {"retain", 0, 0, G_OPTION_ARG_FILENAME, &given_retain,
-     "Stay visible after the end for so long (1h)", "DURATION"},
-    {"memory", 0, 0, G_OPTION_ARG_FILENAME, &given_memory, "The limit on its memory", "SIZE"},
-    {"cpu-millis", 0, 0, G_OPTION_ARG_FILENAME, &given_cpu,
-     "The limit on its processor time: 500 is half a processor", "N"},
-    {"pids", 0, 0, G_OPTION_ARG_FILENAME, &given_pids, "The limit on its processes and threads",
+     "How long a finished child stays listed (default: 1h)", "DURATION"},
+    {"memory", 0, 0, G_OPTION_ARG_FILENAME, &given_memory, "Memory limit", "SIZE"},
+    {"cpu-millis", 0, 0, G_OPTION_ARG_FILENAME, &given_cpu, "CPU limit; 500 is half a core", "N"},
+    {"pids", 0, 0, G_OPTION_ARG_FILENAME, &given_pids, "Maximum number of processes and threads",
      "N"},
-    {"channel", 0, 0, G_OPTION_ARG_NONE, &given_channel, "It speaks over BROOD_CHANNEL_FD", NULL},
-    {"nofile", 0, 0, G_OPTION_ARG_FILENAME, &given_nofile, "The limit on open files", "N"},
+    {"channel", 0, 0, G_OPTION_ARG_NONE, &given_channel,
+     "Open a message channel on BROOD_CHANNEL_FD", NULL},
+    {"nofile", 0, 0, G_OPTION_ARG_FILENAME, &given_nofile, "Maximum number of open files", "N"},
     {"log-size", 0, 0, G_OPTION_ARG_FILENAME, &given_log_size,
-     "Rotate its output at this size (10MiB)", "SIZE"},
+     "Rotate the log at this size (default: 10MiB)", "SIZE"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -115,7 +120,7 @@ static bool add_number(cJSON *object, const char *field, const char *text, const
     guint64 number = 0;
     if (text == NULL) return true;
     if (!g_ascii_string_to_unsigned(text, 10, 0, G_MAXUINT32, &number, NULL)) {
-        command_fail(EXIT_USAGE, "--%s: '%s' is no number", option, text);
+        command_fail(EXIT_USAGE, "--%s: '%s' is not a number", option, text);
         return false;
     }
     cJSON_AddNumberToObject(object, field, (double)number);
@@ -138,7 +143,8 @@ static bool add_success_codes(cJSON *spec)
     for (char **text = given_success; *text != NULL; text++) {
         guint64 number = 0;
         if (!g_ascii_string_to_unsigned(*text, 10, 0, 255, &number, NULL)) {
-            command_fail(EXIT_USAGE, "--success-exit-code: '%s' is none; 0 to 255", *text);
+            command_fail(EXIT_USAGE, "--success-exit-code: '%s' is not a number from 0 to 255",
+                         *text);
             return false;
         }
         cJSON_AddItemToArray(array, cJSON_CreateNumber((double)number));

@@ -77,7 +77,7 @@ static void judge_server(cJSON *status, const struct status_server *server)
 {
     g_autofree char *subject = g_strdup_printf("server %" G_GUINT64_FORMAT, server->id);
     if (server->answer == NULL) {
-        add_note(status, "%s has not said how it is: %s", subject, server->error);
+        add_note(status, "%s did not report its status: %s", subject, server->error);
         return;
     }
     for (size_t i = 0; i < server->answer->n_alarms; i++) {
@@ -105,8 +105,8 @@ static void judge_node(cJSON *status, const cJSON *node)
             "start its agent again; if it is gone for good: brood nodes rm %s", name);
         add_problem(status, subject, advice, "lost: %s", reason_of(node));
     } else if (is_in(state, "drained", "draining")) {
-        add_note(status, "node %s is %s: brood undrain %s, when it shall take children again", name,
-                 state, name);
+        add_note(status, "node %s is %s: brood undrain %s allows children on it again", name, state,
+                 name);
     } else if (g_strcmp0(state, "left") == 0) {
         add_note(status, "node %s has left: its agent was stopped; brood nodes rm %s forgets it",
                  name, name);

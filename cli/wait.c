@@ -108,7 +108,7 @@ static bool give_up(const char *name, struct reply *reply)
 {
     g_autofree char *state = wait_describe(name, reply->json);
     enum exit_code exit_code = wait_is_unplaced(reply->json) ? EXIT_NOT_PLACED : EXIT_TIMED_OUT;
-    return conclude(reply, exit_code, g_strdup_printf("waited in vain: %s", state));
+    return conclude(reply, exit_code, g_strdup_printf("timed out: %s", state));
 }
 
 bool wait_has_readiness(const cJSON *child)
@@ -216,7 +216,7 @@ bool wait_node(struct api *api, const char *name, const char *state, int64_t tim
         if (json_is(reply->json, "state", state)) return true;
         if (monotonic_ms() >= deadline_ms) {
             g_autofree char *present = wait_describe(name, reply->json);
-            return conclude(reply, EXIT_TIMED_OUT, g_strdup_printf("waited in vain: %s", present));
+            return conclude(reply, EXIT_TIMED_OUT, g_strdup_printf("timed out: %s", present));
         }
     }
 }

@@ -24,24 +24,24 @@ static int64_t stop_within_ms = STOP_WITHIN_DEFAULT_MS;
 static char *option_agent_pid_file, *option_warden_pid_file, *option_watchdog;
 
 static const GOptionEntry entries[] = {
-    {"name", 0, 0, G_OPTION_ARG_FILENAME, &option_name, "This node's name (the machine's)", "NAME"},
+    {"name", 0, 0, G_OPTION_ARG_FILENAME, &option_name, "Node name (default: the host name)",
+     "NAME"},
     {"servers", 0, 0, G_OPTION_ARG_FILENAME, &option_servers, "HTTP addresses of the servers",
      "URL[,URL]"},
     {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir,
-     "Where it keeps its records and the children's output", "DIR"},
+     "Directory for the agent's state and the children's logs", "DIR"},
     {"http", 0, 0, G_OPTION_ARG_FILENAME, &option_http,
-     "Listen for HTTP here (127.0.0.1, any free port)", "HOST:PORT"},
+     "HTTP listen address (default: 127.0.0.1, any free port)", "HOST:PORT"},
     {"advertise", 0, 0, G_OPTION_ARG_FILENAME, &option_advertise,
-     "Where the children's ports are reached (the host of --http)", "HOST"},
+     "Address at which clients reach the children (default: the host of --http)", "HOST"},
     {"weight", 0, 0, G_OPTION_ARG_INT, &option_weight,
-     "How many children it takes, compared with other nodes (1, at most 1000)", "N"},
+     "This node's relative share of children, 1 to 1000 (default: 1)", "N"},
     {"label", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_labels,
-     "A label for placement, such as zone=a", "KEY=VALUE"},
+     "Node label for placement, such as zone=a (repeatable)", "KEY=VALUE"},
     {"stop-within", 0, 0, G_OPTION_ARG_FILENAME, &option_stop_within,
-     "When it ends, each child has its shutdown_ms, but at most so long (10m)", "DURATION"},
+     "Upper limit on each child's shutdown_ms when the agent stops (default: 10m)", "DURATION"},
     {"watchdog", 0, 0, G_OPTION_ARG_FILENAME, &option_watchdog,
-     "Feed this device, such as /dev/watchdog: it resets a machine that cannot be fenced",
-     "DEVICE"},
+     "Watchdog device, such as /dev/watchdog, to reset the machine if fencing fails", "DEVICE"},
     {"agent-pid-file", 0, 0, G_OPTION_ARG_FILENAME, &option_agent_pid_file, "(DIR/agent.pid)",
      "FILE"},
     {"warden-pid-file", 0, 0, G_OPTION_ARG_FILENAME, &option_warden_pid_file, "(DIR/warden.pid)",
@@ -65,7 +65,7 @@ static bool check_options(void)
     }
     endpoints_free(endpoints);
     if (option_data_dir == NULL) {
-        command_fail(EXIT_USAGE, "--data-dir: where shall it keep its records?");
+        command_fail(EXIT_USAGE, "--data-dir is required");
         return false;
     }
     if (option_weight < 1 || option_weight > LIMIT_NODE_WEIGHT) {
@@ -106,10 +106,10 @@ static bool parse(int argc, char **argv, int *exit_code)
     struct command_line line = {
         .usage = "--servers URL[,URL] --data-dir DIR [OPTION...]",
         .summary =
-            "Runs children on this machine, until SIGTERM to the id in DIR/warden.pid, which stops "
-            "them:\n"
-            "  brood agent --name n1 --servers http://a:4700,http://b:4700 --data-dir "
-            "/var/lib/brood-agent --label zone=a",
+            "Runs children on this machine. To stop the agent and its children, send SIGTERM\n"
+            "to the process in DIR/warden.pid.\n\n"
+            "  brood agent --name n1 --servers http://a:4700,http://b:4700 \\\n"
+            "    --data-dir /var/lib/brood-agent --label zone=a",
         .options = entries,
         .plain = true};
     g_autoptr(GError) error = NULL;

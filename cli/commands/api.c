@@ -8,8 +8,8 @@
 static char **option_headers;
 
 static const GOptionEntry options[] = {
-    {"header", 'H', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_headers, "A header of the request",
-     "NAME: VALUE"},
+    {"header", 'H', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_headers,
+     "Add a request header (repeatable)", "NAME: VALUE"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -49,17 +49,19 @@ static int ask_and_print(struct api *api, const struct question *question)
 int api_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "METHOD PATH [BODY|-]",
-        .summary = "Sends any request and prints the answer: brood api GET '/v1/children?pretty'",
-        .options = options,
-        .arguments_min = 2,
-        .arguments_max = 3};
+    struct command_line line = {.usage = "METHOD PATH [BODY|-]",
+                                .summary =
+                                    "Sends a request to the REST API and prints the response.\n\n"
+                                    "  brood api GET '/v1/children?pretty'",
+                                .options = options,
+                                .arguments_min = 2,
+                                .arguments_max = 3};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     g_autofree char *method = g_ascii_strup(line.arguments[0], -1);
     const char *path = line.arguments[1], *body = line.arguments[2];
     if (!g_strv_contains(methods, method))
-        return command_fail(EXIT_USAGE, "'%s' is no method: GET, PUT, POST, PATCH, DELETE", method);
+        return command_fail(EXIT_USAGE, "'%s' is not a method: GET, PUT, POST, PATCH, DELETE",
+                            method);
     g_autofree char *full_path = path[0] == '/' ? g_strdup(path) : g_strconcat("/", path, NULL);
     g_autoptr(GString) input = NULL;
     if (body != NULL && strcmp(body, "-") == 0) {

@@ -15,17 +15,18 @@ static gboolean option_wait, option_no_wait, option_dry_run, option_prune, optio
 
 static const GOptionEntry options[] = {
     {"file", 'f', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_files,
-     "A manifest, JSON or YAML; a folder of them; - is standard input", "FILE|DIR"},
-    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run, "Show the plan; nothing is changed",
+     "JSON or YAML manifest, directory of manifests, or - for standard input", "FILE|DIR"},
+    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run, "Show the plan without applying it",
      NULL},
     {"prune", 0, 0, G_OPTION_ARG_NONE, &option_prune,
-     "Remove the children of the manifest's supervisor that are not in it", NULL},
+     "Remove the supervisor's children that the manifest does not list", NULL},
     {"adopt", 0, 0, G_OPTION_ARG_NONE, &option_adopt,
      "Take over children that belong to another supervisor", NULL},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until all of them run", NULL},
+    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until all children are running", NULL},
     {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait,
-     "Return once it is accepted (the default)", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout, "Wait so long (5m)", "DURATION"},
+     "Return once the manifest is accepted (default)", NULL},
+    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
+     "Maximum time to wait (default: 5m)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -87,7 +88,7 @@ static void print_plan(const cJSON *answer)
         settled ? NULL : g_strdup_printf("; the supervisor itself: %s", supervisor_action);
     printf("%u created, %u updated, %u deleted, %u unchanged%s%s\n", created, updated, deleted,
            unchanged, settled ? "" : settings,
-           option_dry_run ? " (a trial: nothing was changed)" : "");
+           option_dry_run ? " (dry run: nothing was changed)" : "");
     print_reasons(plan);
     print_left_over(json_member(answer, "left_over"));
     fflush(stdout);
@@ -191,11 +192,10 @@ static void print_end(const GArray *steps)
     }
     printf("all %u are as they should be\n", steps->len);
     if (bare > 0)
-        printf("%u of them say%s by no 'ready' when they work: they have run for a second\n", bare,
-               bare == 1 ? "s" : "");
+        printf("%u of them define%s no 'ready' check: running for a second counted as ready\n",
+               bare, bare == 1 ? "s" : "");
     if (jobs > 0)
-        printf("%u may end by themselves, and were not waited for so long: 'brood run --wait' is\n",
-               jobs);
+        printf("jobs still running: %u ('brood run --wait' waits for a job to exit)\n", jobs);
 }
 
 /* One after the other: all of them have begun already, so it takes as long as the slowest. First
@@ -331,7 +331,8 @@ static int apply_manifests(struct api *api, const struct given *given, int64_t t
         }
         return exit_code;
     }
-    if (is_chatty()) puts("Whether they run was not waited for: brood ps shows it, --wait waits.");
+    if (is_chatty())
+        puts("Not waiting for the children to start: check with brood ps, or use --wait.");
     return exit_code;
 }
 
@@ -342,17 +343,16 @@ int apply_command(int argc, char **argv)
     struct command_line line = {
         .usage = "-f FILE|DIR [OPTION...]",
         .summary =
-            "Makes and changes children as manifests say. A manifest is a child's spec, a list\n"
-            "of specs, or {\"supervisor\": NAME, \"children\": [...]}; all of it or nothing "
-            "happens.\n"
-            "What several files say of one supervisor is one manifest. Those of several\n"
-            "supervisors are all tried first, and nothing happens if one is refused. Then they\n"
-            "are applied one by one: if one is refused only now, those before it stay, and it\n"
-            "says how many.",
+            "Creates and updates children from manifests. A manifest is a child spec, a list\n"
+            "of specs, or {\"supervisor\": NAME, \"children\": [...]}. Each manifest is applied\n"
+            "atomically. Files for the same supervisor are merged into one manifest.\n\n"
+            "Manifests for several supervisors are all checked first; if one is rejected,\n"
+            "nothing changes. They are then applied in order. If one fails at that stage, the\n"
+            "earlier ones stay applied, and the error says how many.",
         .options = options};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (option_files == NULL)
-        return command_fail(EXIT_USAGE, "which manifest? usage: brood apply %s", line.usage);
+        return command_fail(EXIT_USAGE, "no manifest given; usage: brood apply %s", line.usage);
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
     g_autoptr(cJSON) manifests = cJSON_CreateArray();
     g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);

@@ -15,12 +15,13 @@ static char *option_node;
 
 #define MOVE_OPTIONS 2 /* the first entries are for `move` alone */
 static const GOptionEntry options[] = {
-    {"to", 0, 0, G_OPTION_ARG_FILENAME, &option_node, "To this node (any other one)", "NODE"},
+    {"to", 0, 0, G_OPTION_ARG_FILENAME, &option_node, "Target node (default: any other node)",
+     "NODE"},
     {"node", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_FILENAME, &option_node, NULL, NULL},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until it is so (the default)", NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return at once", NULL},
+    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait for completion (default)", NULL},
+    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Do not wait for completion", NULL},
     {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Wait so long (30s, beside its own time to stop and to become ready)", "DURATION"},
+     "Maximum time to wait (default: 30s, plus the child's stop and startup time)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL}};
 
 /* What differs between start, stop, restart, move and rm. */
@@ -153,7 +154,7 @@ int start_command(int argc, char **argv)
     static const struct action action = {.method = "POST",
                                          .suffix = "/start",
                                          .summary =
-                                             "Starts children that were stopped, or have ended.",
+                                             "Starts children that were stopped or have exited.",
                                          .asked = "start asked for",
                                          .goal = WAIT_RUNNING};
     return action_command(&action, argc, argv);
@@ -164,7 +165,7 @@ int stop_command(int argc, char **argv)
     static const struct action action = {
         .method = "POST",
         .suffix = "/stop",
-        .summary = "Stops children; they stay known, and down, until they are started.",
+        .summary = "Stops children. They keep their specs and stay stopped until 'brood start'.",
         .asked = "stop asked for",
         .goal = WAIT_STOPPED};
     return action_command(&action, argc, argv);
@@ -172,12 +173,12 @@ int stop_command(int argc, char **argv)
 
 int restart_command(int argc, char **argv)
 {
-    static const struct action action = {
-        .method = "POST",
-        .suffix = "/restart",
-        .summary = "Stops children, then starts them under their next epoch.",
-        .asked = "restart asked for",
-        .goal = WAIT_RUNNING};
+    static const struct action action = {.method = "POST",
+                                         .suffix = "/restart",
+                                         .summary =
+                                             "Stops children, then starts them in a new epoch.",
+                                         .asked = "restart asked for",
+                                         .goal = WAIT_RUNNING};
     return action_command(&action, argc, argv);
 }
 
@@ -234,7 +235,7 @@ int whereis_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
     struct command_line line = {.usage = "NAME",
-                                .summary = "Says where a name runs: node, address and ports.",
+                                .summary = "Shows the node, address and ports of a name.",
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

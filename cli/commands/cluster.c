@@ -15,11 +15,13 @@ static gboolean option_no_wait;
 static char *option_raft, *option_http;
 
 static const GOptionEntry cluster_options[] = {
-    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &option_raft, "Where the other servers reach the new one",
+    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &option_raft, "Raft address of the new server",
      "IP:PORT"},
-    {"http", 0, 0, G_OPTION_ARG_FILENAME, &option_http, "The new one's API", "HOST:PORT"},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return at once", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout, "Wait so long (5m)", "DURATION"},
+    {"http", 0, 0, G_OPTION_ARG_FILENAME, &option_http, "HTTP address of the new server",
+     "HOST:PORT"},
+    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Do not wait for completion", NULL},
+    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
+     "Maximum time to wait (default: 5m)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -58,12 +60,11 @@ static void print_cluster(const struct reply *reply)
     printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
            cluster->index);
     if (cluster->settling)
-        puts(
-            "recovered from an older copy: nothing is started until the leases of before are over");
+        puts("recovered from an older copy: nothing is started until the old leases have expired");
     print_servers(cluster);
     if (cluster->known_format > cluster->format) {
-        puts("all servers run a newer release: 'brood cluster upgrade' puts what it adds into "
-             "use; there is no way back after that");
+        puts("all servers run a newer release: 'brood cluster upgrade' enables its features; this "
+             "cannot be undone");
     }
     for (size_t i = 0; i < cluster->n_alarms; i++) {
         g_autofree char *alarm = text_for_terminal(cluster->alarms[i]->detail);
@@ -117,7 +118,7 @@ static bool is_voter(const Brood__ClusterServer *server)
 static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *what)
 {
     const Brood__ClusterServer *server = find_server(cluster, id);
-    command_fail(EXIT_TIMED_OUT, "waited in vain for server %u to %s: it is %s", id, what,
+    command_fail(EXIT_TIMED_OUT, "timed out waiting for server %u to %s: it is %s", id, what,
                  server == NULL    ? "not there"
                  : server->awaited ? "announced, but was not started"
                                    : server->role);
@@ -211,14 +212,14 @@ static int change_servers(struct api *api, const struct command_line *line)
         return command_fail(EXIT_USAGE, "cluster '%s': add, remove, replace or upgrade is expected",
                             verb);
     if (replaces && option_no_wait)
-        return command_fail(EXIT_USAGE, "cluster replace waits between its steps");
+        return command_fail(EXIT_USAGE, "cluster replace does not support --no-wait");
     int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
     guint64 ids[2] = {0, 0};
     for (int i = 1; i < line->count; i++) {
         const char *text = line->arguments[i];
         if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, &ids[i - 1], NULL))
-            return command_fail(EXIT_USAGE, "'%s' is no server's id: a number is needed", text);
+            return command_fail(EXIT_USAGE, "'%s' is not a server id: a number is needed", text);
     }
     if (line->count != (replaces ? 3 : 2))
         return command_fail(EXIT_USAGE, "cluster %s needs %s", verb,
@@ -241,10 +242,10 @@ int cluster_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     struct command_line line = {
         .usage = "[add ID | remove ID | replace OLD NEW | upgrade] [OPTION...]",
-        .summary = "Shows the servers, and which one leads; adds, removes or replaces one.\n"
-                   "'upgrade' puts into use what a newer release adds, once all servers run it.\n\n"
+        .summary = "Lists the servers and the leader, or adds, removes or replaces a server.\n"
+                   "'upgrade' enables the features of a new release once all servers run it.\n\n"
                    "  brood cluster replace 3 4 --raft 10.0.0.4:4701 --http 10.0.0.4:4700\n\n"
-                   "A new server is started by itself: brood server --id 4 … --join A,B,C",
+                   "Start the new server separately: brood server --id 4 … --join A,B,C",
         .options = cluster_options,
         .arguments_max = 3};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

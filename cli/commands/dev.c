@@ -370,16 +370,17 @@ static char *option_data_dir;
 static gboolean option_no_restart;
 
 static const GOptionEntry options[] = {
-    {"servers", 0, 0, G_OPTION_ARG_INT, &option_servers, "Servers of the control plane (1)", "N"},
-    {"agents", 0, 0, G_OPTION_ARG_INT, &option_agents, "Agents, called n1, n2, ... (1)", "N"},
+    {"servers", 0, 0, G_OPTION_ARG_INT, &option_servers, "Number of servers (default: 1)", "N"},
+    {"agents", 0, 0, G_OPTION_ARG_INT, &option_agents,
+     "Number of agents, named n1, n2, ... (default: 1)", "N"},
     {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir,
-     "Where all of it is kept, also for the next start (a new one that is removed at the end)",
-     "DIR"},
+     "Keep data here between runs (default: a temporary directory, removed on exit)", "DIR"},
     {"http-port", 0, 0, G_OPTION_ARG_INT, &option_http_port,
-     "Of the first server (4700); the next ones follow at +10", "PORT"},
-    {"lease-ms", 0, 0, G_OPTION_ARG_INT64, &option_lease_ms, "The lease of nodes (3000)", "MS"},
+     "HTTP port of the first server; each further one adds 10 (default: 4700)", "PORT"},
+    {"lease-ms", 0, 0, G_OPTION_ARG_INT64, &option_lease_ms, "Node lease duration (default: 3000)",
+     "MS"},
     {"no-restart", 0, 0, G_OPTION_ARG_NONE, &option_no_restart,
-     "What dies stays dead, for trying failures", NULL},
+     "Do not restart servers and agents that die, to try out failures", NULL},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -407,7 +408,7 @@ int dev_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     struct command_line line = {
         .usage = "[OPTION...]",
-        .summary = "Runs a whole cluster of real processes on this machine, until ctrl-C.",
+        .summary = "Runs a development cluster on this machine until you press Ctrl-C.",
         .options = options,
         .plain = true};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

@@ -13,13 +13,12 @@ static gboolean option_follow;
 static char *option_after, *option_topic, *option_name;
 
 static const GOptionEntry events_options[] = {
-    {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow, "Go on with what happens from now on",
-     NULL},
-    {"after", 0, 0, G_OPTION_ARG_FILENAME, &option_after, "Only what came after this index",
+    {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow, "Keep printing new events", NULL},
+    {"after", 0, 0, G_OPTION_ARG_FILENAME, &option_after, "Show only events after this index",
      "INDEX"},
-    {"topic", 0, 0, G_OPTION_ARG_FILENAME, &option_topic, "child, node, cluster, supervisor",
-     "TOPIC[,TOPIC]"},
-    {"name", 0, 0, G_OPTION_ARG_FILENAME, &option_name, "Only of this child or node", "NAME"},
+    {"topic", 0, 0, G_OPTION_ARG_FILENAME, &option_topic,
+     "Filter by topic: child, node, cluster, supervisor or name", "TOPIC[,TOPIC]"},
+    {"name", 0, 0, G_OPTION_ARG_FILENAME, &option_name, "Filter by child or node name", "NAME"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -101,13 +100,13 @@ int events_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
     struct command_line line = {.usage = "[OPTION...]",
-                                .summary = "Prints what happened in the cluster, oldest first.",
+                                .summary = "Prints cluster events, oldest first.",
                                 .options = events_options};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     struct events events = {0};
     if (option_after != NULL) {
         if (!g_ascii_string_to_unsigned(option_after, 10, 0, G_MAXUINT64, &events.after, NULL))
-            return command_fail(EXIT_USAGE, "--after: '%s' is no index", option_after);
+            return command_fail(EXIT_USAGE, "--after: '%s' is not an index", option_after);
         events.has_after = true;
     }
     api_autoclose struct api *api = api_open(&exit_code);

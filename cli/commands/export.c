@@ -86,11 +86,9 @@ int export_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     struct command_line line = {
         .usage = "[NAME...]",
-        .summary = "Prints manifests, in YAML or with -o json, that brood apply -f takes: of these "
-                   "children,\n"
-                   "or of all supervisors and children. Where they run, and what they have joined "
-                   "since, is\n"
-                   "not in it: brood snapshot save keeps the whole state.",
+        .summary = "Prints the named children, or all supervisors and children, as manifests for\n"
+                   "'brood apply -f': in YAML, or in JSON with -o json. Current nodes and groups\n"
+                   "joined at run time are left out; 'brood snapshot save' saves the whole state.",
         .arguments_max = -1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     api_autoclose struct api *api = api_open(&exit_code);

@@ -57,9 +57,10 @@ int groups_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     struct command_line line = {
         .usage = "[OPTION...] [GROUP | join GROUP NAME | leave GROUP NAME]",
-        .summary = "Lists the groups, or the members of one with their places; a child joins a "
-                   "group, or leaves one\nthat it has joined. It stays a member through restarts "
-                   "and moves.\n\n  brood groups web",
+        .summary =
+            "Lists the groups, or the members of GROUP and where they run. 'join' adds a child\n"
+            "to a group, and 'leave' undoes a join. Membership survives restarts and moves.\n\n"
+            "  brood groups web",
         .arguments_max = 3};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     const char *word = line.count > 0 ? line.arguments[0] : NULL;

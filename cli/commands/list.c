@@ -16,14 +16,13 @@ static gboolean option_watch;
 static char *option_supervisor, *option_group, *option_node, *option_state, *option_prefix;
 
 static const GOptionEntry list_options[] = {
-    {"watch", 'w', 0, G_OPTION_ARG_NONE, &option_watch, "Print it again whenever it has changed",
+    {"watch", 'w', 0, G_OPTION_ARG_NONE, &option_watch, "Print the list again whenever it changes",
      NULL},
-    {"supervisor", 0, 0, G_OPTION_ARG_FILENAME, &option_supervisor, "Only this supervisor's",
-     "NAME"},
-    {"group", 'g', 0, G_OPTION_ARG_FILENAME, &option_group, "Only this group's", "NAME"},
-    {"node", 'n', 0, G_OPTION_ARG_FILENAME, &option_node, "Only those on this node", "NAME"},
-    {"state", 0, 0, G_OPTION_ARG_FILENAME, &option_state, "Only those in this state", "STATE"},
-    {"prefix", 0, 0, G_OPTION_ARG_FILENAME, &option_prefix, "Only names that begin so", "TEXT"},
+    {"supervisor", 0, 0, G_OPTION_ARG_FILENAME, &option_supervisor, "Filter by supervisor", "NAME"},
+    {"group", 'g', 0, G_OPTION_ARG_FILENAME, &option_group, "Filter by group", "NAME"},
+    {"node", 'n', 0, G_OPTION_ARG_FILENAME, &option_node, "Filter by node", "NAME"},
+    {"state", 0, 0, G_OPTION_ARG_FILENAME, &option_state, "Filter by state", "STATE"},
+    {"prefix", 0, 0, G_OPTION_ARG_FILENAME, &option_prefix, "Filter by name prefix", "TEXT"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -167,8 +166,7 @@ int show_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
     struct command_line line = {.usage = "NAME",
-                                .summary =
-                                    "Shows all that is known of a child, and what happened to it.",
+                                .summary = "Shows a child's status, spec and recent events.",
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

@@ -12,12 +12,15 @@ static char *option_tail, *option_stream, *option_epoch;
 
 static const GOptionEntry logs_options[] = {
     {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow,
-     "Go on with what it writes, wherever it runs, until it is removed", NULL},
-    {"tail", 'n', 0, G_OPTION_ARG_FILENAME, &option_tail, "Begin with the last lines (100)", "N"},
-    {"timestamps", 't', 0, G_OPTION_ARG_NONE, &option_timestamps, "When each line was begun", NULL},
-    {"stream", 0, 0, G_OPTION_ARG_FILENAME, &option_stream, "stdout, stderr or both", "STREAM"},
+     "Keep printing, across restarts and moves, until the child is removed", NULL},
+    {"tail", 'n', 0, G_OPTION_ARG_FILENAME, &option_tail,
+     "Number of most recent lines to show (default: 100)", "N"},
+    {"timestamps", 't', 0, G_OPTION_ARG_NONE, &option_timestamps,
+     "Prefix each line with a timestamp", NULL},
+    {"stream", 0, 0, G_OPTION_ARG_FILENAME, &option_stream,
+     "Stream to show: stdout, stderr or both", "STREAM"},
     {"epoch", 0, 0, G_OPTION_ARG_FILENAME, &option_epoch,
-     "Of this epoch alone, on whichever node it ran", "N"},
+     "Show only this epoch, from the node where it ran", "N"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -103,7 +106,7 @@ static bool add_number(GString *path, const char *option, const char *text)
     guint64 number = 0;
     if (text == NULL) return true;
     if (!g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, &number, NULL)) {
-        command_fail(EXIT_USAGE, "--%s: '%s' is no number", option, text);
+        command_fail(EXIT_USAGE, "--%s: '%s' is not a number", option, text);
         return false;
     }
     g_string_append_printf(path, "&%s=%" G_GUINT64_FORMAT, option, number);
@@ -114,7 +117,7 @@ int logs_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
     struct command_line line = {.usage = "NAME [OPTION...]",
-                                .summary = "Prints what a child wrote to its output.",
+                                .summary = "Prints a child's output.",
                                 .options = logs_options,
                                 .arguments_min = 1,
                                 .arguments_max = 1};

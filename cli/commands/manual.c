@@ -114,7 +114,7 @@ static void write_help(const char *name, const struct command_line *line)
         add_options(line->options);
     }
     if (!line->plain) {
-        g_string_append(page, ".SH OPTIONS OF ALL COMMANDS THAT ASK A SERVER\n");
+        g_string_append(page, ".SH CLIENT OPTIONS\n");
         add_options(global_entries);
     }
     g_string_append(page, ".SH SEE ALSO\n\\fBbrood\\fR(1), which has the exit codes\n");
@@ -127,32 +127,35 @@ static void add_exit_codes(void)
         const char *meaning;
     } codes[] = {{EXIT_DONE, "Done"},
                  {EXIT_FAILED, "Failed"},
-                 {EXIT_USAGE, "The command line is wrong"},
+                 {EXIT_USAGE, "Invalid command line"},
                  {EXIT_NOT_FOUND, "There is no such child, node or group"},
-                 {EXIT_CONFLICT, "It is taken, has changed meanwhile, or is past a limit"},
+                 {EXIT_CONFLICT,
+                  "Conflict: the name is taken, the object has changed, or a limit is reached"},
                  {EXIT_NOT_PLACED, "The child fits on no node"},
                  {EXIT_ROLLOUT_FAILED, "Applied, but a child has failed"},
-                 {EXIT_TIMED_OUT, "Not done in time; it may still happen"},
+                 {EXIT_TIMED_OUT, "Timed out; the operation may still complete"},
                  {EXIT_NO_SERVER, "No server was reached, or there is no leader"},
                  {EXIT_DENIED, "Not allowed"},
-                 {EXIT_KILLED, "Done, but a child did not end in time and was killed"}};
+                 {EXIT_KILLED, "Done, but a child did not stop in time and was killed"}};
     g_string_append(page, ".SH EXIT STATUS\n");
     for (size_t i = 0; i < G_N_ELEMENTS(codes); i++)
         g_string_append_printf(page, ".TP\n%d\n%s\n", codes[i].code, codes[i].meaning);
-    g_string_append(page, ".TP\n78\nOf \\fBbrood server\\fR: it was removed from its cluster\n");
-    g_string_append(page,
-                    ".PP\n\\fBbrood run \\-\\-wait\\fR of a job exits with the job's own exit "
-                    "code, or with 128 + N when signal N has ended it. Only when that is not "
-                    "known, or is 0 though somebody has stopped the job, is it one of these, and "
-                    "\\fBbrood:\\fR on stderr says why.\n");
+    g_string_append(
+        page, ".TP\n78\n\\fBbrood server\\fR only: the server was removed from its cluster\n");
+    g_string_append(
+        page,
+        ".PP\nFor a job, \\fBbrood run \\-\\-wait\\fR exits with the job's exit code, or with 128 "
+        "+ N if signal N killed it. If that code is unknown, or is 0 although the job was stopped, "
+        "it exits with one of the codes above and prints the reason on stderr.\n");
 }
 
 /* brood(1): all commands. */
 static void write_overview(void)
 {
     begin("brood", "a distributed supervisor: processes with names, kept running");
-    g_string_append(page, "\\fBbrood\\fR [OPTION...] COMMAND [ARGUMENT...]\n.SH COMMANDS\n"
-                          "Each has a page of its own, and says the same at \\-\\-help.\n");
+    g_string_append(page, "\\fBbrood\\fR [OPTION...] COMMAND [ARGUMENT...]\n"
+                          ".SH COMMANDS\n"
+                          "Each command has its own page; \\-\\-help prints the same text.\n");
     for (const struct command *command = commands; command->name != NULL; command++) {
         if (command->summary == NULL) continue;
         g_autofree char *name = page_name(command->name);
@@ -162,11 +165,14 @@ static void write_overview(void)
         add_text(command->summary);
         g_string_append_c(page, '\n');
     }
-    g_string_append(page, ".SH OPTIONS\nOf all commands that ask a server:\n");
+    g_string_append(page, ".SH OPTIONS\n"
+                          "For all commands that contact a server:\n");
     add_options(global_entries);
     add_exit_codes();
-    g_string_append(page, ".SH ENVIRONMENT\n.TP\n\\fBBROOD_ADDR\\fR\nThe servers to ask, "
-                          "as \\-\\-server has them\n");
+    g_string_append(page, ".SH ENVIRONMENT\n"
+                          ".TP\n"
+                          "\\fBBROOD_ADDR\\fR\n"
+                          "The default for \\-\\-server\n");
 }
 
 static bool save(const char *directory, const char *name)

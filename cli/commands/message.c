@@ -12,11 +12,11 @@
 static char *option_timeout;
 static gboolean option_group;
 
-static const GOptionEntry options[] = {
-    {"group", 'g', 0, G_OPTION_ARG_NONE, &option_group, "NAME is a group: to all its members",
-     NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout, "Wait so long (5s)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL}};
+static const GOptionEntry options[] = {{"group", 'g', 0, G_OPTION_ARG_NONE, &option_group,
+                                        "Send to all members of the group NAME", NULL},
+                                       {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
+                                        "Maximum time to wait (default: 5s)", "DURATION"},
+                                       {NULL, 0, 0, 0, NULL, NULL, NULL}};
 
 /* The message: as it is given, or "-" for what stdin has. NULL after saying why not. */
 static char *read_message(const char *given)
@@ -82,12 +82,15 @@ static int message_command(bool call, int argc, char **argv)
     struct command_line line = {
         .usage = "[OPTION...] NAME JSON",
         .summary =
-            call ? "Calls a child that has a channel, and prints its reply; with --group all "
-                   "members of a group\nat once. JSON may be - for what stdin has.\n\n"
+            call ? "Sends a request over a child's channel and prints the reply. With --group, "
+                   "calls\n"
+                   "all members in parallel. If JSON is -, it is read from standard input.\n\n"
                    "  brood call web '{\"type\":\"status\"}'"
-                 : "Sends a message to a child that has a channel; with --group to all members of "
-                   "a group.\nDone once the child's socket has it. JSON may be - for what stdin "
-                   "has.\n\n  brood send web '{\"type\":\"reload\"}'",
+                 : "Sends a message over a child's channel, or with --group to all members of a\n"
+                   "group. Returns once the message is written to the child's socket. If JSON is "
+                   "-,\n"
+                   "it is read from standard input.\n\n"
+                   "  brood send web '{\"type\":\"reload\"}'",
         .options = options,
         .arguments_min = 2,
         .arguments_max = 2};

@@ -12,13 +12,13 @@ static char *option_ttl;
 static gboolean option_create;
 
 static const GOptionEntry options[] = {
-    {"port", 'p', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_ports, "A port that it has, repeatedly",
-     "LABEL=NUMBER"},
-    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_meta, "What else to say of it, repeatedly",
+    {"port", 'p', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_ports,
+     "Named port of the service (repeatable)", "LABEL=NUMBER"},
+    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_meta, "Metadata entry (repeatable)",
      "KEY=VALUE"},
     {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &option_ttl,
-     "Gone when it is not registered again within this time (30s)", "DURATION"},
-    {"create", 0, 0, G_OPTION_ARG_NONE, &option_create, "Only when nothing has the name", NULL},
+     "Time until the name expires unless registered again (default: 30s)", "DURATION"},
+    {"create", 0, 0, G_OPTION_ARG_NONE, &option_create, "Fail if the name is already taken", NULL},
     {NULL, 0, 0, 0, NULL, NULL, NULL}};
 
 /* "key=value" texts as members of an object; false after saying which one is none. */
@@ -81,8 +81,10 @@ int register_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     struct command_line line = {
         .usage = "NAME ADDRESS [OPTION...]",
-        .summary = "Gives a name to something that brood does not run, for as long as this is said "
-                   "again within the ttl.\n\n  brood register db 10.0.0.9 --port sql=5432 --ttl 1m",
+        .summary =
+            "Registers a name for a service that brood does not run. The name expires unless\n"
+            "you repeat the command within --ttl.\n\n"
+            "  brood register db 10.0.0.9 --port sql=5432 --ttl 1m",
         .options = options,
         .arguments_min = 2,
         .arguments_max = 2};
@@ -98,7 +100,7 @@ int unregister_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
     struct command_line line = {.usage = "NAME",
-                                .summary = "Gives up a name that 'register' has made.",
+                                .summary = "Removes a name created by 'brood register'.",
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

@@ -54,11 +54,12 @@ static gboolean option_wait, option_no_wait;
 
 static const GOptionEntry drain_options[] = {
     {"deadline", 0, 0, G_OPTION_ARG_FILENAME, &option_deadline,
-     "Kill what has not stopped after so long", "DURATION"},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until nothing runs there (the default)",
+     "Kill children that have not stopped within this time", "DURATION"},
+    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until the node is empty (default)",
      NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return at once", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout, "Wait so long (5m)", "DURATION"},
+    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Do not wait for completion", NULL},
+    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
+     "Maximum time to wait (default: 5m)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -115,9 +116,8 @@ int drain_command(int argc, char **argv)
     int64_t deadline_ms = -1, timeout_ms = TIMEOUT_DEFAULT_MS;
     struct command_line line = {
         .usage = "NODE [OPTION...]",
-        .summary =
-            "Moves a node's children away, and places none there until it is undrained. Ends\n"
-            "with 5 when one of them fits on no other node, and names it.",
+        .summary = "Moves all children off a node and places none there until 'brood undrain'.\n"
+                   "If a child fits on no other node, prints its name and exits with 5.",
         .options = drain_options,
         .arguments_min = 1,
         .arguments_max = 1};
@@ -138,7 +138,7 @@ int undrain_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
     struct command_line line = {.usage = "NODE",
-                                .summary = "Lets a drained node take children again.",
+                                .summary = "Allows children to be placed on a drained node again.",
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
@@ -162,8 +162,8 @@ int nodes_remove_command(int argc, char **argv)
     struct command_line line = {
         .usage = "NODE",
         .summary =
-            "Forgets a node that is lost, or has left. If its agent starts again, it is a new "
-            "node.",
+            "Removes a node that is lost or has left. If its agent starts again, it registers\n"
+            "as a new node.",
         .arguments_min = 1,
         .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

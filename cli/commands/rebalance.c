@@ -10,11 +10,10 @@ static gboolean option_dry_run;
 static char *option_policy;
 
 static const GOptionEntry options[] = {
-    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run, "Only say what would be moved", NULL},
+    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run, "Show the moves without making them",
+     NULL},
     {"policy", 0, 0, G_OPTION_ARG_FILENAME, &option_policy,
-     "Set when the nodes are evened out: on_request (as it is first) or on_join, and move nothing "
-     "now",
-     "POLICY"},
+     "Only set when the cluster rebalances: on_request (default) or on_join", "POLICY"},
     {NULL, 0, 0, 0, NULL, NULL, NULL}};
 
 static void print_moves(const cJSON *plan)
@@ -56,9 +55,11 @@ int rebalance_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     struct command_line line = {
         .usage = "[OPTION...]",
-        .summary = "Moves children, a few at a time, until the nodes are even for their weights, "
-                   "and every child of the\nstrategy 'ring' is on the node of its hash; never "
-                   "against constraints.\n\n  brood rebalance --dry-run",
+        .summary =
+            "Moves children, a few at a time, until each node's share matches its weight and\n"
+            "each child with the 'ring' strategy is on the node it hashes to. Placement\n"
+            "constraints are always respected.\n\n"
+            "  brood rebalance --dry-run",
         .options = options};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (option_policy != NULL && strcmp(option_policy, "on_join") != 0 &&

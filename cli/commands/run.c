@@ -14,19 +14,17 @@ static gboolean option_wait, option_no_wait, option_follow, option_new, option_d
 
 static const GOptionEntry own_options[] = {
     {"new", 0, 0, G_OPTION_ARG_NONE, &option_new,
-     "Refuse when the name is taken, rather than change it", NULL},
-    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run, "Check it alone; nothing is changed",
-     NULL},
+     "Fail if the name is taken, instead of updating the child", NULL},
+    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run,
+     "Validate the spec without changing anything", NULL},
     {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait,
-     "Wait until it runs, and has for a second (the default); for a job, which is transient or "
-     "temporary, until it has ended, and exit with its exit code",
-     NULL},
+     "Wait until the child is ready (default); for a job, until it exits", NULL},
     {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow,
-     "Show a job's output until it has ended; implies --wait", NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return once it is accepted", NULL},
+     "Print a job's output until it exits; implies --wait", NULL},
+    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return once the spec is accepted", NULL},
     {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Wait so long (30s, beside its own time to stop and to become ready; for the end of a job: as "
-     "long as it takes)",
+     "Maximum time to wait (default: 30s, plus the child's stop and startup time; no limit for a "
+     "job's exit)",
      "DURATION"},
 };
 
@@ -39,7 +37,7 @@ static bool has_changed(const struct reply *reply)
 /* What a good answer to the write says. */
 static const char *outcome(const struct reply *reply)
 {
-    if (option_dry_run) return "accepted, as a trial: nothing was changed";
+    if (option_dry_run) return "accepted (dry run): nothing was changed";
     if (reply->status == 201) return "created";
     return has_changed(reply) ? "changed" : "unchanged";
 }
@@ -111,7 +109,7 @@ static bool refuse_second_run(const char *name, const struct former *former, str
                 former->epoch == (uint64_t)json_number(reply->json, "epoch");
     if (!same || former->epoch == 0 || json_is(spec, "restart", "permanent")) return false;
     g_free(reply->error);
-    reply->error = g_strdup_printf("%s has not ended since it was run before: not run again", name);
+    reply->error = g_strdup_printf("%s has not ended since its last run: not run again", name);
     reply->exit_code = EXIT_CONFLICT;
     return true;
 }
@@ -191,21 +189,24 @@ int run_command(int argc, char **argv)
         g_array_append_vals(options, option, 1);
     int exit_code = EXIT_DONE;
     int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
-    struct command_line line = {.usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
-                                .summary =
-                                    "Makes a child, or changes it, and waits until it runs; one "
-                                    "that has ended runs again:\n"
-                                    "  brood run web --port http --env MODE=prod -- "
-                                    "/usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'",
-                                .options = (const GOptionEntry *)(const void *)options->data,
-                                .arguments_min = 1,
-                                .arguments_max = 1,
-                                .has_rest = true};
+    struct command_line line = {
+        .usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
+        .summary =
+            "Creates or updates a child and waits until it is running. A child that has exited\n"
+            "is started again. It counts as ready once it has run for a second.\n\n"
+            "  brood run web --port http --env MODE=prod -- \\\n"
+            "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
+            "A job is a child with --restart transient or temporary. If you pass --wait or\n"
+            "--follow, brood waits for the job to finish and exits with its exit code.",
+        .options = (const GOptionEntry *)(const void *)options->data,
+        .arguments_min = 1,
+        .arguments_max = 1,
+        .has_rest = true};
     bool parsed = command_line_parse(&line, argc, argv, &exit_code);
     g_array_unref(options);
     if (!parsed) return exit_code;
     if (line.rest == NULL || line.rest[0] == NULL)
-        return command_fail(EXIT_USAGE, "what shall it run? usage: brood run %s", line.usage);
+        return command_fail(EXIT_USAGE, "no command given; usage: brood run %s", line.usage);
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
     g_autoptr(cJSON) spec = spec_from_options(line.arguments[0], line.rest);
     if (spec == NULL) return EXIT_USAGE;

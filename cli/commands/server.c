@@ -8,48 +8,50 @@ static struct config config = CONFIG_DEFAULTS;
 static char *disk_reserve, *snapshot_every;
 
 static const GOptionEntry options[] = {
-    {"id", 0, 0, G_OPTION_ARG_INT64, &config.id,
-     "This server's number, never used twice in a cluster", "N"},
+    {"id", 0, 0, G_OPTION_ARG_INT64, &config.id, "Server id; never reuse one within a cluster",
+     "N"},
     {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &config.data_dir,
-     "Where it keeps its log and snapshots", "DIR"},
-    {"http", 0, 0, G_OPTION_ARG_FILENAME, &config.http, "Listen here for the API and the dashboard",
-     "HOST:PORT"},
-    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &config.raft, "Listen here for the other servers",
+     "Directory for the Raft log and snapshots", "DIR"},
+    {"http", 0, 0, G_OPTION_ARG_FILENAME, &config.http,
+     "Listen address for the API and the dashboard", "HOST:PORT"},
+    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &config.raft, "Listen address for the other servers",
      "HOST:PORT"},
     {"advertise-http", 0, 0, G_OPTION_ARG_FILENAME, &config.advertise_http,
-     "Where others reach its API (as --http)", "HOST:PORT"},
+     "API address to advertise (default: --http)", "HOST:PORT"},
     {"bootstrap-expect", 0, 0, G_OPTION_ARG_INT, &config.bootstrap_expect,
-     "How many first servers a new cluster has", "N"},
+     "Number of initial servers in a new cluster", "N"},
     {"join", 0, 0, G_OPTION_ARG_FILENAME, &config.join,
-     "HTTP addresses of all first servers, or of some that run", "A,B,C"},
+     "HTTP addresses of all initial servers, or of some members of a running cluster", "A,B,C"},
     {"lease-ms", 0, 0, G_OPTION_ARG_INT64, &config.lease_ms,
-     "Lease of the agents in a new cluster (10000)", "MS"},
+     "Node lease duration for a new cluster (default: 10000)", "MS"},
     {"election-ms", 0, 0, G_OPTION_ARG_INT, &config.election_ms,
-     "Silence of the leader before an election (300)", "MS"},
+     "Raft election timeout (default: 300)", "MS"},
     {"heartbeat-ms", 0, 0, G_OPTION_ARG_INT, &config.heartbeat_ms,
-     "Between the leader's signs of life (30)", "MS"},
+     "Raft heartbeat interval (default: 30)", "MS"},
     {"snapshot-threshold", 0, 0, G_OPTION_ARG_INT, &config.snapshot_threshold,
-     "Log entries between two snapshots at least (4096)", "N"},
+     "Minimum number of log entries between snapshots (default: 4096)", "N"},
     {"snapshot-trailing", 0, 0, G_OPTION_ARG_INT, &config.snapshot_trailing,
-     "Log entries kept for those behind (4096)", "N"},
+     "Log entries kept for lagging followers (default: 4096)", "N"},
     {"disk-reserve", 0, 0, G_OPTION_ARG_FILENAME, &disk_reserve,
-     "Refuse writes when less is free (64MiB, or a quarter of a small disk; 0: never)", "SIZE"},
+     "Refuse writes below this much free space; 0 disables the check (default: 64MiB, at most a "
+     "quarter of the disk)",
+     "SIZE"},
     {"snapshot-dir", 0, 0, G_OPTION_ARG_FILENAME, &config.snapshot_dir,
-     "Keep copies of the cluster's state in this folder, which must exist, while this server leads",
-     "DIR"},
-    {"snapshot-every", 0, 0, G_OPTION_ARG_FILENAME, &snapshot_every, "A new copy each time (1h)",
-     "DURATION"},
-    {"keep", 0, 0, G_OPTION_ARG_INT, &config.keep, "So many copies (24); the oldest go", "N"},
-    {"http-threads", 0, 0, G_OPTION_ARG_INT, &config.http_threads, "Threads for the API (1)", "N"},
+     "While leader, save periodic backups of the state in this existing directory", "DIR"},
+    {"snapshot-every", 0, 0, G_OPTION_ARG_FILENAME, &snapshot_every,
+     "Interval between backups (default: 1h)", "DURATION"},
+    {"keep", 0, 0, G_OPTION_ARG_INT, &config.keep, "Number of backups to keep (default: 24)", "N"},
+    {"http-threads", 0, 0, G_OPTION_ARG_INT, &config.http_threads,
+     "Number of API threads (default: 1)", "N"},
     {"peer-secret-file", 0, 0, G_OPTION_ARG_FILENAME, &config.peer_secret_file,
-     "The secret by which the servers of this cluster know each other", "FILE"},
+     "File with the shared secret that authenticates servers to each other", "FILE"},
     {"tls-cert", 0, 0, G_OPTION_ARG_FILENAME, &config.tls_cert,
-     "TLS between servers: this one's certificate, for the name server-ID.brood", "FILE"},
-    {"tls-key", 0, 0, G_OPTION_ARG_FILENAME, &config.tls_key, "Its key", "FILE"},
+     "Certificate for TLS between servers, issued for server-ID.brood", "FILE"},
+    {"tls-key", 0, 0, G_OPTION_ARG_FILENAME, &config.tls_key, "Private key for --tls-cert", "FILE"},
     {"tls-ca", 0, 0, G_OPTION_ARG_FILENAME, &config.tls_ca,
-     "The authority of all servers' certificates", "FILE"},
+     "CA certificate for verifying the other servers", "FILE"},
     {"pid-file", 0, 0, G_OPTION_ARG_FILENAME, &config.pid_file,
-     "Write the process id here (DIR/server.pid)", "FILE"},
+     "Write the process id here (default: DIR/server.pid)", "FILE"},
     CONFIG_FILE_OPTION,
     {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
 
@@ -57,17 +59,15 @@ int server_command(int argc, char **argv)
 {
     struct command_line line = {
         .usage = "--id N --data-dir DIR --http HOST:PORT --raft HOST:PORT [OPTION...]",
-        .summary = "Runs a server of the control plane.\n\n"
-                   "  brood server --id 1 --data-dir /var/lib/brood --http 10.0.0.1:4700 --raft "
-                   "10.0.0.1:4701 "
-                   "--peer-secret-file /etc/brood/peer-secret "
-                   "--bootstrap-expect 3 --join 10.0.0.1:4700,10.0.0.2:4700,10.0.0.3:4700\n\n"
-                   "Without --bootstrap-expect, a server that --join does not name is added to the "
-                   "cluster that runs there.\n\n"
-                   "  brood server check --data-dir DIR   says what a stopped server's directory "
-                   "holds\n"
-                   "  brood server recover --data-dir DIR --show   when most servers are lost for "
-                   "good",
+        .summary =
+            "Runs a control plane server. For example, the first of three in a new cluster:\n\n"
+            "  brood server --id 1 --data-dir /var/lib/brood \\\n"
+            "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701 \\\n"
+            "    --peer-secret-file /etc/brood/peer-secret \\\n"
+            "    --bootstrap-expect 3 --join 10.0.0.1:4700,10.0.0.2:4700,10.0.0.3:4700\n\n"
+            "To add a server to a running cluster, omit --bootstrap-expect and list only\n"
+            "existing servers in --join.\n\n"
+            "See also 'brood server check' and 'brood server recover'.",
         .options = options,
         .plain = true};
     g_autoptr(GError) error = NULL;

@@ -8,9 +8,10 @@ static char *data_dir;
 static gint64 up_to;
 
 static const GOptionEntry options[] = {{"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &data_dir,
-                                        "The directory of a server that is stopped", "DIR"},
+                                        "Data directory of a stopped server", "DIR"},
                                        {"index", 0, 0, G_OPTION_ARG_INT64, &up_to,
-                                        "Digest the state at this index of the log (its end)", "N"},
+                                        "Hash the state at this log index (default: the last)",
+                                        "N"},
                                        {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
 
 static void print(const struct raft_inspect *report)
@@ -32,11 +33,10 @@ int server_check_command(int argc, char **argv)
     struct command_line line = {
         .usage = "--data-dir DIR [--index N]",
         .summary =
-            "Reads the directory of a stopped server and changes nothing in it: does it "
-            "load, how far does its\nlog go, and what state does it make?\n\n"
-            "Servers that are asked for the same index print the same sha256. Entries at the "
-            "end of a log may\nnot have been committed; the committed index of a running "
-            "cluster is on /metrics.",
+            "Checks that a stopped server's data directory loads, and prints the range of its\n"
+            "log and a hash of its state. Changes nothing.\n\n"
+            "All servers print the same sha256 for the same committed index. The last entries\n"
+            "of a log may be uncommitted; /metrics shows a running cluster's commit index.",
         .options = options,
         .plain = true};
     g_autoptr(GError) error = NULL;

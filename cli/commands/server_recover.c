@@ -17,14 +17,16 @@ static gboolean option_show, option_yes;
 static const GOptionEntry options[] = {
     {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir, "The server's data directory",
      "DIR"},
-    {"show", 0, 0, G_OPTION_ARG_NONE, &option_show, "Only say what its log holds; change nothing",
+    {"show", 0, 0, G_OPTION_ARG_NONE, &option_show, "Describe the log without changing anything",
      NULL},
     {"http", 0, 0, G_OPTION_ARG_STRING, &option_http,
-     "Its API's new address, as others are told it (default: as before)", "HOST:PORT"},
-    {"raft", 0, 0, G_OPTION_ARG_STRING, &option_raft,
-     "Its new address among servers (default: as before)", "HOST:PORT"},
-    {"yes", 0, 0, G_OPTION_ARG_NONE, &option_yes, "Make it the only server of its cluster", NULL},
-    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
+     "New advertised API address (default: unchanged)", "HOST:PORT"},
+    {"raft", 0, 0, G_OPTION_ARG_STRING, &option_raft, "New Raft address (default: unchanged)",
+     "HOST:PORT"},
+    {"yes", 0, 0, G_OPTION_ARG_NONE, &option_yes, "Make this server the only member of its cluster",
+     NULL},
+    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL},
+};
 
 static const char *role_name(unsigned role)
 {
@@ -55,14 +57,13 @@ static void print_files(const struct raft_directory_mark *mark, const struct raf
 
 static void print_risk(void)
 {
-    printf(
-        "\nNothing has been changed. With --yes this server becomes the only one of its cluster, "
-        "and its log\nthe truth. Do that only if\n"
-        "- most servers are lost for good: while a majority can be started, start it instead;\n"
-        "- no other server that is left has a longer log: compare their 'last entry', the higher "
-        "term\n  first, then the higher index. What others had acknowledged beyond it is lost;\n"
-        "- no other server is ever started with its old directory again: empty them first.\n"
-        "Whether it is needed cannot be told from here.\n");
+    printf("\nNothing has been changed. With --yes this server becomes the only member of its\n"
+           "cluster, and its log becomes authoritative. Do that only if\n"
+           "- a majority of servers is permanently lost: if you can restart them, do that;\n"
+           "- no surviving server has a newer log: compare 'last entry' by term, then by\n"
+           "  index. Acknowledged writes beyond this log are lost;\n"
+           "- no other server will ever start with its old directory: empty those first.\n"
+           "This command cannot check these conditions.\n");
 }
 
 static int recover(const struct raft_files *found)
@@ -82,12 +83,11 @@ static int recover(const struct raft_files *found)
     g_autofree char *http = identity_file_http(option_data_dir);
     if (!raft_node_recover(option_data_dir, option_raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    printf(
-        "\nIt is the only server of its cluster now, which begins a new era: agents register "
-        "anew, what runs\nand is known here runs on, and all else is placed after a lease. Start "
-        "the server %s;\nthe others join with empty directories, new ids, and --join with its "
-        "HTTP address.\n",
-        moved ? "with its new addresses" : "as before");
+    printf("\nIt is the only server of its cluster now, in a new era. Agents register again.\n"
+           "Running children that this server knows keep running; the rest are placed after\n"
+           "one lease. Start the server %s.\n"
+           "The others join with empty directories, new ids, and --join with its HTTP address.\n",
+           moved ? "with its new addresses" : "as before");
     return EXIT_DONE;
 }
 
@@ -121,10 +121,10 @@ int server_recover_command(int argc, char **argv)
     struct command_line line = {
         .usage = "--data-dir DIR [--show | --yes [--http HOST:PORT] [--raft HOST:PORT]]",
         .summary =
-            "Makes a stopped server the only one of its cluster, when most of the others are "
-            "lost for good.\n\n"
+            "Makes a stopped server the only member of its cluster, after a majority of the\n"
+            "servers is permanently lost.\n\n"
             "  brood server recover --data-dir /var/lib/brood --show\n\n"
-            "docs/RECOVERY.md says when, and on which server.",
+            "See docs/RECOVERY.md for when to use it, and on which server.",
         .options = options,
         .plain = true};
     g_autoptr(GError) error = NULL;

@@ -61,7 +61,7 @@ int snapshot_inspect_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     struct command_line line = {.usage = "FILE [-o json]",
                                 .summary =
-                                    "Says what a saved snapshot holds, and whether it is whole.\n\n"
+                                    "Verifies a snapshot file and summarises its contents.\n\n"
                                     "  brood snapshot inspect brood.snapshot",
                                 .arguments_min = 1,
                                 .arguments_max = 1};
@@ -141,9 +141,9 @@ int snapshot_save_command(int argc, char **argv)
     struct command_line line = {
         .usage = "FILE [-o json]",
         .summary =
-            "Saves the cluster's whole state, as it is at one moment, and says what it holds. "
-            "The file is for its owner\nalone, since specs may hold secrets; an older one of "
-            "that name is replaced once the new one is whole.\n\n"
+            "Saves a consistent snapshot of the cluster's state and prints a summary. Only the\n"
+            "owner can read the file, because specs may contain secrets. An existing file is\n"
+            "replaced only once the new one is complete.\n\n"
             "  brood snapshot save brood.snapshot",
         .arguments_min = 1,
         .arguments_max = 1};
@@ -158,9 +158,8 @@ int snapshot_command(int argc, char **argv)
     int exit_code = EXIT_USAGE;
     struct command_line line = {
         .usage = "save FILE | inspect FILE | restore FILE",
-        .summary =
-            "Keeps the cluster's state in a file. docs/RECOVERY.md says how a cluster is made "
-            "of it again.",
+        .summary = "Saves, inspects and restores snapshots of the cluster's state.\n"
+                   "See docs/RECOVERY.md for how to rebuild a cluster from one.",
         .plain = true,
         .arguments_max = -1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
@@ -174,11 +173,12 @@ static gint64 option_id;
 
 static const GOptionEntry options[] = {
     {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir,
-     "An empty directory, or one that is not there yet", "DIR"},
-    {"id", 0, 0, G_OPTION_ARG_INT64, &option_id, "The server's number", "N"},
-    {"http", 0, 0, G_OPTION_ARG_FILENAME, &option_http, "Its API, as others are told it",
+     "Data directory to create; must be empty if it exists", "DIR"},
+    {"id", 0, 0, G_OPTION_ARG_INT64, &option_id, "Id of the new server", "N"},
+    {"http", 0, 0, G_OPTION_ARG_FILENAME, &option_http, "Advertised API address of the new server",
      "HOST:PORT"},
-    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &option_raft, "Its address among servers", "HOST:PORT"},
+    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &option_raft, "Raft address of the new server",
+     "HOST:PORT"},
     {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
 
 /* Nothing of what somebody else has there is ever touched. A new disk has lost+found. */
@@ -190,8 +190,8 @@ static bool is_empty(const char *path, GError **error)
     while ((name = g_dir_read_name(directory)) != NULL) {
         if (strcmp(name, "lock") == 0 || strcmp(name, "lost+found") == 0) continue;
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_EXIST,
-                    "'%s' is not empty: it has '%s'. A snapshot is restored into an empty "
-                    "directory alone",
+                    "'%s' is not empty: it has '%s'. A snapshot can only be restored into an empty "
+                    "directory",
                     path, name);
         return false;
     }
@@ -221,7 +221,7 @@ static bool restore_locked(const struct snapshot_file_contents *contents, GError
     if (lock < 0) return false;
     bool done = is_empty(option_data_dir, error);
     if (done && !make_server(contents, error)) {
-        g_prefix_error(error, "empty '%s', and repeat it: ", option_data_dir);
+        g_prefix_error(error, "empty '%s' and try again: ", option_data_dir);
         done = false;
     }
     close(lock);
@@ -275,11 +275,11 @@ int snapshot_restore_command(int argc, char **argv)
     struct command_line line = {
         .usage = "FILE --data-dir DIR --id N --http HOST:PORT --raft HOST:PORT",
         .summary =
-            "Makes an empty directory that of a server which goes on from a saved snapshot, as the "
-            "only one of its\ncluster. Nothing is ever overwritten.\n\n"
-            "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 --http "
-            "10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
-            "docs/RECOVERY.md says what comes before and after.",
+            "Creates a server's data directory from a snapshot. That server starts as the only\n"
+            "member of its cluster. Existing data is never overwritten.\n\n"
+            "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
+            "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
+            "See docs/RECOVERY.md for the whole procedure.",
         .options = options,
         .plain = true,
         .arguments_min = 1,

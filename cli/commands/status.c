@@ -15,7 +15,7 @@ static char *option_timeout;
 
 static const GOptionEntry options[] = {
     {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Answer within so long, whatever the servers do (10s)", "DURATION"},
+     "Maximum time to wait for the servers (default: 10s)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -141,9 +141,8 @@ int status_command(int argc, char **argv)
     struct command_line line = {
         .usage = "[OPTION...]",
         .summary =
-            "Says whether all is well, or what is wrong and what to do about it. Ends with 0\n"
-            "when all is well, 1 when something is wrong, and 8 when there is no leader or "
-            "no\n"
+            "Checks the cluster's health, and lists problems with advice for each. Exits with\n"
+            "0 if all is well, 1 if there are problems, and 8 if there is no leader or no\n"
             "server answers in time.",
         .options = options};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

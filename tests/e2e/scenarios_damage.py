@@ -179,7 +179,7 @@ def a_lost_quorum_is_recovered_from_the_longest_log(cluster):
         before = listing(survivor)
         asked = recover(cluster, survivor)
         expect_equal(asked.returncode, 2, "exit code without --yes")
-        expect("no other server is ever started with its old directory" in asked.stdout.replace("\n", " "),
+        expect("no other server will ever start with its old directory" in asked.stdout.replace("\n", " "),
                "it does not say the risk")
         expect_equal(listing(survivor), before, "files without --yes")
         for _ in range(2):  # a second time does no harm

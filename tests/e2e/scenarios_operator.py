@@ -68,7 +68,7 @@ def who_uses_another_word_is_told_the_right_one(cluster):
     says(2, "'stop' is not expected here", "agent", "stop")
     says(FAILED, 'write ["sleep","1000"]', "apply", "-f", "-", stdin="name: front\ncommand: sleep 1000")
     says(FAILED, "did you mean 'count'?", "apply", "-f", "-", stdin="name: front\ncommand: [sleep, '1000']\nreplicas: 3")
-    says(DONE, "brood ps shows it", "apply", "-f", "-", stdin="name: front\ncommand: [sleep, '1000']\ncount: 2")
+    says(DONE, "check with brood ps", "apply", "-f", "-", stdin="name: front\ncommand: [sleep, '1000']\ncount: 2")
     for command in ("show", "logs", "stop", "rm"):
         says(NOT_FOUND, "but there is front-0, front-1", command, "front")
         says(NOT_FOUND, "it is the name of a node", command, "n1")

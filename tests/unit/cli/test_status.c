@@ -137,7 +137,7 @@ START_TEST(what_another_server_says_of_itself_counts)
     ck_assert_str_eq(json_text(cJSON_GetArrayItem(problems, 1), "subject"), "server 2");
     ck_assert_str_eq(json_text(cJSON_GetArrayItem(problems, 1), "detail"), "1 MB are free");
     ck_assert_str_eq(cJSON_GetStringValue(cJSON_GetArrayItem(notes, 0)),
-                     "server 3 has not said how it is: no answer");
+                     "server 3 did not report its status: no answer");
 }
 END_TEST
 
