@@ -1,5 +1,6 @@
 /* snapshot save, inspect, restore: the cluster's state in a file, and a cluster of one from such a
  * file. */
+#include "base/address.h"
 #include "base/message.h"
 #include "base/new_file.h"
 #include "cli/api.h"
@@ -241,13 +242,15 @@ static bool restore(GMappedFile *file, GError **error)
     state_free(state);
     bool done = known && restore_locked(&contents, error);
     if (done) {
+        /* A server refuses to listen beyond loopback without authenticating its peers. */
+        const char *secret = address_is_loopback(option_raft) ? "" : " --peer-secret-file FILE";
         printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
                ", with %" G_GUINT64_FORMAT " children, and is the only one of its cluster.\n"
                "Start it: brood server --id %" G_GINT64_FORMAT
-               " --data-dir %s --http %s --raft %s\n"
+               " --data-dir %s --http %s --raft %s%s\n"
                "Others join with empty directories, new ids, and --join %s\n",
                option_id, contents.description->revision, contents.description->children, option_id,
-               option_data_dir, option_http, option_raft, option_http);
+               option_data_dir, option_http, option_raft, secret, option_http);
     }
     brood__snapshot_description__free_unpacked(contents.description, NULL);
     return done;

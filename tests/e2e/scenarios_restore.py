@@ -182,6 +182,17 @@ def a_restore_overwrites_nothing(cluster):
 
 
 @scenario(servers=1, agents=1, seconds=60)
+def a_restore_names_the_secret_that_a_start_beyond_loopback_needs(cluster):
+    file = os.path.join(cluster.directory, "kept")
+    expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
+    server = extra_server(cluster, "next", 1, [1])
+    for raft, secret in (("127.0.0.1:4701", ""), ("192.0.2.1:4701", " --peer-secret-file FILE")):
+        done = restore(cluster, file, server, "--raft", raft)
+        expect(f"--raft {raft}{secret}\n" in done.stdout, f"the command to start it with: {done}")
+        shutil.rmtree(server.directory)
+
+
+@scenario(servers=1, agents=1, seconds=60)
 def an_interrupted_restore_is_finished_by_recover_at_the_address_that_it_was_given(cluster):
     """The state has another address of the server; server.json has the one that it was restored with."""
     file = os.path.join(cluster.directory, "kept")
