@@ -157,7 +157,7 @@ START_TEST(a_new_warden_removes_what_a_dead_one_left_of_limits)
     struct rig *rig = rig_open();
     char memory[256];
     find_base(rig, "memory", memory, sizeof memory);
-    start_limited(rig, "sleep 1000", 64 * MEBIBYTE, 500, 30);
+    start_limited(rig, "exec sleep 1000", 64 * MEBIBYTE, 500, 30);
     rig_expect(rig, WARDEN_STARTED, "web");
     kill(rig->warden, SIGKILL);
     ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
