@@ -100,7 +100,7 @@ START_TEST(the_fence_holds_while_the_warden_is_halted)
     pid_t held = start_fenced(rig, "held", false, sleeper);
     uint64_t end_ms = first_end_ms + 300;
     rig_lease(rig, end_ms, LEASE_MS);
-    rig_start_script(rig, "last", "exit 0"); /* once it is answered the lease has been heeded */
+    rig_start_script(rig, "last", "exit 0"); /* once it is answered the lease has been handled */
     rig_expect(rig, WARDEN_STARTED, "last");
     rig_expect(rig, WARDEN_EXITED, "last");
     rig_expect(rig, WARDEN_EMPTY, "last");

@@ -4,70 +4,71 @@
 #include "tests/unit/agent/suites.h"
 #include <signal.h>
 
+static const struct {
+    struct child_exit exit;
+    Brood__ChildStatus__Failure class;
+    const char *reason;
+} rows[] = {
+    {{.known = false}, BROOD__CHILD_STATUS__FAILURE__CRASH, "ended while its agent was away"},
+    {{.known = true, .started = true, .code = 3},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "exit code 3"},
+    {{.known = true, .started = true, .code = 3, .last_words = "no database"},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "exit code 3: no database"},
+    {{.known = true,
+      .started = true,
+      .code = 127,
+      .last_words = "/usr/bin/env: ‘python3\\r’: No such file or directory"},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "exit code 127: /usr/bin/env: ‘python3\\r’: No such file or directory (its lines end as "
+     "on Windows)"},
+    {{.known = true, .started = true, .code = 0, .last_words = "bye"},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "exit code 0"},
+    {{.known = true, .started = true, .code = -1, .signal = SIGABRT, .last_words = "x > 0"},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "killed by SIGABRT: x > 0"},
+    {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .last_words = "ready"},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "killed by SIGKILL"},
+    {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_LIMIT},
+     BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
+     "out of memory: limit 256 MiB"},
+    {{.known = true, .started = true, .code = 137, .oom = WARDEN_OOM_LIMIT},
+     BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
+     "out of memory: limit 256 MiB"},
+    {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_MACHINE},
+     BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
+     "out of memory: its node had none left (its own limit of 256 MiB was not reached)"},
+    {{.known = true,
+      .started = true,
+      .code = 1,
+      .taken_port = "port 80 ('http') is taken by pid 7 (nginx)",
+      .last_words = "bind: Address already in use"},
+     BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN,
+     "exit code 1 (port 80 ('http') is taken by pid 7 (nginx)): bind: Address already in use"},
+    {{.known = true,
+      .started = true,
+      .code = 1,
+      .taken_port = "port 80 ('http') is taken by pid 7 (nginx)",
+      .last_words = "no database"},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "exit code 1 (port 80 ('http') is taken by pid 7 (nginx)): no database"},
+    {{.known = true, .started = true, .code = 1, .oom = WARDEN_OOM_LIMIT},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "exit code 1 (a process of it had been killed: out of memory: limit 256 MiB)"},
+    {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .fenced = true},
+     BROOD__CHILD_STATUS__FAILURE__FENCED,
+     "the node's lease ended"},
+};
+
 START_TEST(each_end_has_its_class_and_says_what_helps)
 {
     Brood__Limits limits = BROOD__LIMITS__INIT;
     Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
     limits.memory_bytes = 256 * 1024 * 1024;
     spec.limits = &limits;
-    static const struct {
-        struct child_exit exit;
-        Brood__ChildStatus__Failure class;
-        const char *reason;
-    } rows[] = {
-        {{.known = false}, BROOD__CHILD_STATUS__FAILURE__CRASH, "ended while its agent was away"},
-        {{.known = true, .started = true, .code = 3},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "exit code 3"},
-        {{.known = true, .started = true, .code = 3, .last_words = "no database"},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "exit code 3: no database"},
-        {{.known = true,
-          .started = true,
-          .code = 127,
-          .last_words = "/usr/bin/env: ‘python3\\r’: No such file or directory"},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "exit code 127: /usr/bin/env: ‘python3\\r’: No such file or directory (its lines end as "
-         "on Windows)"},
-        {{.known = true, .started = true, .code = 0, .last_words = "bye"},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "exit code 0"},
-        {{.known = true, .started = true, .code = -1, .signal = SIGABRT, .last_words = "x > 0"},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "killed by SIGABRT: x > 0"},
-        {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .last_words = "ready"},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "killed by SIGKILL"},
-        {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_LIMIT},
-         BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
-         "out of memory: limit 256 MiB"},
-        {{.known = true, .started = true, .code = 137, .oom = WARDEN_OOM_LIMIT},
-         BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
-         "out of memory: limit 256 MiB"},
-        {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_MACHINE},
-         BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
-         "out of memory: its node had none left (its own limit of 256 MiB was not reached)"},
-        {{.known = true,
-          .started = true,
-          .code = 1,
-          .taken_port = "port 80 ('http') is taken by pid 7 (nginx)",
-          .last_words = "bind: Address already in use"},
-         BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN,
-         "exit code 1 (port 80 ('http') is taken by pid 7 (nginx)): bind: Address already in use"},
-        {{.known = true,
-          .started = true,
-          .code = 1,
-          .taken_port = "port 80 ('http') is taken by pid 7 (nginx)",
-          .last_words = "no database"},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "exit code 1 (port 80 ('http') is taken by pid 7 (nginx)): no database"},
-        {{.known = true, .started = true, .code = 1, .oom = WARDEN_OOM_LIMIT},
-         BROOD__CHILD_STATUS__FAILURE__CRASH,
-         "exit code 1 (a process of it had been killed: out of memory: limit 256 MiB)"},
-        {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .fenced = true},
-         BROOD__CHILD_STATUS__FAILURE__FENCED,
-         "the node's lease ended"},
-    };
     for (size_t i = 0; i < G_N_ELEMENTS(rows); i++) {
         Brood__ChildStatus__Failure class;
         g_autofree char *reason = exit_reason(&spec, &rows[i].exit, &class);

@@ -25,41 +25,42 @@ static Brood__Command *random_conflict(GRand *random, const struct state *state,
     return command;
 }
 
+static Brood__Command *random_put(GRand *random, const char *name)
+{
+    char program[16];
+    g_snprintf(program, sizeof program, "/bin/%d", g_rand_int_range(random, 0, 3));
+    Brood__Command *command = put_child(name, program);
+    if (g_rand_int_range(random, 0, 3) < 2) command->put_child->spec->supervisor = g_strdup("shop");
+    if (g_rand_int_range(random, 0, 4) == 0) {
+        command->put_child->spec->has_restart = true;
+        command->put_child->spec->restart = (Brood__RestartPolicy)g_rand_int_range(random, 0, 3);
+    }
+    if (g_rand_int_range(random, 0, 3) == 0) {
+        command->put_child->spec->n_groups = 1;
+        command->put_child->spec->groups = g_new0(char *, 1);
+        command->put_child->spec->groups[0] = g_strdup("red");
+    }
+    if (g_rand_int_range(random, 0, 4) == 0) {
+        command->put_child->spec->has_partition = true;
+        command->put_child->spec->partition = g_rand_boolean(random)
+                                                  ? BROOD__PARTITION_POLICY__HOLD
+                                                  : BROOD__PARTITION_POLICY__OVERLAP;
+    }
+    if (g_rand_boolean(random)) {
+        command->put_child->spec->has_channel = true;
+        command->put_child->spec->channel = true;
+    }
+    if (g_rand_int_range(random, 0, 5) == 0)
+        command->idempotency_key = g_strdup_printf("k%d", g_rand_int_range(random, 0, 9));
+    return command;
+}
+
 static Brood__Command *random_child_command(GRand *random, const struct state *state,
                                             const char *name)
 {
-    char program[16];
     switch (g_rand_int_range(random, 0, 10)) {
     case 0:
-    case 1: {
-        g_snprintf(program, sizeof program, "/bin/%d", g_rand_int_range(random, 0, 3));
-        Brood__Command *command = put_child(name, program);
-        if (g_rand_int_range(random, 0, 3) < 2)
-            command->put_child->spec->supervisor = g_strdup("shop");
-        if (g_rand_int_range(random, 0, 4) == 0) {
-            command->put_child->spec->has_restart = true;
-            command->put_child->spec->restart =
-                (Brood__RestartPolicy)g_rand_int_range(random, 0, 3);
-        }
-        if (g_rand_int_range(random, 0, 3) == 0) {
-            command->put_child->spec->n_groups = 1;
-            command->put_child->spec->groups = g_new0(char *, 1);
-            command->put_child->spec->groups[0] = g_strdup("red");
-        }
-        if (g_rand_int_range(random, 0, 4) == 0) {
-            command->put_child->spec->has_partition = true;
-            command->put_child->spec->partition = g_rand_boolean(random)
-                                                      ? BROOD__PARTITION_POLICY__HOLD
-                                                      : BROOD__PARTITION_POLICY__OVERLAP;
-        }
-        if (g_rand_boolean(random)) {
-            command->put_child->spec->has_channel = true;
-            command->put_child->spec->channel = true;
-        }
-        if (g_rand_int_range(random, 0, 5) == 0)
-            command->idempotency_key = g_strdup_printf("k%d", g_rand_int_range(random, 0, 9));
-        return command;
-    }
+    case 1: return random_put(random, name);
     case 7:
         return report_handoff(state, name,
                               (Brood__HandoffAnswer__Kind)g_rand_int_range(random, 0, 4),
