@@ -56,15 +56,15 @@ def snapshot_figures(bench):
         servers.start()
         fill(servers)
         address = servers.address(servers.leader())
-        quiet, beside, saves, copies = [], [], [], []
+        quiet, beside, saves = [], [], []
         for _ in range(bench.options.repeats):
             for figures in (quiet, beside):
                 writers = Load(bench.options.build, servers.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 3 * bench.seconds)
                 while figures is beside and writers.process.poll() is None:
                     saves.append(timed([bench.options.brood, "-s", f"http://{address}", "snapshot", "save", file]))
-                    copies.append(timed(["dd", f"if={file}", f"of={file}.copy", "bs=1M", "conv=fsync", "status=none"]))
                     time.sleep(1)
                 figures.append(writers.finish()["p99"])
+        copies = [timed(["dd", f"if={file}", f"of={file}.copy", "bs=1M", "conv=fsync", "status=none"]) for _ in range(5)]
         note(f"p99 without: {quiet}, beside snapshots: {beside}; {len(saves)} were saved")
         say("snapshot_size_100000", os.path.getsize(file) / 1048576, "MiB")
         say("put_p99_without_snapshot", median(quiet), "ms")
