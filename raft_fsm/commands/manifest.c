@@ -6,21 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool check_room(const struct state *state, const Brood__ApplyManifest *command,
-                       const char *supervisor, size_t joining, size_t pruned, struct fault *fault)
-{
-    bool named = g_strcmp0(command->supervisor, supervisor) == 0;
-    struct room_request room = {.supervisor = supervisor,
-                                .joining = joining,
-                                .leaving = named ? pruned : 0,
-                                .field = "/children"};
-    if (command->supervisor_spec != NULL && strcmp(command->supervisor_spec->name, supervisor) == 0)
-        room.spec = command->supervisor_spec;
-    else if (named && state_supervisor(state, supervisor) == NULL)
-        return true; /* the manifest creates it, without a limit */
-    return check_supervisor_room(state, &room, fault);
-}
-
 /* The supervisor's children that the manifest omits: deleted with `prune`, otherwise reported. */
 struct prune {
     GHashTable *wanted;
@@ -118,6 +103,21 @@ static Brood__PutSupervisor supervisor_to_put(const struct state *state,
     plain->name = command->supervisor;
     put.spec = plain;
     return put;
+}
+
+/* Against the settings that the supervisor has once the manifest is applied. */
+static bool check_room(const struct state *state, const Brood__ApplyManifest *command,
+                       const char *supervisor, size_t joining, size_t pruned, struct fault *fault)
+{
+    bool named = g_strcmp0(command->supervisor, supervisor) == 0;
+    struct room_request room = {.supervisor = supervisor,
+                                .joining = joining,
+                                .leaving = named ? pruned : 0,
+                                .field = "/children"};
+    Brood__SupervisorSpec plain;
+    const Brood__SupervisorSpec *spec = supervisor_to_put(state, command, &plain).spec;
+    if (spec != NULL && strcmp(spec->name, supervisor) == 0) room.spec = spec;
+    return check_supervisor_room(state, &room, fault);
 }
 
 static bool check_its_supervisor(const struct state *state, const Brood__ApplyManifest *command,

@@ -110,6 +110,17 @@ START_TEST(max_children_counts_what_a_manifest_prunes)
 }
 END_TEST
 
+START_TEST(a_max_children_that_a_manifest_takes_back_does_not_limit_it)
+{
+    Brood__Command *command = manifest_with_limit("shop", 3);
+    MESSAGE_SET(command->apply_manifest->supervisor_spec, max_children, 1);
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, manifest("shop", "db")), FAULT_NONE);
+    ck_assert(!state_supervisor(state, "shop")->spec->has_max_children);
+    ck_assert_uint_eq(state_supervisor_counts(state, "shop").specs, 2);
+}
+END_TEST
+
 Suite *suite_manifest(void)
 {
     Suite *suite = suite_create("manifest");
@@ -121,6 +132,7 @@ Suite *suite_manifest(void)
                    a_setting_that_a_manifest_leaves_out_is_taken_back_where_a_manifest_has_made_it);
     tcase_add_test(tests, a_setting_stays_that_is_put_as_a_manifest_has_made_it);
     tcase_add_test(tests, max_children_counts_what_a_manifest_prunes);
+    tcase_add_test(tests, a_max_children_that_a_manifest_takes_back_does_not_limit_it);
     suite_add_tcase(suite, tests);
     return suite;
 }
