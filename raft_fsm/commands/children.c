@@ -92,12 +92,12 @@ void child_remove(struct state *state, const struct child_record *child)
 
 /* ------------------------------------------------------------------- specs */
 
-static bool check_room(const struct state *state, const char *supervisor,
+static bool check_room(const struct state *state, const char *supervisor, bool creates,
                        struct apply_result *result)
 {
     struct room_request room = {.supervisor = supervisor, .joining = 1, .field = "/supervisor"};
     if (!check_supervisor_room(state, &room, &result->fault)) return false;
-    if (state_child_count(state) >= LIMIT_CHILDREN) {
+    if (creates && state_child_count(state) >= LIMIT_CHILDREN) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "the cluster has %d children, and no more are allowed", LIMIT_CHILDREN);
     }
@@ -129,7 +129,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     if (old != NULL && !check_not_removing(old, "", &result->fault)) return false;
     if (old == NULL && !check_name_free(state, command->spec->name, "/name", result)) return false;
     bool joins = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
-    if (joins && !check_room(state, command->spec->supervisor, result)) return false;
+    if (joins && !check_room(state, command->spec->supervisor, old == NULL, result)) return false;
     result->created = old == NULL;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);

@@ -61,6 +61,24 @@ START_TEST(spelling_out_the_defaults_is_no_change)
 }
 END_TEST
 
+START_TEST(a_child_changes_its_supervisor_in_a_full_cluster)
+{
+    ck_assert_int_eq(apply_code(state, put_supervisor("shop", -1)), FAULT_NONE);
+    Brood__Command *command = put_child("web", "/bin/true");
+    for (int i = 0; i < LIMIT_CHILDREN; i++) {
+        g_free(command->put_child->spec->name);
+        command->put_child->spec->name = g_strdup_printf("web-%d", i);
+        struct apply_result result;
+        state_apply(state, command, &result); /* apply() would audit the whole state each time */
+        apply_result_clear(&result);
+    }
+    command->put_child->spec->supervisor = g_strdup("shop");
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    ck_assert_uint_eq(state_supervisor_counts(state, "shop").specs, 1);
+    ck_assert_int_eq(apply_code(state, put_child("another", "/bin/true")), FAULT_LIMIT);
+}
+END_TEST
+
 Suite *suite_supervisors(void)
 {
     Suite *suite = suite_create("supervisors");
@@ -69,6 +87,8 @@ Suite *suite_supervisors(void)
     tcase_add_test(tests, max_children_counts_in_the_state_machine);
     tcase_add_test(tests, a_supervisor_goes_after_its_last_child);
     tcase_add_test(tests, spelling_out_the_defaults_is_no_change);
+    tcase_add_test(tests, a_child_changes_its_supervisor_in_a_full_cluster);
+    tcase_set_timeout(tests, 120);
     suite_add_tcase(suite, tests);
     return suite;
 }
