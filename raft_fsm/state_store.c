@@ -215,6 +215,7 @@ void state_remove_child(struct state *state, const char *name)
     g_hash_table_remove(state->names, old->name);
     child_map_remove(state->children, old->name);
     penalties_forget(state, name);
+    if (state->apart > 0) place_touch(state, old->node, PLACE_NEIGHBOURS);
     child_unref(old);
     if (slot->record->removing && g_tree_nnodes(slot->children) == 0)
         state_remove_supervisor(state, slot->record->name);

@@ -356,6 +356,20 @@ START_TEST(the_last_ends_of_a_replaced_program_do_not_hold_up_the_next)
 }
 END_TEST
 
+START_TEST(a_child_is_no_longer_misplaced_once_its_neighbour_is_removed)
+{
+    Brood__Command *command = put_child("alone", "/bin/true");
+    keep_apart(command->put_child->spec, "noisy");
+    apply_code(state, command);
+    run_on("alone", "n1");
+    run_child(state, "noisy", "n1");
+    apply_code(state, child_request("noisy", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
+    ck_assert_str_ne(state_child(state, "alone")->reason, "");
+    apply_code(state, report(state, "noisy", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert_str_eq(state_child(state, "alone")->reason, "");
+}
+END_TEST
+
 Suite *suite_spec_change(void)
 {
     Suite *suite = suite_create("spec_change");
@@ -374,6 +388,7 @@ Suite *suite_spec_change(void)
     tcase_add_test(tests, another_program_does_not_stay_where_the_former_one_had_fled_to);
     tcase_add_test(tests, a_name_that_is_used_again_has_not_failed_anywhere);
     tcase_add_test(tests, the_last_ends_of_a_replaced_program_do_not_hold_up_the_next);
+    tcase_add_test(tests, a_child_is_no_longer_misplaced_once_its_neighbour_is_removed);
     suite_add_tcase(suite, tests);
     return suite;
 }
