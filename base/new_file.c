@@ -6,9 +6,12 @@
 #include <glib/gstdio.h>
 #include <unistd.h>
 
+#define WRITEBACK_BYTES (256 * 1024)
+
 struct new_file {
     char *path, *part;
     int descriptor;
+    size_t dirty; /* bytes since writeback was last started */
 };
 
 struct new_file *new_file_open(const char *path, GError **error)
@@ -40,6 +43,13 @@ bool new_file_write_all(int descriptor, const void *bytes, size_t size)
 
 bool new_file_write(struct new_file *file, const void *bytes, size_t size, GError **error)
 {
+    /* One large fsync at the end would hold up a Raft log on the same disk. This is only a hint:
+     * new_file_keep reports errors. */
+    if (file->dirty >= WRITEBACK_BYTES) {
+        sync_file_range(file->descriptor, 0, 0, SYNC_FILE_RANGE_WRITE);
+        file->dirty = 0;
+    }
+    file->dirty += size;
     return new_file_write_all(file->descriptor, bytes, size) ||
            fail_errno(error, "write", file->path);
 }
