@@ -360,7 +360,14 @@ static bool open_cgroups(const struct options *options)
     const char *name = options->cgroup_id != NULL ? options->cgroup_id : id;
     const char *base = cgroup_locate(name);
     files_load_path("cgroup", former, sizeof former);
-    if (!cgroup_clear(former, warden.signals) || !cgroup_clear(base, warden.signals)) {
+    sigset_t stops; /* other signals stay pending until the loop runs */
+    sigemptyset(&stops);
+    sigaddset(&stops, SIGTERM);
+    sigaddset(&stops, SIGINT);
+    int interrupt = signalfd(-1, &stops, SFD_CLOEXEC);
+    bool cleared = cgroup_clear(former, interrupt) && cgroup_clear(base, interrupt);
+    process_close_one(&interrupt);
+    if (!cleared) {
         log_line("asked to end while waiting for a former warden's processes");
         return false;
     }

@@ -297,6 +297,19 @@ START_TEST(a_guardian_that_dies_is_replaced)
 }
 END_TEST
 
+static void store_former_cgroup(const struct rig *rig, const char *former)
+{
+    char path[300], line[300], id[16];
+    snprintf(path, sizeof path, "%s/warden.cgroup", rig->directory);
+    FILE *file = fopen(path, "re");
+    ck_assert_ptr_nonnull(fgets(line, sizeof line, file));
+    ck_assert_ptr_nonnull(fgets(id, sizeof id, file)); /* of the directory */
+    fclose(file);
+    file = fopen(path, "we");
+    fprintf(file, "%s\n%s", former, id);
+    fclose(file);
+}
+
 START_TEST(leftovers_are_found_where_the_former_warden_had_them)
 {
     struct rig *rig = rig_open();
@@ -305,10 +318,9 @@ START_TEST(leftovers_are_found_where_the_former_warden_had_them)
         return;
     }
     /* As if the former one had been started in another session. */
-    char former[300], path[300], text[400];
+    char former[300], text[400];
     snprintf(former, sizeof former, "%s.elsewhere", rig->hello.cgroup);
     ck_assert_int_eq(mkdir(former, 0755), 0);
-    snprintf(path, sizeof path, "%s/warden.cgroup", rig->directory);
     lose_warden(rig);
     rig_lose_agent(rig);
     pid_t sleeper = fork();
@@ -326,20 +338,55 @@ START_TEST(leftovers_are_found_where_the_former_warden_had_them)
         inside = rig_read_number(procs);
         close(procs);
     }
-    char line[300], id[16];
-    FILE *file = fopen(path, "re");
-    ck_assert_ptr_nonnull(fgets(line, sizeof line, file));
-    ck_assert_ptr_nonnull(fgets(id, sizeof id, file)); /* of the directory */
-    fclose(file);
-    file = fopen(path, "we");
-    fprintf(file, "%s\n%s", former, id);
-    fclose(file);
+    store_former_cgroup(rig, former);
     rig_start_warden(rig);
     rig_await_ready(rig);
     int status = 0;
     ck_assert_int_eq(waitpid(sleeper, &status, 0), sleeper);
     ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
     ck_assert_int_ne(access(former, F_OK), 0);
+    rig_free(rig);
+}
+END_TEST
+
+static bool is_asleep(pid_t pid)
+{
+    char text[64];
+    snprintf(text, sizeof text, "/proc/%d/stat", pid);
+    int file = open(text, O_RDONLY);
+    rig_read(file, text, sizeof text);
+    close(file);
+    return strstr(text, ") S ") != NULL;
+}
+
+/* Plain files stand in for a cgroup with a process that cannot be killed. */
+START_TEST(only_a_stop_signal_ends_the_wait_for_leftovers)
+{
+    struct rig *rig = rig_open();
+    if (rig->hello.weak) {
+        rig_free(rig);
+        return;
+    }
+    lose_warden(rig);
+    rig_lose_agent(rig);
+    store_former_cgroup(rig, rig->directory);
+    int directory = open(rig->directory, O_RDONLY);
+    int events = openat(directory, "cgroup.events", O_WRONLY | O_CREAT, 0600);
+    int killed = openat(directory, "cgroup.kill", O_WRONLY | O_CREAT, 0600);
+    ck_assert_int_gt(dprintf(events, "populated 1\n"), 0);
+    for (int round = 0; round < 2; round++) {
+        ck_assert_int_eq(ftruncate(killed, 0), 0);
+        rig_start_warden(rig);
+        while (lseek(killed, 0, SEEK_END) == 0 || !is_asleep(rig->warden))
+            usleep(1000);
+        if (round == 1) break;
+        kill(rig->warden, SIGTERM);
+        ck_assert_int_eq(rig_await_exit(rig), 1);
+    }
+    kill(rig->warden, SIGUSR2);
+    kill(rig->warden, SIGCHLD);
+    ck_assert_int_eq(ftruncate(events, 0), 0);
+    rig_await_ready(rig);
     rig_free(rig);
 }
 END_TEST
@@ -506,6 +553,7 @@ TCase *test_warden_loss(void)
     tcase_add_test(loss, nothing_survives_warden_and_agent_though_nobody_comes_after_them);
     tcase_add_test(loss, a_guardian_that_dies_is_replaced);
     tcase_add_test(loss, leftovers_are_found_where_the_former_warden_had_them);
+    tcase_add_test(loss, only_a_stop_signal_ends_the_wait_for_leftovers);
     tcase_add_test(loss, a_copied_directory_does_not_lead_to_the_first_ones_children);
     tcase_add_test(loss, a_data_directory_has_one_warden);
     tcase_add_test(loss, sigterm_is_a_clean_leave_by_way_of_the_agent);
