@@ -510,7 +510,8 @@ void agent_outlive_warden(struct agent *agent)
         log_warning("nothing is ended: the data directory belongs to another warden");
         return;
     }
-    if (agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
+    /* The lease that a leave has erased must not come back. */
+    if (!agent->telling && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
     if (!agent_empty_leftovers(agent))
         log_warning("some processes of the dead warden cannot be killed");
     if (lock >= 0) close(lock);

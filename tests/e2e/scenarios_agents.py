@@ -1,6 +1,7 @@
 """Agent and warden, killed one by one and together."""
 
 import os
+import pathlib
 import resource
 import signal
 import subprocess
@@ -192,6 +193,21 @@ def a_node_that_leaves_while_its_agent_is_restarted_tells_the_servers(cluster):
     expect(not any(process_lives(child["pid"]) for child in children), "a child lives on")
     told = {event["name"] for event in cluster.events(after) if event["topic"] == "node" and event.get("reason") == "its agent was stopped"}
     expect_equal(told, {"n1", "n2"}, "the nodes that reported their leave")
+
+
+@scenario(servers=1, agents=1, lease_ms=10000, restart=False, seconds=60)
+def a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluster):
+    """The leader moves the children as soon as it has the report, so the next agent must start none."""
+    witnesses(cluster, 1, "beat=50")
+    [lease] = pathlib.Path(cluster.data).glob("*/lease")
+    agent = cluster.pid("agent-n1")
+    server = cluster.kill("server-1", signal.SIGSTOP)
+    warden = cluster.kill("warden-n1", signal.SIGTERM)
+    wait_until("the stored lease is erased", lambda: lease.read_text().split()[1] == "0", 15 * cluster.slow, 0.005)
+    os.kill(warden, signal.SIGKILL)
+    wait_until("the agent has ended", lambda: not process_lives(agent), 15 * cluster.slow)
+    os.kill(server, signal.SIGCONT)
+    expect_equal(lease.read_text().split()[1], "0", "the end of the stored lease")
 
 
 @scenario(servers=1, agents=2, seconds=60)
