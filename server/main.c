@@ -61,7 +61,8 @@ static struct server_options options_of(const struct config *config)
 static bool open_server(struct run *run, GError **error)
 {
     /* Before it talks to anybody: bad credentials would show only in the others' logs. */
-    struct peer_credentials *credentials = peer_credentials_read(&run->options.peers, NULL, error);
+    struct peer_credentials *credentials =
+        peer_credentials_read_if_changed(&run->options.peers, NULL, error);
     if (credentials == NULL) return false;
     peer_credentials_unref(credentials);
     run->server = server_open(&run->options, error);

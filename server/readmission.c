@@ -87,7 +87,7 @@ static bool has_certificate(struct readmission *readmission)
     if (readmission->peers->certificate_file == NULL) return true;
     struct peer_options peers = *readmission->peers;
     peers.id = readmission->kept->asked_id;
-    struct peer_credentials *credentials = peer_credentials_read(&peers, NULL, &error);
+    struct peer_credentials *credentials = peer_credentials_read_if_changed(&peers, NULL, &error);
     peer_credentials_unref(credentials);
     if (credentials != NULL) return true;
     g_autofree char *why =

@@ -29,7 +29,7 @@ static bool has_files(const struct peer_options *options)
 static void read_files(uv_work_t *work)
 {
     struct credential_watch *watch = work->data;
-    watch->found = peer_credentials_read(&watch->options, watch->current, &watch->error);
+    watch->found = peer_credentials_read_if_changed(&watch->options, watch->current, &watch->error);
 }
 
 static void take_fault(struct credential_watch *watch)
@@ -113,7 +113,7 @@ struct credential_watch *credential_watch_new(const struct peer_options *options
                                               void (*looked)(void *data), void *data,
                                               GError **error)
 {
-    struct peer_credentials *first = peer_credentials_read(options, NULL, error);
+    struct peer_credentials *first = peer_credentials_read_if_changed(options, NULL, error);
     if (first == NULL) return NULL;
     struct credential_watch *watch = g_new0(struct credential_watch, 1);
     watch->options = (struct peer_options){.id = options->id,

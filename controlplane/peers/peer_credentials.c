@@ -317,8 +317,9 @@ static struct peer_credentials *make(const struct peer_options *options,
     return NULL;
 }
 
-struct peer_credentials *peer_credentials_read(const struct peer_options *options,
-                                               struct peer_credentials *former, GError **error)
+struct peer_credentials *peer_credentials_read_if_changed(const struct peer_options *options,
+                                                          struct peer_credentials *former,
+                                                          GError **error)
 {
     struct peer_texts texts = {0};
     struct peer_credentials *credentials = NULL;

@@ -31,8 +31,9 @@ struct peer_credentials {
  * changed secret must end with a newline, or it may be half written.
  *
  * ownership  the caller has a reference to what is returned */
-struct peer_credentials *peer_credentials_read(const struct peer_options *options,
-                                               struct peer_credentials *former, GError **error);
+struct peer_credentials *peer_credentials_read_if_changed(const struct peer_options *options,
+                                                          struct peer_credentials *former,
+                                                          GError **error);
 struct peer_credentials *peer_credentials_ref(struct peer_credentials *credentials);
 void peer_credentials_unref(struct peer_credentials *credentials); /* Accepts NULL */
 

@@ -16,7 +16,7 @@ static void expect_secret(const char *path, const char *text, mode_t mode, const
     ck_assert(g_file_set_contents(path, text, -1, NULL));
     ck_assert_int_eq(g_chmod(path, mode), 0);
     const struct peer_options options = {.secret_file = path};
-    struct peer_credentials *credentials = peer_credentials_read(&options, NULL, &error);
+    struct peer_credentials *credentials = peer_credentials_read_if_changed(&options, NULL, &error);
     if (fault == NULL) {
         ck_assert_ptr_nonnull(credentials);
         ck_assert_uint_eq(credentials->secrets->len, 1);
@@ -36,7 +36,7 @@ START_TEST(a_secret_is_long_enough_and_nobody_elses)
     g_autofree char *endless = g_strnfill(PEER_SECRET_MAX + 1, 'x');
     const struct peer_options options = {.secret_file = path};
     g_autoptr(GError) error = NULL;
-    ck_assert_ptr_null(peer_credentials_read(&options, NULL, &error));
+    ck_assert_ptr_null(peer_credentials_read_if_changed(&options, NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, path));
     expect_secret(path, "0123456789abcdef0123456789abcdef \r\n\n", 0600, NULL);
     expect_secret(path, "0123456789abcdef0123456789abcdef", 0640, NULL);
@@ -78,14 +78,14 @@ START_TEST(a_secret_that_is_half_written_replaces_none)
     const struct peer_options options = {.secret_file = path};
     g_autoptr(GError) error = NULL;
     write_secret(path, OLD);
-    struct peer_credentials *first = peer_credentials_read(&options, NULL, NULL);
-    struct peer_credentials *same = peer_credentials_read(&options, first, NULL);
+    struct peer_credentials *first = peer_credentials_read_if_changed(&options, NULL, NULL);
+    struct peer_credentials *same = peer_credentials_read_if_changed(&options, first, NULL);
     ck_assert_ptr_eq(first, same);
     write_secret(path, OLD "\n" NEW);
-    ck_assert_ptr_null(peer_credentials_read(&options, first, &error));
+    ck_assert_ptr_null(peer_credentials_read_if_changed(&options, first, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "half written"));
     write_secret(path, OLD "\n" NEW "\n");
-    struct peer_credentials *second = peer_credentials_read(&options, first, NULL);
+    struct peer_credentials *second = peer_credentials_read_if_changed(&options, first, NULL);
     ck_assert_ptr_nonnull(second);
     ck_assert_ptr_ne(first, second);
     ck_assert_uint_eq(second->secrets->len, 2);
@@ -104,9 +104,9 @@ START_TEST(a_secret_that_stays_needs_no_newline)
     g_autofree char *path = g_build_filename(directory, "secret", NULL);
     const struct peer_options options = {.secret_file = path};
     write_secret(path, OLD);
-    struct peer_credentials *first = peer_credentials_read(&options, NULL, NULL);
+    struct peer_credentials *first = peer_credentials_read_if_changed(&options, NULL, NULL);
     write_secret(path, "\n" OLD); /* what was read is not what it was */
-    struct peer_credentials *second = peer_credentials_read(&options, first, NULL);
+    struct peer_credentials *second = peer_credentials_read_if_changed(&options, first, NULL);
     ck_assert_ptr_nonnull(second);
     ck_assert_ptr_ne(first, second);
     peer_credentials_unref(first);
