@@ -135,11 +135,11 @@ struct channel_call *channel_send(struct channels *channels, const struct channe
     if (!has_channel(order->name)) return NULL;
     struct channel_call *call = call_new(order), *reading = call_new(order);
     g_autofree char *words = words_of(&call->identity, "/reads");
-    uint64_t luck = luck_of(words);
+    uint64_t drawn = random_of(words);
     (void)channels;
     reading->text = g_strndup(order->value.text, order->value.size);
     count_unread(&call->identity, 1);
-    world_in(luck % 10 == 0 ? READS_LATE : luck / 10 % SECOND, NULL, read_state, call_free,
+    world_in(drawn % 10 == 0 ? READS_LATE : drawn / 10 % SECOND, NULL, read_state, call_free,
              reading);
     loop_turn_in(&call->node->running->loop, MILLISECOND, finish, call_free, call);
     return call;
@@ -154,9 +154,9 @@ struct channel_call *channel_ask(struct channels *channels, const struct channel
     if (!has_channel(order->name)) return NULL;
     struct channel_call *call = call_new(order);
     g_autofree char *words = words_of(&call->identity, "/answers");
-    uint64_t luck = luck_of(words);
-    moment delay = luck % 7 == 0 ? luck / 7 % (3 * SECOND) : luck / 7 % (200 * MILLISECOND);
-    const char *type = types[luck / 100 % G_N_ELEMENTS(types)];
+    uint64_t drawn = random_of(words);
+    moment delay = drawn % 7 == 0 ? drawn / 7 % (3 * SECOND) : drawn / 7 % (200 * MILLISECOND);
+    const char *type = types[drawn / 100 % G_N_ELEMENTS(types)];
     (void)channels;
     (void)answers;
     g_strlcpy(call->line.type, type, sizeof call->line.type);

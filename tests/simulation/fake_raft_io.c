@@ -129,7 +129,7 @@ static void write_begin(struct write *write)
     struct inner *inner = write->inner;
     struct raft_disk *disk = inner->host->disk;
     write->fails = disk->failing || inner->failed;
-    moment at = world_now() + 100 + luck_below(LUCK_DISK, disk->latency + 400);
+    moment at = world_now() + 100 + random_below(RANDOM_DISK, disk->latency + 400);
     at = MAX(at, disk->last_write + 1);
     disk->last_write = at;
     g_queue_push_tail(&inner->writes, write);
@@ -384,7 +384,7 @@ static raft_time io_time(struct raft_io *io)
 static int io_random(struct raft_io *io, int low, int high)
 {
     (void)io;
-    return (int)luck_between(LUCK_SERVERS, (uint64_t)low, (uint64_t)high - 1);
+    return (int)random_between(RANDOM_SERVERS, (uint64_t)low, (uint64_t)high - 1);
 }
 
 static int io_async_work(struct raft_io *io, struct raft_io_async_work *request,

@@ -26,6 +26,6 @@ ssize_t getrandom(void *bytes, size_t size, unsigned flags)
     uint8_t *at = bytes;
     (void)flags;
     for (size_t i = 0; i < size; i++)
-        at[i] = (uint8_t)luck_below(LUCK_SERVERS, 256);
+        at[i] = (uint8_t)random_below(RANDOM_SERVERS, 256);
     return (ssize_t)size;
 }

@@ -391,7 +391,7 @@ static enum fault_kind draw_kind(const struct faults_profile *profile)
     unsigned sum = 0;
     for (unsigned i = 0; i < FAULT_KINDS; i++)
         if (is_drawn(profile, i)) sum += kinds[i].weight;
-    uint64_t at = luck_below(LUCK_PLAN, sum);
+    uint64_t at = random_below(RANDOM_FAULTS, sum);
     for (unsigned i = 0; i < FAULT_KINDS; i++) {
         if (!is_drawn(profile, i)) continue;
         if (at < kinds[i].weight) return i;
@@ -403,26 +403,27 @@ static enum fault_kind draw_kind(const struct faults_profile *profile)
 /* Durations near the thresholds that matter: short, about a lease, and much longer. */
 static moment draw_length(const struct faults_profile *profile)
 {
-    if (profile->gentle) return luck_between(LUCK_PLAN, 20 * MILLISECOND, profile->lease / 6);
-    switch (luck_below(LUCK_PLAN, 4)) {
-    case 0: return luck_between(LUCK_PLAN, 20 * MILLISECOND, profile->lease / 3);
-    case 1: return luck_between(LUCK_PLAN, profile->lease / 2, profile->lease * 3 / 2);
-    case 2: return luck_between(LUCK_PLAN, profile->lease * 9 / 10, profile->lease * 11 / 10);
-    default: return luck_between(LUCK_PLAN, profile->lease, profile->lease * 4);
+    if (profile->gentle) return random_between(RANDOM_FAULTS, 20 * MILLISECOND, profile->lease / 6);
+    switch (random_below(RANDOM_FAULTS, 4)) {
+    case 0: return random_between(RANDOM_FAULTS, 20 * MILLISECOND, profile->lease / 3);
+    case 1: return random_between(RANDOM_FAULTS, profile->lease / 2, profile->lease * 3 / 2);
+    case 2: return random_between(RANDOM_FAULTS, profile->lease * 9 / 10, profile->lease * 11 / 10);
+    default: return random_between(RANDOM_FAULTS, profile->lease, profile->lease * 4);
     }
 }
 
 static unsigned draw_other(enum fault_kind kind)
 {
     switch (kind) {
-    case FAULT_CUT_SOME: return (unsigned)luck_between(LUCK_PLAN, 1, (1u << servers_count()) - 2);
-    case FAULT_CUT_ONE_WAY: return (unsigned)luck_below(LUCK_PLAN, 2);
-    case FAULT_AGENT_DISK: return (unsigned)luck_below(LUCK_PLAN, 5);
-    case FAULT_WEATHER: return (unsigned)luck_between(LUCK_PLAN, 1, 5);
-    case FAULT_SLOW_DISK: return (unsigned)luck_between(LUCK_PLAN, 20, 2500);
-    case FAULT_CLOCK_RATE: return (unsigned)luck_between(LUCK_PLAN, 0, 2 * RATE_ZERO);
+    case FAULT_CUT_SOME:
+        return (unsigned)random_between(RANDOM_FAULTS, 1, (1u << servers_count()) - 2);
+    case FAULT_CUT_ONE_WAY: return (unsigned)random_below(RANDOM_FAULTS, 2);
+    case FAULT_AGENT_DISK: return (unsigned)random_below(RANDOM_FAULTS, 5);
+    case FAULT_WEATHER: return (unsigned)random_between(RANDOM_FAULTS, 1, 5);
+    case FAULT_SLOW_DISK: return (unsigned)random_between(RANDOM_FAULTS, 20, 2500);
+    case FAULT_CLOCK_RATE: return (unsigned)random_between(RANDOM_FAULTS, 0, 2 * RATE_ZERO);
     case FAULT_CLOCK_STEP:
-        return (unsigned)luck_between(LUCK_PLAN, STEP_ZERO - 4000, STEP_ZERO + 4000);
+        return (unsigned)random_between(RANDOM_FAULTS, STEP_ZERO - 4000, STEP_ZERO + 4000);
     default: return 0;
     }
 }
@@ -433,15 +434,16 @@ GArray *faults_draw(const struct faults_profile *profile)
     moment at = 0;
     for (;;) {
         struct fault_event fault = {.kind = draw_kind(profile)};
-        at += profile->gentle ? profile->lease + luck_below(LUCK_PLAN, profile->gap)
-                              : luck_below(LUCK_PLAN, 2 * profile->gap);
+        at += profile->gentle ? profile->lease + random_below(RANDOM_FAULTS, profile->gap)
+                              : random_below(RANDOM_FAULTS, 2 * profile->gap);
         fault.at = at;
         fault.lasts = draw_length(profile);
-        if (fault.kind == FAULT_HANG_AGENT && luck_happens(LUCK_PLAN, 300))
+        if (fault.kind == FAULT_HANG_AGENT && random_happens(RANDOM_FAULTS, 300))
             fault.lasts += LIMIT_AGENT_HANGS_MS * MILLISECOND; /* it is replaced */
         if (fault.kind == FAULT_RECOVERY) fault.lasts *= 4;    /* the age of the copy */
-        fault.target = 1 + (unsigned)luck_below(
-                               LUCK_PLAN, kinds[fault.kind].node ? nodes_count() : servers_count());
+        fault.target =
+            1 + (unsigned)random_below(RANDOM_FAULTS,
+                                       kinds[fault.kind].node ? nodes_count() : servers_count());
         fault.other = draw_other(fault.kind);
         if (at >= profile->until) return faults;
         g_array_append_val(faults, fault);

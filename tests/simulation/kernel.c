@@ -320,8 +320,8 @@ void kernel_warden_died(struct kernel *kernel)
     }
     g_hash_table_remove_all(kernel->descriptors);
     *guardian = (struct guardian){kernel, kernel->boots, kernel->wardens};
-    world_in(MILLISECOND + luck_below(LUCK_DISK, 20 * MILLISECOND), NULL, guardian_kills, g_free,
-             guardian);
+    world_in(MILLISECOND + random_below(RANDOM_DISK, 20 * MILLISECOND), NULL, guardian_kills,
+             g_free, guardian);
 }
 
 bool kernel_clear(struct kernel *kernel)

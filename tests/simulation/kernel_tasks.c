@@ -120,7 +120,7 @@ void kernel_doom(struct kernel *kernel, struct task *task)
 {
     if (task->doomed) return;
     task->doomed = true;
-    end_task_in(kernel, task, 300 + luck_below(LUCK_DISK, 8 * MILLISECOND), -1, SIGKILL);
+    end_task_in(kernel, task, 300 + random_below(RANDOM_DISK, 8 * MILLISECOND), -1, SIGKILL);
 }
 
 static struct task *task_new(struct kernel *kernel, struct cgroup *cgroup, bool is_main)
@@ -225,7 +225,8 @@ int kernel_clone(void *data, int cgroup_descriptor, int outcome)
     struct executed *executed = g_new(struct executed, 1);
     *executed =
         (struct executed){kernel, kernel->boots, task->pid, outcome, kernel->starting_missing};
-    world_in(MILLISECOND + luck_below(LUCK_DISK, 4 * MILLISECOND), NULL, execute, g_free, executed);
+    world_in(MILLISECOND + random_below(RANDOM_DISK, 4 * MILLISECOND), NULL, execute, g_free,
+             executed);
     return task->pid;
 }
 

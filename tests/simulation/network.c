@@ -39,22 +39,23 @@ void network_set_weather(const struct network_weather *weather)
 
 bool network_duplicates(void)
 {
-    return network.weather.duplicated > 0 && luck_happens(LUCK_NETWORK, network.weather.duplicated);
+    return network.weather.duplicated > 0 &&
+           random_happens(RANDOM_NETWORK, network.weather.duplicated);
 }
 
 bool network_send(unsigned from, unsigned to, enum network_way way, struct process *receiver,
                   void (*deliver)(void *data), void (*discard)(void *data), void *data)
 {
     const struct network_weather *weather = &network.weather;
-    bool lost =
-        way == NETWORK_EXCHANGE && weather->lost > 0 && luck_happens(LUCK_NETWORK, weather->lost);
+    bool lost = way == NETWORK_EXCHANGE && weather->lost > 0 &&
+                random_happens(RANDOM_NETWORK, weather->lost);
     if (network.cuts[from][to] > 0 || lost) {
         if (lost) coverage_count(COVERED_MESSAGE_LOST);
         if (discard != NULL) discard(data);
         return false;
     }
-    moment at = world_now() + LATENCY_US + luck_below(LUCK_NETWORK, JITTER_US);
-    if (weather->delay_max > 0) at += luck_below(LUCK_NETWORK, weather->delay_max);
+    moment at = world_now() + LATENCY_US + random_below(RANDOM_NETWORK, JITTER_US);
+    if (weather->delay_max > 0) at += random_below(RANDOM_NETWORK, weather->delay_max);
     if (way == NETWORK_STREAM) {
         at = MAX(at, network.last[from][to] + 1);
         network.last[from][to] = at;

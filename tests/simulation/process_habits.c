@@ -9,25 +9,25 @@ void process_habits_crashes(unsigned one_in)
 
 bool process_may_overlap(const char *name)
 {
-    return luck_of(name) / 101 % 6 == 1;
+    return random_of(name) / 101 % 6 == 1;
 }
 
 struct process_habits process_habits(const char *name, uint64_t epoch, uint32_t incarnation)
 {
     char words[128];
     g_snprintf(words, sizeof words, "%s/%" G_GUINT64_FORMAT "/%u", name, epoch, incarnation);
-    uint64_t luck = luck_of(words), nature = luck_of(name);
+    uint64_t drawn = random_of(words), nature = random_of(name);
     struct process_habits habits = {.lives = MOMENT_NEVER};
     /* The name alone decides whether it ignores SIGTERM and whether it forks. */
     habits.stubborn = nature % 6 == 0;
     habits.grandchildren = nature / 6 % 4 == 0 ? 1 + (unsigned)(nature / 24 % 2) : 0;
     /* Of one start. */
     habits.stops_within =
-        MILLISECOND + luck % (nature / 64 % 3 == 0 ? 3 * SECOND : 80 * MILLISECOND);
-    if (crashes_one_in > 0 && luck / 7 % crashes_one_in == 0) {
-        habits.lives = luck / 1000 % 3 == 0 ? 20 * MILLISECOND + luck / 3000 % SECOND
-                                            : SECOND + luck / 3000 % (40 * SECOND);
-        habits.code = luck / 11 % 5 == 0 ? 0 : 1;
+        MILLISECOND + drawn % (nature / 64 % 3 == 0 ? 3 * SECOND : 80 * MILLISECOND);
+    if (crashes_one_in > 0 && drawn / 7 % crashes_one_in == 0) {
+        habits.lives = drawn / 1000 % 3 == 0 ? 20 * MILLISECOND + drawn / 3000 % SECOND
+                                             : SECOND + drawn / 3000 % (40 * SECOND);
+        habits.code = drawn / 11 % 5 == 0 ? 0 : 1;
     }
     return habits;
 }

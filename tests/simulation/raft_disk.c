@@ -57,7 +57,7 @@ void raft_disk_close(struct raft_disk *disk)
 void raft_disk_crash(struct raft_disk *disk)
 {
     guint written = disk->entries->len - disk->durable;
-    guint kept = disk->durable + (guint)luck_below(LUCK_DISK, written + 1);
+    guint kept = disk->durable + (guint)random_below(RANDOM_DISK, written + 1);
     g_ptr_array_set_size(disk->entries, (int)kept);
     disk->durable = kept;
 }

@@ -23,27 +23,28 @@ struct setting {
 static struct setting draw_setting(uint64_t seed)
 {
     static const int64_t leases[] = {2000, 3000, 5000, 10000, 10000};
-    struct setting setting = {.crashes_one_in = 3 + (unsigned)luck_below(LUCK_PLAN, 12)};
+    struct setting setting = {.crashes_one_in = 3 + (unsigned)random_below(RANDOM_FAULTS, 12)};
     bool recoveries = seed >= FIRST_SEED_WITH_RECOVERIES;
     bool gentle = !recoveries && seed % 8 == 0;
-    int64_t lease_ms = leases[luck_below(LUCK_PLAN, G_N_ELEMENTS(leases))];
-    moment length = luck_between(LUCK_PLAN, 200, 500) * SECOND;
+    int64_t lease_ms = leases[random_below(RANDOM_FAULTS, G_N_ELEMENTS(leases))];
+    moment length = random_between(RANDOM_FAULTS, 200, 500) * SECOND;
     setting.servers = (struct servers_options){
-        .count = luck_happens(LUCK_PLAN, 150) ? 5 : 3,
+        .count = random_happens(RANDOM_FAULTS, 150) ? 5 : 3,
         .lease_ms = gentle ? 10000 : lease_ms,
-        .election_timeout_ms = 600 + 100 * (unsigned)luck_below(LUCK_PLAN, 5),
+        .election_timeout_ms = 600 + 100 * (unsigned)random_below(RANDOM_FAULTS, 5),
         .heartbeat_ms = 200,
-        .snapshot_threshold = luck_happens(LUCK_PLAN, 500) ? 100 : 400};
-    setting.nodes = 3 + (unsigned)luck_below(LUCK_PLAN, 3);
+        .snapshot_threshold = random_happens(RANDOM_FAULTS, 500) ? 100 : 400};
+    setting.nodes = 3 + (unsigned)random_below(RANDOM_FAULTS, 3);
     setting.faults =
         (struct faults_profile){.gentle = gentle,
                                 .recoveries = recoveries,
                                 .until = length,
                                 .lease = (moment)setting.servers.lease_ms * MILLISECOND,
-                                .gap = luck_between(LUCK_PLAN, 4, 25) * SECOND};
-    setting.workload = (struct workload_options){.names = 4 + (unsigned)luck_below(LUCK_PLAN, 9),
-                                                 .until = length,
-                                                 .gap = luck_between(LUCK_PLAN, 1, 10) * SECOND};
+                                .gap = random_between(RANDOM_FAULTS, 4, 25) * SECOND};
+    setting.workload =
+        (struct workload_options){.names = 4 + (unsigned)random_below(RANDOM_FAULTS, 9),
+                                  .until = length,
+                                  .gap = random_between(RANDOM_FAULTS, 1, 10) * SECOND};
     setting.checks =
         (struct checks_options){.lease_ms = setting.servers.lease_ms, .gentle = gentle};
     return setting;
@@ -63,13 +64,15 @@ static void open_world(const struct setting *setting, const char *scratch)
     workload_open(&workload);
     for (unsigned i = 1; i <= setting->servers.count; i++) {
         struct machine *machine = &server_get(i)->machine;
-        machine->wall_us = (int64_t)(1700000000 + luck_below(LUCK_PLAN, 100)) * (int64_t)SECOND;
-        machine_set_rate(machine, (int64_t)luck_below(LUCK_PLAN, 20001) - 10000);
+        machine->wall_us =
+            (int64_t)(1700000000 + random_below(RANDOM_FAULTS, 100)) * (int64_t)SECOND;
+        machine_set_rate(machine, (int64_t)random_below(RANDOM_FAULTS, 20001) - 10000);
     }
     for (unsigned i = 1; i <= setting->nodes; i++) {
         struct machine *machine = &node_get(i)->machine;
-        machine->wall_us = (int64_t)(1700000000 + luck_below(LUCK_PLAN, 100)) * (int64_t)SECOND;
-        machine_set_rate(machine, (int64_t)luck_below(LUCK_PLAN, 20001) - 10000);
+        machine->wall_us =
+            (int64_t)(1700000000 + random_below(RANDOM_FAULTS, 100)) * (int64_t)SECOND;
+        machine_set_rate(machine, (int64_t)random_below(RANDOM_FAULTS, 20001) - 10000);
     }
 }
 
@@ -91,7 +94,7 @@ static bool undrain_node(const struct node_record *node, void *data)
 {
     (void)data;
     if (node->draining || !node->eligible)
-        workload_wish(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
+        workload_submit(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
     return true;
 }
 

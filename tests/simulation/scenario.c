@@ -180,21 +180,21 @@ static bool do_event(char **words)
         g_autofree char *members = g_strjoinv(" ", words + 2);
         g_autofree char *json = g_strdup_printf("{\"name\":\"%s\",\"command\":[\"/bin/work\"]%s%s}",
                                                 name, members[0] != '\0' ? "," : "", members);
-        workload_wish(workload_put(name, json, false), NULL, NULL);
+        workload_submit(workload_put(name, json, false), NULL, NULL);
     } else if (strcmp(verb, "supervisor") == 0) {
         g_autofree char *members = g_strjoinv(" ", words + 2);
         g_autofree char *json = g_strdup_printf("{%s}", members);
-        workload_wish(workload_supervisor(name, json), NULL, NULL);
+        workload_submit(workload_supervisor(name, json), NULL, NULL);
     } else if (strcmp(verb, "drain") == 0) {
-        workload_wish(workload_node(name, BROOD__NODE_CHANGE__KIND__DRAIN), NULL, NULL);
+        workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__DRAIN), NULL, NULL);
     } else if (strcmp(verb, "undrain") == 0) {
-        workload_wish(workload_node(name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
+        workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
     } else if (strcmp(verb, "fault") == 0) {
         begin_fault(words);
     } else if (strcmp(verb, "clock") == 0) {
         set_clock(words);
     } else if (name != NULL && (int)request_kind(verb) >= 0) {
-        workload_wish(workload_child(name, request_kind(verb), words[2]), NULL, NULL);
+        workload_submit(workload_child(name, request_kind(verb), words[2]), NULL, NULL);
     } else {
         return false;
     }

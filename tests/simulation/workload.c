@@ -19,7 +19,7 @@ static struct {
 } workload;
 
 /* One command, repeated until its outcome is known. */
-struct wish {
+struct submission {
     gatomicrefcount references;
     char *text;
     Brood__Command *command;
@@ -30,80 +30,81 @@ struct wish {
 };
 
 struct attempt {
-    struct wish *wish;
+    struct submission *submission;
     unsigned number;
 };
 
-static void wish_unref(struct wish *wish)
+static void submission_unref(struct submission *submission)
 {
-    if (!g_atomic_ref_count_dec(&wish->references)) return;
-    brood__command__free_unpacked(wish->command, NULL);
-    g_free(wish->text);
-    g_free(wish);
+    if (!g_atomic_ref_count_dec(&submission->references)) return;
+    brood__command__free_unpacked(submission->command, NULL);
+    g_free(submission->text);
+    g_free(submission);
 }
 
 static void attempt_free(void *data)
 {
     struct attempt *attempt = data;
-    wish_unref(attempt->wish);
+    submission_unref(attempt->submission);
     g_free(attempt);
 }
 
-static struct attempt *attempt_new(struct wish *wish)
+static struct attempt *attempt_new(struct submission *submission)
 {
     struct attempt *attempt = g_new(struct attempt, 1);
-    g_atomic_ref_count_inc(&wish->references);
-    *attempt = (struct attempt){wish, wish->try_number};
+    g_atomic_ref_count_inc(&submission->references);
+    *attempt = (struct attempt){submission, submission->try_number};
     return attempt;
 }
 
-static void try_wish(struct wish *wish);
+static void try_submission(struct submission *submission);
 
 static void try_again(void *data)
 {
     struct attempt *attempt = data;
-    if (!attempt->wish->known && attempt->number == attempt->wish->try_number) {
+    if (!attempt->submission->known && attempt->number == attempt->submission->try_number) {
         coverage_count(COVERED_OPERATOR_REPEATED);
-        try_wish(attempt->wish);
+        try_submission(attempt->submission);
     }
     attempt_free(attempt);
 }
 
-static void try_later(struct wish *wish)
+static void try_later(struct submission *submission)
 {
-    wish->try_number++;
-    if (wish->tries >= TRIES_MAX) return;
-    world_in(PAUSE + luck_below(LUCK_WORKLOAD, PAUSE), NULL, try_again, attempt_free,
-             attempt_new(wish));
+    submission->try_number++;
+    if (submission->tries >= TRIES_MAX) return;
+    world_in(PAUSE + random_below(RANDOM_WORKLOAD, PAUSE), NULL, try_again, attempt_free,
+             attempt_new(submission));
 }
 
-static void conclude(struct wish *wish, const struct answer *answer)
+static void conclude(struct submission *submission, const struct answer *answer)
 {
-    wish->known = true;
-    trace("operator: %s -> %s at %" G_GUINT64_FORMAT, wish->text,
+    submission->known = true;
+    trace("operator: %s -> %s at %" G_GUINT64_FORMAT, submission->text,
           answer->fault == FAULT_NONE ? "done" : fault_code_name(answer->fault), answer->revision);
     if (answer->fault == FAULT_NONE) {
         coverage_count(COVERED_OPERATOR_ACKNOWLEDGED);
         checks_acknowledged(answer->revision);
     }
     /* A name that nobody else uses, with an Idempotency-Key. */
-    if (wish->command->idempotency_key != NULL && answer->fault == FAULT_EXISTS)
-        world_fail("%s was asked for once, and the answer is that it exists already", wish->text);
-    if (wish->told != NULL) wish->told(wish->data, answer->fault);
+    if (submission->command->idempotency_key != NULL && answer->fault == FAULT_EXISTS)
+        world_fail("%s was asked for once, and the answer is that it exists already",
+                   submission->text);
+    if (submission->told != NULL) submission->told(submission->data, answer->fault);
 }
 
 static void on_answer(void *data, const struct answer *answer)
 {
     struct attempt *attempt = data;
-    struct wish *wish = attempt->wish;
-    if (!wish->known && attempt->number == wish->try_number) {
+    struct submission *submission = attempt->submission;
+    if (!submission->known && attempt->number == submission->try_number) {
         bool nothing_happened = answer->status == 0 || answer->fault == FAULT_NO_LEADER ||
                                 answer->fault == FAULT_UNAVAILABLE;
         if (nothing_happened || answer->fault == FAULT_UNKNOWN_OUTCOME) {
             if (!nothing_happened) coverage_count(COVERED_OPERATOR_UNKNOWN);
-            try_later(wish);
+            try_later(submission);
         } else {
-            conclude(wish, answer);
+            conclude(submission, answer);
         }
     }
     attempt_free(attempt);
@@ -112,26 +113,26 @@ static void on_answer(void *data, const struct answer *answer)
 static void out_of_patience(void *data)
 {
     struct attempt *attempt = data;
-    if (!attempt->wish->known && attempt->number == attempt->wish->try_number) {
+    if (!attempt->submission->known && attempt->number == attempt->submission->try_number) {
         coverage_count(COVERED_OPERATOR_UNKNOWN);
-        try_later(attempt->wish);
+        try_later(attempt->submission);
     }
     attempt_free(attempt);
 }
 
-static void try_wish(struct wish *wish)
+static void try_submission(struct submission *submission)
 {
     struct request *request = g_new0(struct request, 1);
-    wish->tries++;
-    request->command_size = brood__command__get_packed_size(wish->command);
+    submission->tries++;
+    request->command_size = brood__command__get_packed_size(submission->command);
     request->command = g_malloc(MAX(request->command_size, 1));
-    brood__command__pack(wish->command, request->command);
+    brood__command__pack(submission->command, request->command);
     request->from = workload.options.network;
     request->answered = on_answer;
     request->lost = attempt_free;
-    request->data = attempt_new(wish);
-    world_in(PATIENCE, NULL, out_of_patience, attempt_free, attempt_new(wish));
-    http_send(request, 1 + (unsigned)luck_below(LUCK_WORKLOAD, servers_count()));
+    request->data = attempt_new(submission);
+    world_in(PATIENCE, NULL, out_of_patience, attempt_free, attempt_new(submission));
+    http_send(request, 1 + (unsigned)random_below(RANDOM_WORKLOAD, servers_count()));
 }
 
 static char *describe(const Brood__Command *command)
@@ -156,17 +157,17 @@ static char *describe(const Brood__Command *command)
     }
 }
 
-void workload_wish(Brood__Command *command, void (*told)(void *data, enum fault_code fault),
-                   void *data)
+void workload_submit(Brood__Command *command, void (*told)(void *data, enum fault_code fault),
+                     void *data)
 {
-    struct wish *wish = g_new0(struct wish, 1);
-    g_atomic_ref_count_init(&wish->references);
-    wish->command = command;
-    wish->text = describe(command);
-    wish->told = told;
-    wish->data = data;
-    try_wish(wish);
-    wish_unref(wish);
+    struct submission *submission = g_new0(struct submission, 1);
+    g_atomic_ref_count_init(&submission->references);
+    submission->command = command;
+    submission->text = describe(command);
+    submission->told = told;
+    submission->data = data;
+    try_submission(submission);
+    submission_unref(submission);
 }
 
 /* ---- commands */
@@ -248,17 +249,17 @@ static const struct {
     {"counted", "{\"max_restarts\":3,\"max_seconds\":60}"},
 };
 
-static void wish_supervisors(void)
+static void submit_supervisors(void)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(supervisors); i++) {
         if (supervisors[i].json == NULL) continue;
-        workload_wish(workload_supervisor(supervisors[i].name, supervisors[i].json), NULL, NULL);
+        workload_submit(workload_supervisor(supervisors[i].name, supervisors[i].json), NULL, NULL);
     }
 }
 
 static char *draw_spec(const char *name)
 {
-    uint64_t nature = luck_of(name);
+    uint64_t nature = random_of(name);
     static const char *const restarts[] = {"permanent", "permanent", "permanent", "transient",
                                            "temporary"};
     static const int shutdowns[] = {0, 300, 2000, 5000, -1};
@@ -271,8 +272,8 @@ static char *draw_spec(const char *name)
         "\"channel\":%s,\"handoff_timeout_ms\":1000,"
         "\"restart_limit\":{\"max\":%u,\"within_ms\":30000}}",
         name, supervisors[nature / 29 % G_N_ELEMENTS(supervisors)].name,
-        luck_below(LUCK_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work", luck_below(LUCK_WORKLOAD, 3),
-        restarts[nature / 3 % 5], shutdown_ms,
+        random_below(RANDOM_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work",
+        random_below(RANDOM_WORKLOAD, 3), restarts[nature / 3 % 5], shutdown_ms,
         nature / 101 % 6 == 0       ? "hold"
         : process_may_overlap(name) ? "overlap"
                                     : "fence",
@@ -285,23 +286,23 @@ static Brood__Command *draw_name(void)
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_NAME);
     Brood__PutName *put = command->put_name = g_new(Brood__PutName, 1);
     brood__put_name__init(put);
-    put->name = g_strdup_printf("outside-%u", (unsigned)luck_below(LUCK_WORKLOAD, 3));
+    put->name = g_strdup_printf("outside-%u", (unsigned)random_below(RANDOM_WORKLOAD, 3));
     put->spec = g_new(Brood__NameSpec, 1);
     brood__name_spec__init(put->spec);
     put->spec->address = g_strdup("10.0.0.9");
     put->spec->has_ttl_ms = true;
-    put->spec->ttl_ms = 1000 + (int64_t)luck_below(LUCK_WORKLOAD, 30000);
+    put->spec->ttl_ms = 1000 + (int64_t)random_below(RANDOM_WORKLOAD, 30000);
     return command;
 }
 
-static void draw_wish(void)
+static void draw_submission(void)
 {
     g_autofree char *name =
-        g_strdup_printf("web-%u", (unsigned)luck_below(LUCK_WORKLOAD, workload.options.names));
+        g_strdup_printf("web-%u", (unsigned)random_below(RANDOM_WORKLOAD, workload.options.names));
     g_autofree char *node =
-        g_strdup_printf("n%u", 1 + (unsigned)luck_below(LUCK_WORKLOAD, nodes_count()));
+        g_strdup_printf("n%u", 1 + (unsigned)random_below(RANDOM_WORKLOAD, nodes_count()));
     g_autofree char *job = NULL;
-    uint64_t choice = luck_below(LUCK_WORKLOAD, 100);
+    uint64_t choice = random_below(RANDOM_WORKLOAD, 100);
     if (choice < 12) job = g_strdup_printf("job-%u", workload.next_job++);
     g_autofree char *spec = draw_spec(job != NULL ? job : name);
     Brood__Command *command;
@@ -330,16 +331,16 @@ static void draw_wish(void)
     } else {
         command = draw_name();
     }
-    workload_wish(command, NULL, NULL);
+    workload_submit(command, NULL, NULL);
 }
 
-static void wish_more(void *data)
+static void submit_more(void *data)
 {
     (void)data;
     if (world_now() >= workload.options.until) return;
-    draw_wish();
-    world_in(luck_below(LUCK_WORKLOAD, 2 * workload.options.gap) + MILLISECOND, NULL, wish_more,
-             NULL, NULL);
+    draw_submission();
+    world_in(random_below(RANDOM_WORKLOAD, 2 * workload.options.gap) + MILLISECOND, NULL,
+             submit_more, NULL, NULL);
 }
 
 void workload_open(const struct workload_options *options)
@@ -350,6 +351,6 @@ void workload_open(const struct workload_options *options)
 
 void workload_begin(void)
 {
-    wish_supervisors();
-    world_in(3 * SECOND, NULL, wish_more, NULL, NULL);
+    submit_supervisors();
+    world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
 }

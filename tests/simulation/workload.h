@@ -10,7 +10,7 @@
 struct workload_options {
     unsigned network; /* the operators' machine */
     unsigned names;
-    moment until; /* no new wish after that */
+    moment until; /* no new submission after that */
     moment gap;   /* between two commands, on average */
 };
 void workload_open(const struct workload_options *options);
@@ -18,8 +18,8 @@ void workload_open(const struct workload_options *options);
 void workload_begin(void);
 
 /* For scenarios: sends one command to a server until its outcome is known. `told` may be NULL. */
-void workload_wish(Brood__Command *command, void (*told)(void *data, enum fault_code fault),
-                   void *data);
+void workload_submit(Brood__Command *command, void (*told)(void *data, enum fault_code fault),
+                     void *data);
 /* `put NAME json…`: see workload.c. */
 Brood__Command *workload_put(const char *name, const char *spec_json, bool create_only);
 Brood__Command *workload_supervisor(const char *name, const char *spec_json);

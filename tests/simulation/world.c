@@ -17,7 +17,7 @@ struct event {
 };
 
 static struct {
-    uint64_t seed, luck[LUCK_STREAMS];
+    uint64_t seed, streams[RANDOM_STREAMS];
     moment now;
     uint64_t next_number, fired;
     GPtrArray *heap; /* struct event *, the soonest first */
@@ -32,7 +32,7 @@ static struct {
     unsigned next;
 } told;
 
-/* ---- luck */
+/* ---- randomness */
 
 static uint64_t mix(uint64_t value) /* splitmix64 */
 {
@@ -42,23 +42,23 @@ static uint64_t mix(uint64_t value) /* splitmix64 */
     return value ^ (value >> 31);
 }
 
-uint64_t luck_below(enum luck stream, uint64_t limit)
+uint64_t random_below(enum random_stream stream, uint64_t limit)
 {
-    world.luck[stream] += 0x9e3779b97f4a7c15u;
-    return mix(world.luck[stream]) % limit;
+    world.streams[stream] += 0x9e3779b97f4a7c15u;
+    return mix(world.streams[stream]) % limit;
 }
 
-uint64_t luck_between(enum luck stream, uint64_t low, uint64_t high)
+uint64_t random_between(enum random_stream stream, uint64_t low, uint64_t high)
 {
-    return low + luck_below(stream, high - low + 1);
+    return low + random_below(stream, high - low + 1);
 }
 
-bool luck_happens(enum luck stream, unsigned per_mille)
+bool random_happens(enum random_stream stream, unsigned per_mille)
 {
-    return luck_below(stream, 1000) < per_mille;
+    return random_below(stream, 1000) < per_mille;
 }
 
-uint64_t luck_of(const char *words)
+uint64_t random_of(const char *words)
 {
     uint64_t value = world.seed;
     for (; *words != '\0'; words++)
@@ -292,8 +292,8 @@ void world_open(uint64_t seed)
 {
     memset(&world, 0, sizeof world);
     world.seed = mix(seed);
-    for (unsigned i = 0; i < LUCK_STREAMS; i++)
-        world.luck[i] = mix(world.seed + i);
+    for (unsigned i = 0; i < RANDOM_STREAMS; i++)
+        world.streams[i] = mix(world.seed + i);
     world.heap = g_ptr_array_new();
 }
 

@@ -1,4 +1,5 @@
-/* world.h — one simulated world in one process: its time, its luck, its machines and processes.
+/* world.h — one simulated world in one process: its time, its randomness, its machines and
+ * processes.
  *
  * True time is counted in microseconds since the world began; nothing waits for it: the next event
  * is the next moment. Every machine has clocks of its own, which run at a rate of their own. What
@@ -16,16 +17,23 @@ typedef uint64_t moment; /* microseconds of true time */
 #define SECOND UINT64_C(1000000)
 #define MILLISECOND UINT64_C(1000)
 
-/* ---- luck: streams that do not disturb each other, so that a run without one of its faults stays
- * as much as possible like the run with it */
-enum luck { LUCK_PLAN, LUCK_WORKLOAD, LUCK_NETWORK, LUCK_DISK, LUCK_SERVERS, LUCK_STREAMS };
+/* ---- randomness: streams that do not disturb each other, so that a run without one of its faults
+ * stays as much as possible like the run with it */
+enum random_stream {
+    RANDOM_FAULTS,
+    RANDOM_WORKLOAD,
+    RANDOM_NETWORK,
+    RANDOM_DISK,
+    RANDOM_SERVERS,
+    RANDOM_STREAMS
+};
 /* Below `limit`, which is not 0. */
-uint64_t luck_below(enum luck stream, uint64_t limit);
+uint64_t random_below(enum random_stream stream, uint64_t limit);
 /* From `low` to `high`, both included. */
-uint64_t luck_between(enum luck stream, uint64_t low, uint64_t high);
-bool luck_happens(enum luck stream, unsigned per_mille);
+uint64_t random_between(enum random_stream stream, uint64_t low, uint64_t high);
+bool random_happens(enum random_stream stream, unsigned per_mille);
 /* A number that depends only on the seed and these arguments, not on the order of events. */
-uint64_t luck_of(const char *words);
+uint64_t random_of(const char *words);
 
 /* ---- machines and processes */
 struct machine {
