@@ -49,7 +49,7 @@ void process_enter(struct process *process, enum process_state state)
                                         [PROCESS_EXITED] = "exited",
                                         [PROCESS_ENDED] = "ended"};
     warden_assert(state != PROCESS_FREE);
-    process->state = state;
+    process->state = (uint8_t)state;
     trace_note(TRACE_CHILD, "%s %s epoch=%llu incarnation=%u pid=%d", process->identity.name,
                names[state], (unsigned long long)process->identity.epoch,
                process->identity.incarnation, process->pid);
