@@ -468,7 +468,8 @@ START_TEST(a_watch_is_told_of_its_child_alone)
     struct logs_watch *watch = logs_watch(logs, "web", count_change, &changes);
     struct logs_watch *other = logs_watch(logs, "db", count_change, &changes);
     say(out_fd, "x\n");
-    for (uint64_t end_ms = clock_boot_ms() + PATIENCE_MS; changes == 0;) {
+    uint64_t end_ms = clock_boot_ms() + PATIENCE_MS;
+    while (changes == 0) {
         ck_assert(clock_boot_ms() < end_ms);
         uv_run(&loop, UV_RUN_NOWAIT);
     }
