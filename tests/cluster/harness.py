@@ -140,7 +140,7 @@ SCENARIOS = {}
 def scenario(seconds=60, alone=False, heavy=False, **settings):
     """Marks a function as a scenario; its name is the sentence that it shows. It is called with a cluster made from `settings`.
     seconds: its time limit. alone: it measures time, so no other scenario runs beside it.
-    heavy: it needs all processors, so none does even with --together."""
+    heavy: it loads all processors or the disk, so none does even with --together."""
     def mark(function):
         SCENARIOS[function.__name__] = {"function": function, "alone": alone, "heavy": heavy, "seconds": seconds, "cluster": settings}
         return function

@@ -122,7 +122,7 @@ def has_sanitizer(pid):
     return b"__asan_init" in code or b"__tsan_init" in code
 
 
-@scenario(servers=1, agents=1, seconds=240)
+@scenario(servers=1, agents=1, seconds=240, heavy=True)
 def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(cluster):
     """Their lines are short, so that they would take over 1 GB with the prefix that each gets."""
     disk = with_disk_of_its_own(cluster, "n1")
