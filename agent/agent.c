@@ -440,6 +440,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
 
 void agent_close(struct agent *agent)
 {
+    logs_detach_all(agent->logs);
     warden_link_close(g_steal_pointer(&agent->link));
     child_checks_close(agent->checks);
     account_lookups_close(agent->accounts);

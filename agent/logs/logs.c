@@ -284,7 +284,7 @@ static void on_closed(uv_handle_t *timer)
     g_free(recheck->data); /* the struct logs, which contains the timer */
 }
 
-void logs_close(struct logs *logs)
+void logs_detach_all(struct logs *logs)
 {
     if (logs == NULL) return;
     g_autoptr(GList) streams = g_hash_table_get_keys(logs->streams);
@@ -293,6 +293,12 @@ void logs_close(struct logs *logs)
     g_autoptr(GList) left = g_hash_table_get_keys(logs->streams);
     for (GList *link = left; link != NULL; link = link->next)
         stream_close(link->data);
+}
+
+void logs_close(struct logs *logs)
+{
+    if (logs == NULL) return;
+    logs_detach_all(logs);
     log_writer_close(logs->writer);
     g_hash_table_destroy(logs->streams);
     g_hash_table_destroy(logs->words);

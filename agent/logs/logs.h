@@ -15,6 +15,9 @@ struct logs;
 struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error);
 /* Drains the pipes and flushes the files. The loop's next turn frees it. Takes NULL. */
 void logs_close(struct logs *logs);
+/* Drains and closes every pipe, also one that a process outside of its child still holds, which
+ * would keep the loop running. Takes NULL. */
+void logs_detach_all(struct logs *logs);
 
 /* Takes ownership of `output` (stdout, stderr; -1: none) and reads it until end of file. */
 void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,

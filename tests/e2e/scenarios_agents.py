@@ -294,3 +294,12 @@ def a_leave_that_cannot_be_written_down_is_not_told(cluster):
     expect(cluster.node("n1")["state"] != "left", "the leave was told, though it could not be written down")
     wait_until("its lease has ended", lambda: cluster.node("n1")["state"] == "lost", 10 * cluster.slow, 0.05)
     wait_until("all run elsewhere", lambda: all(child["state"] == "running" and child["node"] == "n2" for child in cluster.children()), 10 * cluster.slow, 0.05)
+
+
+@scenario(servers=1, agents=1, restart=False)
+def an_agent_leaves_although_another_process_holds_the_output_of_a_child(cluster):
+    """As one does that has escaped its child, where there are no cgroups."""
+    child = cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
+    with open(f"/proc/{child['pid']}/fd/1", "wb"):
+        warden = cluster.kill("warden-n1", signal.SIGTERM)
+        wait_until("the warden has left", lambda: not process_lives(warden), 12)  # it kills a hung agent after 15 s at the earliest

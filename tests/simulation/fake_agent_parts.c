@@ -20,6 +20,11 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
     return (struct logs *)&nothing;
 }
 
+void logs_detach_all(struct logs *logs)
+{
+    (void)logs;
+}
+
 void logs_close(struct logs *logs)
 {
     (void)logs;
