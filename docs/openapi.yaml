@@ -1608,6 +1608,8 @@ components:
     Child:
       type: object
       properties:
+        name: {"type": "string", "description": "The same as spec.name"}
+        meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
         spec: {"$ref": "#/components/schemas/ChildSpec"}
         generation: {"type": "integer"}
         desired: {"type": "string", "enum": ["running", "stopped"]}

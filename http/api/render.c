@@ -134,6 +134,9 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     spec_fill_defaults(spec);
     fill_ports(child, ports, pointers);
     message.spec = spec;
+    message.name = spec->name;
+    message.n_meta = spec->n_meta;
+    message.meta = spec->meta;
     MESSAGE_SET(&message, generation, child->generation);
     message.desired =
         (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
