@@ -13,6 +13,9 @@
 /* Command and environment of a child: one message to the warden. */
 #define LIMIT_EXEC_BYTES (64u * 1024)
 #define LIMIT_EXEC_STRINGS 512 /* arguments, or variables */
+#define LIMIT_SECRETS 64       /* of a child: its output is searched for each */
+#define LIMIT_SECRET_KEYS 16   /* in a key file */
+#define LIMIT_MASKED_MIN 6     /* bytes; a shorter secret would match ordinary output */
 /* To a child or from it, without its envelope. */
 #define LIMIT_MESSAGE_BYTES (64u * 1024)
 #define LIMIT_CALL_MS 600000 /* for a child's answer */
@@ -54,6 +57,10 @@
 #define LIMIT_NAME_TTL_MIN_MS 1000 /* an election and a refresh that is tried again fit into it */
 #define LIMIT_NAME_TTL_MAX_MS 86400000
 #define LIMIT_ADDRESS_BYTES 255
+#define LIMIT_WATCHES 512         /* names and groups that brood dns follows: a connection each */
+#define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first answer */
+#define LIMIT_DNS_CONNECTIONS 128 /* over TCP; with the watches they fit 1024 descriptors */
+#define LIMIT_TEMPLATE_BYTES (1024u * 1024)
 #define LIMIT_PENALTIES 64         /* recent failures remembered per node */
 #define LIMIT_REBALANCE_MOVES 1000 /* in one search */
 #define LIMIT_LEASE_MIN_MS 2000

@@ -27,7 +27,8 @@ struct spec {
     bool constrained; /* it has placement rules */
     bool apart;       /* placement.apart_from is not empty */
     bool channel;
-    bool has_readiness; /* it is not ready as soon as it starts */
+    bool has_readiness;                  /* it is not ready as soon as it starts */
+    bool has_secrets, has_plain_secrets; /* plain: not sealed */
     size_t group_count;
     char **groups;
     size_t size;
