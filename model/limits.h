@@ -43,6 +43,16 @@
 #define LIMIT_AGENT_STARTS 16        /* earlier starts that an agent lists when it registers */
 #define LIMIT_WINDOW_RESTARTS 1000   /* of max_restarts: that many times are remembered */
 #define LIMIT_WINDOW_SECONDS 86400
+/* The earlier specs of one child, kept as differences; the oldest go first. */
+#define LIMIT_GENERATIONS 20
+#define LIMIT_HISTORY_BYTES (16u * 1024)
+/* Ended deployments, with the specs that a rollback needs; the oldest go first. */
+#define LIMIT_DEPLOYMENTS 1000
+#define LIMIT_DEPLOYMENTS_BYTES (4u * 1024 * 1024)
+#define LIMIT_ROLLOUTS 256 /* under way: each holds up to a log entry's worth of specs */
+#define LIMIT_FAILING 10   /* children that a deployment names: each costs a request to a node */
+#define LIMIT_AFTER 32     /* entries of a manifest that one of them waits for */
+#define LIMIT_DEADLINE_MS 86400000
 #define LIMIT_NODES 1000
 #define LIMIT_SUPERVISORS 1000
 #define LIMIT_CHILDREN 200000    /* on the whole cluster: memory of a server */

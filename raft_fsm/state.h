@@ -20,6 +20,7 @@
 struct spec {
     gatomicrefcount references;
     char *supervisor;
+    char *owner; /* or NULL */
     Brood__RestartPolicy restart;
     Brood__PartitionPolicy partition;
     int64_t retain_ms;
@@ -61,11 +62,20 @@ enum child_turn {
 struct handoff_state;
 const char *handoff_state_text(const struct handoff_state *handoff);
 
+/* Where a child's spec comes from. */
+struct lineage {
+    struct history *history; /* its earlier generations (history.h), or NULL */
+    uint64_t at_ms;          /* when this generation was made */
+    uint64_t deployment;     /* by which; 0: by none */
+    uint32_t unproven;       /* the newest generations, so many, have not passed a deployment */
+};
+
 struct child_record {
     gatomicrefcount references;
     char *name;
     struct spec *spec;
     uint64_t generation;
+    struct lineage lineage;
     Brood__Desired desired;
     bool removing; /* deleted; the record stays until its processes are gone */
     Brood__ChildState state;

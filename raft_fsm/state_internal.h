@@ -87,6 +87,7 @@ struct idempotency {
     char *key;
     uint64_t revision, at_ms; /* when it was last used */
     uint64_t digest;
+    uint64_t deployment;
     char *name;
     bool created;
 };
@@ -101,6 +102,8 @@ struct state {
     GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */
     size_t overlapping;         /* children that may live twice */
     struct groups *groups;
+    struct deployments *deployments;
+    GTree *owned; /* the records of children that have an owner, by owner and name */
     struct external_names *external; /* names of what brood does not run */
     struct events *events;
     char *cluster_id;

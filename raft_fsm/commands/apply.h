@@ -22,6 +22,8 @@ struct apply_result {
     /* Apply manifest: char *, children that it omits but does not prune, LIMIT_MANIFEST_CHILDREN at
      * most; freed with the result. */
     GPtrArray *left_over;
+    uint64_t plan_id;    /* Apply manifest: changes whenever the plan does */
+    uint64_t deployment; /* the number of the one that was made, joined or asked for; 0: none */
     const char *supervisor_action; /* Apply manifest: "create", "update" or "none" */
 };
 void apply_result_clear(struct apply_result *result);
