@@ -13,9 +13,13 @@
 /* Command and environment of a child: one message to the warden. */
 #define LIMIT_EXEC_BYTES (64u * 1024)
 #define LIMIT_EXEC_STRINGS 512 /* arguments, or variables */
-#define LIMIT_SECRETS 64       /* of a child: its output is searched for each */
-#define LIMIT_SECRET_KEYS 16   /* in a key file */
-#define LIMIT_MASKED_MIN 6     /* bytes; a shorter secret would match ordinary output */
+/* A packed spec that needs a runner: in base64 it fits into one message to the warden. */
+#define LIMIT_RUNNER_SPEC_BYTES (60u * 1024)
+#define LIMIT_PROCESS_ITEMS 32 /* in each list of hooks, files, directories, paths or groups */
+#define LIMIT_ENV_FILE_BYTES (1024u * 1024) /* half of what exec usually takes */
+#define LIMIT_SECRETS 64                    /* of a child: its output is searched for each */
+#define LIMIT_SECRET_KEYS 16                /* in a key file */
+#define LIMIT_MASKED_MIN 6 /* bytes; a shorter secret would match ordinary output */
 /* To a child or from it, without its envelope. */
 #define LIMIT_MESSAGE_BYTES (64u * 1024)
 #define LIMIT_CALL_MS 600000 /* for a child's answer */

@@ -18,6 +18,8 @@ model_libmodel_a_SOURCES = \
 	model/nearest.c model/nearest.h \
 	model/signals.c model/signals.h \
 	model/spec.c model/spec.h \
+	model/spec_checks.c \
+	model/spec_rules.c model/spec_rules.h \
 	model/spec_form.c
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
 MODEL_LIBS = model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) -lm

@@ -92,6 +92,7 @@ struct child_record {
     int64_t stop_within_ms; /* -1: the spec's shutdown_ms */
     char *signal;           /* the last one asked for; NULL: none */
     uint64_t signal_index;
+    uint64_t reload_index; /* when a reload was last asked for; 0: never in this epoch */
 
     /* The agent's last report; kept after the assignment has ended. */
     uint32_t incarnation;
@@ -108,7 +109,9 @@ struct child_record {
     uint64_t exit_at_ms;
     uint64_t started_at_ms, restart_at_ms;
     bool ready;
-    char *status_text; /* NULL: none */
+    char *status_text;       /* NULL: none */
+    uint64_t reloaded_index; /* the newest reload_index that has been dealt with */
+    char *reload_trouble;    /* why that reload failed, or NULL */
     bool unkillable;
     Brood__ChildState reported_state;
     char *reported_reason;
