@@ -97,7 +97,7 @@ static bool wait_for_leader(struct request *request)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread);
 
-    if (request->forwarded || request->route->who == AGENT) return false;
+    if (request->forwarded || request->route->right == RIGHT_AGENT) return false;
     if (request->leader_by_ms == 0) request->leader_by_ms = now_ms + LEADER_MS;
     if (now_ms >= request->leader_by_ms) return false;
     request_clear_data(request);

@@ -523,7 +523,7 @@ static void on_applied(struct request *request, struct operation *operation)
 
 void request_write(struct request *request, Brood__Command *command, write_done done)
 {
-    g_assert(request->route->where == ON_LEADER && request->route->who != READER);
+    g_assert(request->route->where == ON_LEADER && request->route->right != RIGHT_READ);
     request->written = done;
     command->idempotency_key = (char *)request->idempotency_key;
     command->has_taken_revision = request->idempotency_key != NULL;

@@ -24,20 +24,42 @@ enum route_where {
     ON_LEADER_OR_STALE, /* the same, but ?stale lets a follower use its own state */
 };
 
-/* Whom a route is meant for. Requests carry no credentials, so nothing enforces it. */
-enum route_who {
-    ANYONE = 1, /* shows nothing of the cluster's state */
-    READER,     /* changes nothing */
-    OPERATOR,   /* changes something, reaches a child, or exports the whole state */
-    AGENT,      /* the agent of the node in the path */
-    SERVER,     /* a server of this cluster, or one that joins it */
+/* What a caller needs. A token's rights (Brood__Rule) keep their numbers. */
+enum route_right {
+    RIGHT_READ = BROOD__RULE__RIGHT__READ,
+    RIGHT_OPERATE = BROOD__RULE__RIGHT__OPERATE,
+    RIGHT_DEPLOY = BROOD__RULE__RIGHT__DEPLOY,
+    RIGHT_ADMIN = BROOD__RULE__RIGHT__ADMIN,
+    RIGHT_PUBLIC,    /* nothing: it shows nothing of the cluster's state */
+    RIGHT_KNOWN,     /* any valid credentials */
+    RIGHT_AGENT,     /* to be the node in the path; not even an admin is */
+    RIGHT_JOIN,      /* a join token of the node in the path */
+    RIGHT_SERVER,    /* to be a server of this cluster, or one that joins it */
+    RIGHT_BOOTSTRAP, /* to be on a server's machine, or to have a client certificate */
 };
+
+/* What a token needs its right for. This much is checked before the body is read. A write is
+ * checked again, with all that it touches, when its command is applied. */
+enum route_scope {
+    SCOPE_NONE = 1,   /* the right is not a token's */
+    SCOPE_ALL,        /* the whole cluster */
+    SCOPE_ANY,        /* anything: the answer belongs to no scope */
+    SCOPE_EACH,       /* each thing that is listed, called or written; here, anything will do */
+    SCOPE_CHILD,      /* the child or registered name in the path */
+    SCOPE_SUPERVISOR, /* the supervisor in the path */
+    SCOPE_DEPLOYMENT, /* all that the deployment in the path changes */
+};
+
+/* Who may ask besides those with the right. */
+enum { FOR_NODES = 1, FOR_SERVERS = 2 };
 
 struct route {
     enum http_method method;
     const char *pattern;
+    enum route_right right;
+    enum route_scope scope;
+    unsigned also; /* FOR_… */
     enum route_where where;
-    enum route_who who;
     /* Answers, or starts what will answer. For a read, the state is as recent as was asked for. */
     void (*handle)(struct request *request);
     /* Says what a blocking query waits for; false after answering with a problem. NULL: the route
@@ -50,7 +72,7 @@ struct route {
 extern const struct route routes[];
 extern const size_t route_count;
 /* More than route_count: the metrics have a row for each route, and one for unknown paths. */
-#define ROUTES_MAX 80
+#define ROUTES_MAX 96
 
 enum route_answer { ROUTE_FOUND, ROUTE_UNKNOWN, ROUTE_WRONG_METHOD };
 /* `route` and `arguments` are set with ROUTE_FOUND; `allow` (at least 64 bytes) with

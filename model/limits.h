@@ -70,6 +70,13 @@
 #define LIMIT_NAMES 10000 /* of what brood does not run: each refresh is an entry of the log */
 #define LIMIT_NAME_TTL_MIN_MS 1000 /* an election and a refresh that is tried again fit into it */
 #define LIMIT_NAME_TTL_MAX_MS 86400000
+#define LIMIT_TOKENS 10000   /* those of nodes included */
+#define LIMIT_TOKEN_RULES 32 /* each request walks them */
+#define LIMIT_RULE_USERS 32
+#define LIMIT_TOKEN_MIN_BYTES 32 /* of a secret: its hash is fast to try */
+#define LIMIT_TOKEN_MAX_BYTES 256
+#define LIMIT_TOKEN_TTL_MS (INT64_C(36500) * 86400000)
+#define LIMIT_JOIN_TTL_MS 86400000 /* a join token lies about in provisioning scripts */
 #define LIMIT_ADDRESS_BYTES 255
 #define LIMIT_WATCHES 512         /* names and groups that brood dns follows: a connection each */
 #define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first answer */

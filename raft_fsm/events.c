@@ -37,7 +37,17 @@ void event_unref(struct event *event)
     g_free(event->node);
     g_free(event->previous_node);
     g_free(event->reason);
+    g_free(event->by);
     g_free(event);
+}
+
+void event_set_caller(struct event *event, const char *by, const char *from, const char *request_id)
+{
+    if (by == NULL || from == NULL || request_id == NULL) return;
+    event->by = g_malloc(strlen(by) + strlen(from) + strlen(request_id) + 3);
+    event->from = g_stpcpy(event->by, by) + 1;
+    event->request_id = g_stpcpy(event->from, from) + 1;
+    g_stpcpy(event->request_id, request_id);
 }
 
 static const char *state_name(const struct event *event, int state)
@@ -61,6 +71,9 @@ void event_to_message(const struct event *event, Brood__Event *message)
     message->node = event->node;
     message->previous_node = event->previous_node;
     message->reason = event->reason;
+    message->by = event->by;
+    message->from = event->from;
+    message->request_id = event->request_id;
     message->state = (char *)state_name(event, event->state);
     message->previous_state = (char *)state_name(event, event->previous_state);
     if (event->epoch != 0) MESSAGE_SET(message, epoch, event->epoch);
@@ -87,6 +100,7 @@ struct event *event_from_message(const Brood__Event *message)
     event->node = g_strdup(message->node);
     event->previous_node = g_strdup(message->previous_node);
     event->reason = g_strdup(message->reason);
+    event_set_caller(event, message->by, message->from, message->request_id);
     event->state = state_number(event, message->state);
     event->previous_state = state_number(event, message->previous_state);
     event->epoch = message->epoch;

@@ -22,7 +22,8 @@ struct event {
     char *previous_supervisor; /* the one that the child has just left, or NULL */
     char *node, *previous_node;
     char *reason;
-    int state, previous_state; /* Brood__ChildState, or Brood__NodeState for a node; -1: none */
+    char *by, *from, *request_id; /* who asked, or NULL; one allocation, which `by` owns */
+    int state, previous_state;    /* Brood__ChildState, or Brood__NodeState for a node; -1: none */
     uint64_t epoch;
     uint32_t incarnation;
     int32_t pid;
@@ -34,6 +35,9 @@ struct event *event_new(uint64_t index, uint64_t at_ms, Brood__Event__Topic topi
 struct event *event_from_message(const Brood__Event *message);
 struct event *event_ref(const struct event *event);
 void event_unref(struct event *event);
+/* Copies the strings, unless one is NULL. Before the event is added. */
+void event_set_caller(struct event *event, const char *by, const char *from,
+                      const char *request_id);
 /* Fills a message whose strings belong to `event`. */
 void event_to_message(const struct event *event, Brood__Event *message);
 

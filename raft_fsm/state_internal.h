@@ -106,6 +106,8 @@ struct state {
     GTree *owned; /* the records of children that have an owner, by owner and name */
     struct external_names *external; /* names of what brood does not run */
     struct events *events;
+    struct tokens *tokens;
+    const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
     uint32_t format;
     int64_t lease_ms, kill_budget_ms;

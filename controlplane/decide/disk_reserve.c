@@ -28,6 +28,8 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_REMOVE_SERVER:
     case BROOD__COMMAND__KIND_PUT_SERVER_RELEASE:
     case BROOD__COMMAND__KIND_BEGIN_ERA:
+    case BROOD__COMMAND__KIND_CREATE_TOKEN:
+    case BROOD__COMMAND__KIND_REVOKE_TOKEN:
     case BROOD__COMMAND__KIND_PUT_CLUSTER: return true; /* needed to replace a server */
     case BROOD__COMMAND__KIND_REGISTER_NODE:
     case BROOD__COMMAND__KIND_NODE_CHANGE:

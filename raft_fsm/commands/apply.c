@@ -161,7 +161,9 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
         digest = command_digest(command);
         if (answer_again(state, command, digest, result)) return;
     }
+    state->caller = command->caller;
     apply_kind(state, command, result);
+    state->caller = NULL;
     sibling_restarts_advance(state);
     places_review(state);
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)

@@ -13,6 +13,7 @@ struct apply_result {
     bool created, changed;      /* changed false: nothing had to be done */
     struct child_record *child; /* as it is now, even if refused; a reference, or NULL */
     struct node_record *node;
+    struct token_record *token;
     struct supervisor_record *supervisor;
     struct name_record *name; /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */

@@ -29,7 +29,7 @@ START_TEST(a_read_that_blocks_says_for_what)
 {
     for (size_t i = 0; i < route_count; i++) {
         bool reads = routes[i].method == HTTP_GET &&
-                     (routes[i].where == ON_LEADER_OR_STALE || routes[i].who == AGENT);
+                     (routes[i].where == ON_LEADER_OR_STALE || routes[i].right == RIGHT_AGENT);
         ck_assert_msg(reads == (routes[i].interest != NULL), "%s", routes[i].pattern);
         ck_assert_msg(routes[i].interest == NULL || routes[i].method == HTTP_GET, "%s",
                       routes[i].pattern);
@@ -41,9 +41,11 @@ START_TEST(every_route_says_where_it_runs_and_whom_it_is_for)
 {
     for (const struct route *route = routes; route < routes + route_count; route++) {
         const char *path = route->pattern;
-        ck_assert_msg(route->where != 0 && route->who != 0 && route->handle != NULL, "%s", path);
-        ck_assert_msg((route->who == AGENT) == g_str_has_prefix(path, "/v1/agents/"), "%s", path);
-        if (route->who == ANYONE)
+        ck_assert_msg(route->where != 0 && route->right != 0 && route->handle != NULL, "%s", path);
+        ck_assert_msg((route->right == RIGHT_AGENT || route->right == RIGHT_JOIN) ==
+                          g_str_has_prefix(path, "/v1/agents/"),
+                      "%s", path);
+        if (route->right == RIGHT_PUBLIC)
             ck_assert_msg(route->where == HERE && !g_str_has_prefix(path, "/v1/"), "%s", path);
         if (route->method == HTTP_GET) {
             ck_assert_msg(route->where != ON_LEADER, "%s refuses ?stale", path);
@@ -51,7 +53,7 @@ START_TEST(every_route_says_where_it_runs_and_whom_it_is_for)
         }
         bool bypasses_log = g_str_has_suffix(path, "/messages") || g_str_has_suffix(path, "/call");
         ck_assert_msg(route->where == (bypasses_log ? ON_LEADER_OR_STALE : ON_LEADER), "%s", path);
-        ck_assert_msg((route->who == READER) == g_str_has_suffix(path, "/check"), "%s", path);
+        ck_assert_msg((route->right == RIGHT_READ) == g_str_has_suffix(path, "/check"), "%s", path);
     }
 }
 END_TEST
