@@ -101,4 +101,18 @@
 #define LIMIT_OUTPUT_SHARE_BYTES (16u * 1024)
 #define LIMIT_OUTPUT_WAIT_MS 2000
 
+#define LIMIT_ARTIFACTS 16                       /* of a child */
+#define LIMIT_URL_BYTES 4096                     /* a presigned one is long */
+#define LIMIT_ARTIFACT_BYTES (UINT64_C(4) << 30) /* a download, or a blob */
+#define LIMIT_FETCH_MS 1800000 /* one download with all its attempts; or the unpacking */
+/* An archive may unpack to RATIO times its size and SLACK more. Programs reach about 5, text 20. */
+#define LIMIT_UNPACK_RATIO 100
+#define LIMIT_UNPACK_SLACK_BYTES (UINT64_C(8) << 20)
+#define LIMIT_UNPACK_BYTES (UINT64_C(16) << 30)
+#define LIMIT_UNPACK_ENTRIES 500000
+#define LIMIT_UNPACK_DEPTH 64   /* of folders */
+#define LIMIT_KEPT_FOLDERS 3    /* of a child's earlier generations, whatever the cache's bound */
+#define LIMIT_BLOBS 4096        /* each server compares all of them with its files */
+#define LIMIT_BLOB_TRANSFERS 64 /* that a server has under way: a buffer and a file each */
+
 #endif

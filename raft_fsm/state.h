@@ -32,6 +32,7 @@ struct spec {
     bool has_secrets, has_plain_secrets; /* plain: not sealed */
     size_t group_count;
     char **groups;
+    char **blobs; /* that its artifacts name; NULL-terminated, or NULL */
     size_t size;
     uint8_t packed[];
 };
@@ -68,6 +69,13 @@ struct lineage {
     uint64_t at_ms;          /* when this generation was made */
     uint64_t deployment;     /* by which; 0: by none */
     uint32_t unproven;       /* the newest generations, so many, have not passed a deployment */
+};
+
+/* A node is fetching the artifacts of a child's newest generation. Owned by the child's record. */
+struct prefetch {
+    struct spec *outgoing; /* of assigned_generation, which runs on */
+    uint64_t index;        /* when the node was asked */
+    char *trouble;         /* why its last attempt failed, or NULL */
 };
 
 struct child_record {
@@ -147,6 +155,10 @@ struct child_record {
         char *node;
         uint64_t epoch;
     } *overlaps;
+
+    /* Artifacts. */
+    struct prefetch *prefetch; /* NULL, unless an older generation runs on meanwhile */
+    char **kept_folders;       /* of generations that ran well, newest first; or NULL */
 
     /* For the next placement. */
     char *previous_node;    /* where it ran last: sticky */

@@ -105,6 +105,7 @@ struct state {
     struct deployments *deployments;
     GTree *owned; /* the records of children that have an owner, by owner and name */
     struct external_names *external; /* names of what brood does not run */
+    struct blobs *blobs;
     struct events *events;
     struct tokens *tokens;
     const Brood__Caller *caller; /* of the command under way; may be NULL */
