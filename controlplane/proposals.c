@@ -15,6 +15,7 @@
 #define LEASE_BARRIER_GAP_MS 50 /* renewals alone cost a log entry at most this often */
 
 #define NOT_LEADING "this server does not lead; nothing has happened"
+/* With FAULT_NO_LEADER, so that a follower that has forwarded it tries the next leader. */
 #define STOPPING "this server is stopping; nothing has happened"
 
 struct proposals {
@@ -153,7 +154,7 @@ static void collect_one(struct proposals *proposals, const struct server_status 
     if (status->failed) {
         refuse(operation, FAULT_UNAVAILABLE, "this server's disk has failed; nothing has happened");
     } else if (proposals->stopped) {
-        refuse(operation, FAULT_UNAVAILABLE, STOPPING);
+        refuse(operation, FAULT_NO_LEADER, STOPPING);
     } else if (!is_leader(proposals)) {
         refuse(operation, FAULT_NO_LEADER, NOT_LEADING);
     } else if (operation->kind != OPERATION_WRITE) {
@@ -372,8 +373,8 @@ void proposals_attach(struct proposals *proposals, struct raft_node *node)
 void proposals_stop(struct proposals *proposals)
 {
     proposals->stopped = true;
-    refuse_all(&proposals->writes, FAULT_UNAVAILABLE, STOPPING);
-    refuse_all(&proposals->readers, FAULT_UNAVAILABLE, STOPPING);
+    refuse_all(&proposals->writes, FAULT_NO_LEADER, STOPPING);
+    refuse_all(&proposals->readers, FAULT_NO_LEADER, STOPPING);
 }
 
 bool proposals_is_idle(const struct proposals *proposals)

@@ -73,7 +73,7 @@ void proposals_batch_over(struct proposals *proposals, bool lost);
 void proposals_expire(struct proposals *proposals);
 /* Refuses the collected writes with FAULT_NO_LEADER. */
 void proposals_drop_writes(struct proposals *proposals);
-/* Refuses what waits, and all that comes later, with FAULT_UNAVAILABLE. */
+/* Refuses what waits, and all that comes later, with FAULT_NO_LEADER. */
 void proposals_stop(struct proposals *proposals);
 /* Nothing is in flight. */
 bool proposals_is_idle(const struct proposals *proposals);

@@ -9,8 +9,8 @@
 
 #define TERM_HEADER "X-Brood-Term" /* in which the receiver was known to lead */
 #define LEADER_MS 1500             /* an election is over by then, unless there is no quorum */
-#define LEADER_LOOK_MS 20
-#define FORWARD_MS 15000 /* besides what the request itself may wait for */
+#define LEADER_LOOK_MS 20 /* at most; more often at first, since most elections are short */
+#define FORWARD_MS 15000  /* besides what the request itself may wait for */
 
 /* The answer's headers, as they come. */
 struct forwarded {
@@ -102,7 +102,7 @@ static bool wait_for_leader(struct request *request)
     if (now_ms >= request->leader_by_ms) return false;
     request_clear_data(request);
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->waiter.deadline_ms = now_ms + LEADER_LOOK_MS;
+    request->waiter.deadline_ms = now_ms + CLAMP(request_age_ms(request) / 8, 2, LEADER_LOOK_MS);
     request_wait(request, look_for_leader);
     return true;
 }

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #define QUIESCE_MS 2000 /* a stop waits so long for what is in flight, and for a new leader */
-#define LOOK_MS 20
+#define LOOK_MS 1
 #define SCARCE_PAUSE_MS 60000
 
 struct server {

@@ -510,6 +510,45 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     return guard->original.send(io, request, message, done);
 }
 
+/* ---- ahead of libraft's timers */
+
+#define PIPELINING 1 /* a progress' state: the follower has accepted what it was sent */
+
+static bool guard_is_in(const struct raft_guard *guard, int state)
+{
+    return !guard->frozen && !guard->closing && guard->raft->state == state;
+}
+
+void raft_guard_forget_leader(struct raft_guard *guard)
+{
+    if (!guard_is_in(guard, RAFT_FOLLOWER)) return;
+    guard->raft->follower_state.current_leader.id = 0;
+    raft_guard_check(guard);
+}
+
+void raft_guard_campaign(struct raft_guard *guard)
+{
+    struct raft *raft = guard->raft;
+    /* libraft takes a change of the members from a finished write only while it is a follower. */
+    if (guard->writing > 0 || guard->installing) return;
+    if (!guard_is_in(guard, RAFT_FOLLOWER) && !guard_is_in(guard, RAFT_CANDIDATE)) return;
+    raft->election_timer_start = guard->io->time(guard->io) - 2 * raft->election_timeout;
+    guard->tick(guard->io);
+    raft_guard_check(guard);
+}
+
+void raft_guard_heartbeat(struct raft_guard *guard)
+{
+    struct raft *raft = guard->raft;
+    if (!guard_is_in(guard, RAFT_LEADER)) return;
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        struct raft_progress *progress = &raft->leader_state.progress[i];
+        if (progress->state == PIPELINING) progress->last_send = 0;
+    }
+    guard->tick(guard->io);
+    raft_guard_check(guard);
+}
+
 /* ---- the guard itself */
 
 struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,

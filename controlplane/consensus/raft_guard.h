@@ -46,6 +46,14 @@ void raft_guard_check(struct raft_guard *guard);
 int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
                      const struct raft_buffer *buffers, unsigned count, raft_apply_cb done);
 
+/* These move libraft's timers. Not from inside libraft; each does nothing in the wrong state. */
+/* A follower stops believing in its leader until it hears from it again, and so grants votes. */
+void raft_guard_forget_leader(struct raft_guard *guard);
+/* The election timeout is over now, unless the disk is busy. */
+void raft_guard_campaign(struct raft_guard *guard);
+/* A leader sends a heartbeat now to each follower that keeps up. */
+void raft_guard_heartbeat(struct raft_guard *guard);
+
 /* An entry of libraft's log in memory: after its offset, and not after its last index. */
 const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_index index);
 

@@ -204,6 +204,7 @@ static void node_finish_batch(struct raft_node *node)
     bool leads = raft_node_is_ready(node) && node->raft.current_term == batch->term;
     bool lost = !batch->done && (batch->lost || !leads);
     if (!batch->done && !lost) return;
+    if (!lost && batch->count > 0) raft_node_announce_commit(node);
     node->batch = NULL;
     batch->node = NULL;
     if (batch->called) g_free(batch);

@@ -142,6 +142,9 @@ bool raft_node_remove(struct raft_node *node, uint64_t id, raft_node_change_done
 /* Hands leadership to another voter, if it leads; does not wait. `id` 0: to any. Until that is over
  * nothing can be proposed. */
 void raft_node_transfer_to(struct raft_node *node, uint64_t id);
+/* Server `id` has closed or refused a connection. If it is the leader, an election begins within
+ * milliseconds instead of after the timeout. A false alarm is harmless. */
+void raft_node_peer_hung_up(struct raft_node *node, uint64_t id);
 /* The exit code of a process that hangs in raft_node_close (0). */
 void raft_node_set_overdue_code(struct raft_node *node, int exit_code);
 /* Stops safely; a process that hangs in it for 2 s ends itself (as harmless as kill -9). Calls

@@ -45,6 +45,13 @@ struct change {
     int status;
 };
 
+/* The leader's connection has closed, and the voters take turns to succeed it. */
+struct vacancy {
+    raft_id leader;
+    raft_term term;
+    unsigned turn;
+};
+
 struct raft_node {
     struct raft_node_hooks hooks;
     uv_loop_t *loop;
@@ -63,6 +70,7 @@ struct raft_node {
     bool transferring;
 
     struct raft_node_snapshots snapshots;
+    struct vacancy vacancy;
 
     struct batch *batch;
     struct change *change; /* under way; NULL: none */
@@ -72,7 +80,7 @@ struct raft_node {
 
     uv_prepare_t prepare;
     uv_check_t check;
-    uv_timer_t trial_timer, watchdog;
+    uv_timer_t trial_timer, watchdog, vacancy_timer, idle_timer;
     uv_work_t trial;
     bool trying, disk_works, recovery_reported;
 
@@ -97,6 +105,9 @@ void raft_node_free_replaced(void *data, struct state *old);
 void raft_node_set_install_timeout(struct raft_node *node);
 /* The clock of `newest_ms` and `failed_ms`: never 0. */
 uint64_t raft_node_now_ms(void);
+
+/* raft_node_early.c: commands were committed. Followers hear of it before the next heartbeat. */
+void raft_node_announce_commit(struct raft_node *node);
 
 /* Calls the hooks that are due. Not from inside libraft. */
 void raft_node_call_hooks(struct raft_node *node);

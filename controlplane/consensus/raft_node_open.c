@@ -168,10 +168,16 @@ static const char *node_address_of(void *data, uint64_t id)
     return NULL;
 }
 
+static void node_hung_up(void *data, uint64_t id)
+{
+    raft_node_peer_hung_up(data, id);
+}
+
 static bool node_open_transport(struct raft_node *node, const struct raft_node_options *options,
                                 struct raft_uv_transport **transport, GError **error)
 {
-    struct peer_hooks hooks = {.data = node, .address_of = node_address_of};
+    struct peer_hooks hooks = {
+        .data = node, .address_of = node_address_of, .hung_up = node_hung_up};
     if (options->alone) {
         node->alone = raft_alone_transport();
         *transport = &node->alone;
@@ -270,11 +276,14 @@ static void node_open_handles(struct raft_node *node)
     uv_check_init(node->loop, &node->check);
     uv_timer_init(node->loop, &node->trial_timer);
     uv_timer_init(node->loop, &node->watchdog);
+    uv_timer_init(node->loop, &node->vacancy_timer);
+    uv_timer_init(node->loop, &node->idle_timer);
+    node->vacancy_timer.data = node->idle_timer.data = node;
     node->prepare.data = node->check.data = node->trial.data = node;
     node->trial_timer.data = node->watchdog.data = node;
     uv_prepare_start(&node->prepare, node_prepared);
     uv_check_start(&node->check, node_checked);
-    node->handles = 4;
+    node->handles = 6;
 }
 
 static void node_release(struct raft_node *node)
@@ -350,6 +359,8 @@ static void node_raft_closed(struct raft *raft)
     uv_close((uv_handle_t *)&node->check, node_handle_closed);
     uv_close((uv_handle_t *)&node->trial_timer, node_handle_closed);
     uv_close((uv_handle_t *)&node->watchdog, node_handle_closed);
+    uv_close((uv_handle_t *)&node->vacancy_timer, node_handle_closed);
+    uv_close((uv_handle_t *)&node->idle_timer, node_handle_closed);
 }
 
 /* What is acknowledged is on the disks of a quorum: there is nothing to save. */

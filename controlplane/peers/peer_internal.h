@@ -22,6 +22,8 @@ struct peer_stream {
     char *address;
     struct credential_watch *watch; /* of the secrets and the certificate */
     uv_tcp_t listener;
+    int hangups; /* an epoll set of the outgoing connections; -1: none */
+    uv_poll_t hangups_poll;
     bool listening, watching, closing;
     unsigned lookups;       /* of names, going on */
     GPtrArray *connections; /* the oldest first */

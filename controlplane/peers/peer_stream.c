@@ -5,6 +5,8 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <string.h>
+#include <sys/epoll.h>
+#include <unistd.h>
 
 #define PEER_STREAM_ERROR g_quark_from_static_string("brood-peer-stream")
 /* A lookup occupies a thread of libuv's pool; libraft needs the others for its files. */
@@ -57,7 +59,7 @@ const char *peer_stream_refusal(const struct peer_stream *stream, uint64_t id)
 static void maybe_closed(struct peer_stream *stream)
 {
     if (!stream->closing || stream->listening || stream->watching || stream->connections->len > 0 ||
-        stream->closed == NULL) {
+        stream->hangups >= 0 || stream->closed == NULL) {
         return;
     }
     raft_uv_transport_close_cb closed = stream->closed;
@@ -74,6 +76,52 @@ void peer_stream_forget(struct peer_connection *connection)
                               stream->closing ? RAFT_CANCELED : RAFT_NOCONNECTION);
     }
     g_free(connection);
+    maybe_closed(stream);
+}
+
+/* ---- hang-ups. libraft does not tell when a connection ends, and libuv allows one watcher for a
+ * descriptor. So they are also in an epoll set of ours, which they leave when they are closed. */
+
+static void tell_hangup(const struct peer_stream *stream, uint64_t id)
+{
+    if (stream->hooks.hung_up != NULL) stream->hooks.hung_up(stream->hooks.data, id);
+}
+
+static void on_hangups(uv_poll_t *poll, int status, int events)
+{
+    const struct peer_stream *stream = poll->data;
+    (void)status, (void)events;
+    for (struct epoll_event event; epoll_wait(stream->hangups, &event, 1, 0) == 1;)
+        tell_hangup(stream, event.data.u64);
+}
+
+/* Best effort, here and below: without it the election timeout notices. */
+static void open_hangups(struct peer_stream *stream)
+{
+    int set = epoll_create1(EPOLL_CLOEXEC);
+    if (set < 0) return;
+    if (uv_poll_init(stream->loop, &stream->hangups_poll, set) != 0) {
+        close(set);
+        return;
+    }
+    stream->hangups = set;
+    stream->hangups_poll.data = stream;
+    uv_poll_start(&stream->hangups_poll, UV_READABLE, on_hangups);
+}
+
+static void watch_hangup(const struct peer_stream *stream, uv_stream_t *outgoing, uint64_t id)
+{
+    struct epoll_event event = {.events = EPOLLRDHUP | EPOLLONESHOT, .data.u64 = id};
+    uv_os_fd_t descriptor;
+    if (uv_fileno((uv_handle_t *)outgoing, &descriptor) == 0)
+        epoll_ctl(stream->hangups, EPOLL_CTL_ADD, descriptor, &event);
+}
+
+static void on_hangups_closed(uv_handle_t *handle)
+{
+    struct peer_stream *stream = handle->data;
+    close(stream->hangups);
+    stream->hangups = -1;
     maybe_closed(stream);
 }
 
@@ -129,6 +177,7 @@ void peer_stream_hand_over(struct peer_connection *connection)
     } else {
         struct raft_uv_connect *request = connection->request;
         connection->request = NULL;
+        watch_hangup(stream, given, connection->id);
         connection->connected(request, given, 0);
     }
 }
@@ -241,6 +290,7 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
     stream->listener.data = stream;
     stream->listening = stream->watching = true;
     credential_watch_open(stream->watch, stream->loop);
+    open_hangups(stream);
     bool listens = listen_at(stream, lookup.addrinfo->ai_addr);
     uv_freeaddrinfo(lookup.addrinfo);
     if (listens) return 0;
@@ -254,6 +304,7 @@ static void on_dialled(uv_connect_t *dial, int status)
 {
     struct peer_connection *connection = dial->data;
     if (connection->closing) return;
+    if (status == UV_ECONNREFUSED) tell_hangup(connection->stream, connection->id);
     if (status != 0) {
         peer_connection_close(connection);
         return;
@@ -363,6 +414,7 @@ static void transport_close(struct raft_uv_transport *transport, raft_uv_transpo
     stream->closing = true;
     stream->closed = closed;
     if (stream->listening) uv_close((uv_handle_t *)&stream->listener, on_listener_closed);
+    if (stream->hangups >= 0) uv_close((uv_handle_t *)&stream->hangups_poll, on_hangups_closed);
     if (stream->watching) credential_watch_close(stream->watch, on_watch_closed);
     for (guint i = 0; i < stream->connections->len; i++) {
         struct peer_connection *connection = stream->connections->pdata[i];
@@ -414,6 +466,7 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
 {
     struct peer_stream *stream = g_new0(struct peer_stream, 1);
     stream->loop = loop;
+    stream->hangups = -1;
     stream->address = g_strdup(address);
     stream->connections = g_ptr_array_new();
     stream->refusals = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);

@@ -28,6 +28,8 @@ struct peer_hooks {
     /* The address under which the cluster's configuration has the server; NULL: it has not.
      * Borrowed until the next call into libraft. */
     const char *(*address_of)(void *data, uint64_t id);
+    /* A server that this one has dialled has closed or refused the connection. May be NULL. */
+    void (*hung_up)(void *data, uint64_t id);
 };
 
 struct peer_stream;

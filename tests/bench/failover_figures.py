@@ -1,7 +1,8 @@
-"""From kill -9 of a leader to the next write that is acknowledged: brood's at several settings, beside etcd's, in turn."""
+"""From the end of a leader to the next write that is acknowledged: brood's, beside etcd's, in turn."""
 
 import random
 import shutil
+import signal
 import time
 
 from bench import Table, group, note, percentile
@@ -12,24 +13,25 @@ KILLS_AT_ONCE = 5  # of one contender, before the next one's turn
 
 
 def contenders(bench):
-    found = {f"brood {election_ms}/{heartbeat_ms} ms": (lambda e=election_ms, h=heartbeat_ms: Servers(bench, "hmac", e, h))
-             for election_ms, heartbeat_ms in ((150, 15), (200, 20), (300, 30))}
+    """name → (what makes the cluster, the signal for its leader). A stopped process is as silent as a lost machine."""
+    found = {f"brood {how}": (lambda: Servers(bench), number)
+             for how, number in (("killed", signal.SIGKILL), ("silent", signal.SIGSTOP), ("shut down", signal.SIGTERM))}
     if shutil.which("etcd"):
-        found["etcd 1000/100 ms (its defaults)"] = lambda: Etcd(bench)
-        found["etcd 300/30 ms"] = lambda: Etcd(bench, "--election-timeout", "300", "--heartbeat-interval", "30")
+        found["etcd killed"] = (lambda: Etcd(bench), signal.SIGKILL)
+        found["etcd killed at 300/30 ms"] = (lambda: Etcd(bench, "--election-timeout", "300", "--heartbeat-interval", "30"), signal.SIGKILL)
     else:
         note("etcd is not installed (Debian: etcd-server): not compared")
     return found
 
 
-def kill_leader(bench, members, dice):
+def kill_leader(bench, members, dice, signal_number):
     """Milliseconds until a write is acknowledged; None when none was within 20 s. A new write is tried every 5 ms, at the two others
     in turn, whatever has become of those before."""
     time.sleep(0.5 + dice.random() * 0.5)  # at any moment between two heartbeats
     leader = members.leader()
     others = [members.address(number) for number in members.numbers() if number != leader]
     began = time.monotonic()
-    members.server(leader).process.kill()
+    members.server(leader).process.send_signal(signal_number)
     found = Load(bench.options.build, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
                  *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
     members.server(leader).end()
@@ -39,19 +41,19 @@ def kill_leader(bench, members, dice):
 
 @group
 def failover_figures(bench):
-    """From kill -9 of the leader to the next acknowledged write."""
+    """From the end of the leader to the next acknowledged write, at the default 300/30 ms."""
     dice, kills = random.Random(1), bench.options.kills
     took, lost = {}, {}
     table = Table("failover", {"p50": ("ms", max), "p99": ("ms", max), "max": ("ms", max), "kills": ("kills", max),
                                "never": ("kills", max)})
     candidates = contenders(bench)
     for start in range(0, kills, KILLS_AT_ONCE):
-        for name, make in candidates.items():
+        for name, (make, signal_number) in candidates.items():
             members = make()
             try:
                 members.start()
                 for _ in range(min(KILLS_AT_ONCE, kills - start)):
-                    one = kill_leader(bench, members, dice)
+                    one = kill_leader(bench, members, dice, signal_number)
                     if one is None:
                         lost[name] = lost.get(name, 0) + 1
                     else:

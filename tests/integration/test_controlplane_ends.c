@@ -47,7 +47,7 @@ START_TEST(a_stop_under_load_answers_all_and_a_restart_remembers)
         for (unsigned i = 0; i < WRITERS; i++) {
             ck_assert_uint_gt(writers[i].count, 0);
             enum fault_code last = writers[i].codes[writers[i].count - 1];
-            ck_assert_msg(last == FAULT_NONE || last == FAULT_UNAVAILABLE, "%s",
+            ck_assert_msg(last == FAULT_NONE || last == FAULT_NO_LEADER, "%s",
                           fault_code_name(last));
         }
         world_start(&world);
@@ -146,8 +146,8 @@ START_TEST(what_is_asked_of_a_server_that_never_runs_is_answered_when_it_is_clos
         call_open(&write, &world), call_open(&barrier, &world);
         ck_assert(call_propose(&write, put_child("web", "/bin/true")) && call_barrier(&barrier));
         server_close(server);
-        ck_assert_int_eq(call_wait(&write), FAULT_UNAVAILABLE);
-        ck_assert_int_eq(call_wait(&barrier), FAULT_UNAVAILABLE);
+        ck_assert_int_eq(call_wait(&write), FAULT_NO_LEADER);
+        ck_assert_int_eq(call_wait(&barrier), FAULT_NO_LEADER);
         call_close(&write), call_close(&barrier);
     }
 }

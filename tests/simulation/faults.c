@@ -151,9 +151,15 @@ static void begin_at_servers(struct running *running)
     switch (fault->kind) {
     case FAULT_CUT_SERVER: cut_server(fault->target, false, true); break;
     case FAULT_ISOLATE_SERVER: cut_server(fault->target, true, true); break;
-    case FAULT_WEATHER: begin_weather(fault->other); break;
+    case FAULT_WEATHER:
+        begin_weather(fault->other);
+        server_hang_up(fault->target); /* a false alarm */
+        break;
     case FAULT_KILL_LEADER:
-    case FAULT_KILL_SERVER: server_kill(fault->target); break;
+    case FAULT_KILL_SERVER:
+        server_kill(fault->target);
+        server_hang_up(fault->target);
+        break;
     case FAULT_KILL_ALL_SERVERS:
         for (unsigned i = 1; i <= servers_count(); i++)
             server_kill(i);

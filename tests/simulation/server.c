@@ -145,6 +145,21 @@ void server_kill(unsigned number)
     world_as(&server->process, free_dead_server, server);
 }
 
+static void notice_hang_up(void *peer)
+{
+    raft_node_peer_hung_up(server_current()->node, GPOINTER_TO_UINT(peer));
+}
+
+void server_hang_up(unsigned number)
+{
+    for (unsigned i = 1; i <= servers_count(); i++) {
+        struct server *other = server_get(i);
+        if (i == number || !other->process.alive || random_happens(RANDOM_NETWORK, 250)) continue;
+        loop_turn_in(other->loop, random_below(RANDOM_NETWORK, 5 * MILLISECOND), notice_hang_up,
+                     NULL, GUINT_TO_POINTER(number));
+    }
+}
+
 /* ---- all of them */
 
 void servers_open(const struct servers_options *options)

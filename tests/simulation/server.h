@@ -39,6 +39,8 @@ struct server *server_get(unsigned number);
 void server_boot(unsigned number);
 /* kill -9. */
 void server_kill(unsigned number);
+/* The other servers see its connections close: most of them, and whether it has died or not. */
+void server_hang_up(unsigned number);
 /* The server that leads and may serve; NULL: none. */
 struct server *servers_leader(void);
 /* The state as this server knows it; NULL: it is not alive. */
