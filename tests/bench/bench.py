@@ -13,6 +13,7 @@ from programs import fetch
 HERE = os.path.dirname(os.path.abspath(__file__))
 NOWHERE = {"placement": {"require": ["planet == mars"]}}  # specs without processes
 GROUPS = {}
+FIGURES = {}  # name → (value, unit), of this run
 NAMED_ONLY = set()  # groups that take long: measured when they are named
 
 
@@ -27,6 +28,7 @@ def named_only(function):
 
 
 def say(name, value, unit):
+    FIGURES[name] = (value, unit)
     print(f"{name} {value:.6g} {unit}", flush=True)
 
 
@@ -77,9 +79,32 @@ class Table:
                     say(re.sub(r"[^a-z0-9]+", "_", f"{self.title}_{row}_{name}"), value, unit)
                 line.append("-" if value is None else f"{value:.4g}" if isinstance(value, float) and value < 1000 else f"{value:.0f}")
             lines.append(line)
-        widths = [max(len(line[i]) for line in lines) for i in range(len(lines[0]))]
-        for line in lines:
-            note("| " + " | ".join(cell.ljust(widths[i]) if i == 0 else cell.rjust(widths[i]) for i, cell in enumerate(line)) + " |")
+        note_table(lines)
+
+
+def note_table(lines):
+    widths = [max(len(line[i]) for line in lines) for i in range(len(lines[0]))]
+    for line in lines:
+        note("| " + " | ".join(cell.ljust(widths[i]) if i == 0 else cell.rjust(widths[i]) for i, cell in enumerate(line)) + " |")
+
+
+def judge_figures():
+    """Prints this run's figures beside their lines in the file `targets`. Returns how many are missed."""
+    with open(os.path.join(HERE, "targets"), encoding="utf-8") as file:
+        targets = [line.split() for line in file if not line.startswith("#")]
+    lines = []
+    for name, relation, limit, *bound in targets:
+        if not FIGURES.keys() >= {name, *bound}:
+            continue
+        value, unit = FIGURES[name]
+        if bound:
+            value, unit = value / FIGURES[bound[0]][0], f"× {bound[0]}"
+        reached = {"<=": value <= float(limit), ">=": value >= float(limit)}[relation]
+        lines.append([name, f"{value:.2f}", f"{relation} {limit}", unit, "ok" if reached else "MISSED"])
+    missed = sum(line[-1] != "ok" for line in lines)
+    note_table([["figure", "now", "target", "unit", ""], *lines])
+    note(f"targets: {len(lines) - missed} reached, {missed} missed, {len(targets) - len(lines)} not measured")
+    return missed
 
 
 def percentile(values, share):

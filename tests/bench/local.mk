@@ -6,7 +6,7 @@ tests_bench_records_SOURCES = tests/bench/records.c
 tests_bench_records_LDADD = $(AGENT_LIBS)
 tests_bench_fixed_SOURCES = tests/bench/fixed.c
 tests_bench_fixed_LDADD = $(MHD_LIBS) $(UV_LIBS)
-EXTRA_DIST += tests/bench/run tests/bench/put.lua tests/bench/etcd-put.lua
+EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/etcd-put.lua
 
 .PHONY: bench
 bench: all

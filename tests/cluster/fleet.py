@@ -98,6 +98,7 @@ class Agent:
             self.running.pop(name, None)
             return {"name": name, "epoch": epoch, "incarnation": 1, "state": "stopped", "ended": True}
         self.running[name] = epoch
+        self.fleet.arrived.setdefault(name, time.monotonic())
         return {"name": name, "epoch": epoch, "incarnation": 1, "state": "running", "pid": 1000, "ready": True}
 
 
@@ -106,6 +107,7 @@ class Fleet:
 
     def __init__(self, addresses, count):
         self.addresses, self.ran_out, self.longest_s = addresses, set(), 0.0
+        self.arrived = {}  # name → when an agent first heard of the child
         self.agents = [Agent(self, number) for number in range(count)]
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.run, daemon=True)
