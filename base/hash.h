@@ -23,4 +23,14 @@ static inline uint64_t hash_string(uint64_t hash, const char *text)
     return hash_bytes(hash, text, strlen(text));
 }
 
+/* For rendezvous hashing. The finaliser of splitmix64 makes the last bytes count as much as the
+ * first. */
+static inline uint64_t hash_pair(const char *first, const char *second)
+{
+    uint64_t hash = hash_string(hash_string(HASH_INIT, first), second);
+    hash = (hash ^ (hash >> 30)) * 0xbf58476d1ce4e5b9u;
+    hash = (hash ^ (hash >> 27)) * 0x94d049bb133111ebu;
+    return hash ^ (hash >> 31);
+}
+
 #endif

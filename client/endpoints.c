@@ -94,15 +94,6 @@ void endpoints_add(struct endpoints *endpoints, const char *address)
 
 /* ---------------------------------------------------------------- spreading */
 
-/* FNV-1a, with the finaliser of splitmix64. */
-static uint64_t hash_pair(const char *who, const char *url)
-{
-    uint64_t hash = hash_string(hash_string(HASH_INIT, who), url);
-    hash = (hash ^ (hash >> 30)) * 0xbf58476d1ce4e5b9u;
-    hash = (hash ^ (hash >> 27)) * 0x94d049bb133111ebu;
-    return hash ^ (hash >> 31);
-}
-
 /* Rendezvous hashing: the one with the highest hash of both names. */
 static void choose_own(struct endpoints *endpoints)
 {

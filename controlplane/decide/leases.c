@@ -13,7 +13,8 @@ struct lease {
 };
 
 struct leases {
-    GPtrArray *items; /* searched linearly: at most LIMIT_NODES */
+    GPtrArray *items; /* owns them */
+    GHashTable *by_node;
     int64_t lease_ms, kill_budget_ms;
     uint64_t looked_ms;
 };
@@ -29,12 +30,14 @@ struct leases *leases_new(void)
 {
     struct leases *leases = g_new0(struct leases, 1);
     leases->items = g_ptr_array_new_with_free_func(lease_free);
+    leases->by_node = g_hash_table_new(g_str_hash, g_str_equal);
     return leases;
 }
 
 void leases_free(struct leases *leases)
 {
     if (leases == NULL) return;
+    g_hash_table_unref(leases->by_node);
     g_ptr_array_unref(leases->items);
     g_free(leases);
 }
@@ -47,29 +50,24 @@ void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budg
 
 void leases_clear(struct leases *leases)
 {
+    g_hash_table_remove_all(leases->by_node);
     g_ptr_array_set_size(leases->items, 0);
     leases->looked_ms = 0;
 }
 
-static struct lease *find(const struct leases *leases, const char *node, guint *at)
+static struct lease *find(const struct leases *leases, const char *node)
 {
-    for (guint i = 0; i < leases->items->len; i++) {
-        struct lease *lease = g_ptr_array_index(leases->items, i);
-        if (g_str_equal(lease->node, node)) {
-            if (at != NULL) *at = i;
-            return lease;
-        }
-    }
-    return NULL;
+    return g_hash_table_lookup(leases->by_node, node);
 }
 
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
-    struct lease *lease = find(leases, node, NULL);
+    struct lease *lease = find(leases, node);
     if (lease == NULL) {
         lease = g_new0(struct lease, 1);
         lease->node = g_strdup(node);
         g_ptr_array_add(leases->items, lease);
+        g_hash_table_insert(leases->by_node, lease->node, lease);
     }
     /* A shorter lease than the one before does not shorten what the agent already holds. */
     uint64_t old_end = lease->granted_ms + (uint64_t)lease->lease_ms;
@@ -86,24 +84,24 @@ void leases_grant(struct leases *leases, const char *node, uint64_t session, uin
 
 bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
-    const struct lease *lease = find(leases, node, NULL);
+    const struct lease *lease = find(leases, node);
     if (lease != NULL && lease->session == session && lease->over) return false;
     leases_grant(leases, node, session, now_ms);
-    find(leases, node, NULL)->heard_ms = now_ms;
+    find(leases, node)->heard_ms = now_ms;
     return true;
 }
 
 void leases_note_trouble(struct leases *leases, const char *node, uint64_t session,
                          const struct agent_trouble *trouble)
 {
-    struct lease *lease = find(leases, node, NULL);
+    struct lease *lease = find(leases, node);
     if (lease != NULL && lease->session == session) lease->trouble = *trouble;
 }
 
 const struct agent_trouble *leases_trouble(const struct leases *leases, const char *node,
                                            uint64_t session)
 {
-    const struct lease *lease = find(leases, node, NULL);
+    const struct lease *lease = find(leases, node);
     bool known = lease != NULL && lease->session == session;
     return known && (lease->trouble.stalled_ms > 0 || lease->trouble.waited_ms > 0)
                ? &lease->trouble
@@ -112,7 +110,7 @@ const struct agent_trouble *leases_trouble(const struct leases *leases, const ch
 
 bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session)
 {
-    const struct lease *lease = find(leases, node, NULL);
+    const struct lease *lease = find(leases, node);
     return lease != NULL && lease->session == session && lease->heard_ms != 0;
 }
 
@@ -130,8 +128,8 @@ char *agent_trouble_describe(const struct agent_trouble *trouble)
 
 void leases_forget(struct leases *leases, const char *node)
 {
-    guint at;
-    if (find(leases, node, &at) != NULL) g_ptr_array_remove_index_fast(leases->items, at);
+    struct lease *lease = find(leases, node);
+    if (g_hash_table_remove(leases->by_node, node)) g_ptr_array_remove_fast(leases->items, lease);
 }
 
 uint64_t lease_over_ms(int64_t lease_ms, int64_t kill_budget_ms)
@@ -146,7 +144,7 @@ static uint64_t end_ms(const struct leases *leases, const struct lease *lease)
 
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session)
 {
-    const struct lease *lease = find(leases, node, NULL);
+    const struct lease *lease = find(leases, node);
     return lease != NULL && lease->session == session ? end_ms(leases, lease) : 0;
 }
 
@@ -159,7 +157,7 @@ static bool is_silent(const struct lease *lease, uint64_t now_ms)
 bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
                            int64_t within_ms, uint64_t now_ms)
 {
-    const struct lease *lease = find(leases, node, NULL);
+    const struct lease *lease = find(leases, node);
     if (lease == NULL || lease->session != session) return false;
     if (lease->heard_ms == 0) return !is_silent(lease, now_ms);
     return within_ms > 0 && now_ms < lease->heard_ms + (uint64_t)within_ms;

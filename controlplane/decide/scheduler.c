@@ -8,14 +8,17 @@
 #include <math.h>
 #include <string.h>
 
+#define SORT_AFTER 8 /* choices of a round; for fewer it does not pay to sort the nodes */
+
 struct candidate {
     const struct node_record *node;
     size_t children;        /* with those chosen in this round */
     const char *refusal;    /* of the present choice; NULL: fits */
     const char *constraint; /* that it does not meet; NULL: it is refused for something else */
     unsigned preferred;
-    bool penalised;   /* for any child: looked up once a round, not once a child */
-    uint32_t penalty; /* this child's penalty there */
+    bool penalised;      /* for any child: looked up once a round, not once a child */
+    uint32_t penalty;    /* this child's penalty there */
+    GSequenceIter *rank; /* in by_load; NULL: it is not there */
 };
 
 /* A choice of this round, which the state does not know yet. */
@@ -28,6 +31,7 @@ struct scheduler {
     const struct state *state;
     GArray *candidates; /* in the order of names */
     GArray *chosen;     /* struct chosen */
+    GSequence *by_load; /* the candidates that take children, least loaded first; made on demand */
 };
 
 struct scheduler *scheduler_new(const struct state *state)
@@ -51,6 +55,7 @@ void scheduler_free(struct scheduler *scheduler)
     if (scheduler == NULL) return;
     g_array_unref(scheduler->candidates);
     g_array_unref(scheduler->chosen);
+    g_clear_pointer(&scheduler->by_load, g_sequence_free);
     g_free(scheduler);
 }
 
@@ -118,16 +123,6 @@ static void explain(const struct scheduler *scheduler, char *reason, size_t size
 }
 
 /* ------------------------------------------------------------------- scores */
-
-/* FNV-1a of both names, 64 bits, with the finaliser of splitmix64: its last bytes count as much as
- * its first ones. */
-static uint64_t hash_pair(const char *name, const char *node)
-{
-    uint64_t hash = hash_string(hash_string(HASH_INIT, name), node);
-    hash = (hash ^ (hash >> 30)) * 0xbf58476d1ce4e5b9u;
-    hash = (hash ^ (hash >> 27)) * 0x94d049bb133111ebu;
-    return hash ^ (hash >> 31);
-}
 
 /* Weighted rendezvous hashing (Thaler and Ravishankar 1998; the weights as in Schindelhauer and
  * Schomaker 2005): the node with the highest -weight / ln(u), u uniform in (0, 1), is chosen with a
@@ -235,6 +230,37 @@ static struct candidate *find_best(struct scheduler *scheduler, const struct chi
     return best;
 }
 
+static int compare_loads(const void *a, const void *b, void *unused)
+{
+    (void)unused;
+    int order = compare_scores(a, b, NULL, BROOD__PLACEMENT__STRATEGY__SPREAD);
+    return order != 0 ? order : (a > b) - (a < b); /* the array has the order of names */
+}
+
+static void sort_by_load(struct scheduler *scheduler)
+{
+    scheduler->by_load = g_sequence_new(NULL);
+    for (guint i = 0; i < scheduler->candidates->len; i++) {
+        struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
+        if (state_node_refuses(at->node, NULL, NULL) == NULL)
+            at->rank = g_sequence_insert_sorted(scheduler->by_load, at, compare_loads, NULL);
+    }
+}
+
+/* find_best's answer in O(log nodes), for a child that only load decides about; NULL: ask
+ * find_best. */
+static struct candidate *find_least_loaded(struct scheduler *scheduler,
+                                           const struct child_record *child)
+{
+    if (scheduler->chosen->len < SORT_AFTER || child->spec->constrained || child->move_to != NULL)
+        return NULL;
+    if (child->avoid_node != NULL || child->previous_node != NULL) return NULL;
+    if (scheduler->by_load == NULL) sort_by_load(scheduler);
+    struct candidate *least = g_sequence_get(g_sequence_get_begin_iter(scheduler->by_load));
+    look(scheduler, least, child, NULL, NULL);
+    return least->refusal == NULL && least->penalty == 0 ? least : NULL;
+}
+
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            const struct child_record *child, char *reason,
                                            size_t reason_size)
@@ -243,11 +269,13 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
     arena_begin(&arena);
     const Brood__ChildSpec *spec =
         child->spec->constrained ? spec_unpack_in(child->spec, &arena.allocator) : NULL;
-    struct candidate *best = find_best(scheduler, child, spec);
+    struct candidate *best = find_least_loaded(scheduler, child);
+    if (best == NULL) best = find_best(scheduler, child, spec);
     if (best == NULL) explain(scheduler, reason, reason_size);
     arena_end(&arena);
     if (best == NULL) return NULL;
     best->children += 1;
+    if (best->rank != NULL) g_sequence_sort_changed(best->rank, compare_loads, NULL);
     struct chosen chosen = {.child = child, .node = best->node->name};
     g_array_append_val(scheduler->chosen, chosen);
     return best->node;

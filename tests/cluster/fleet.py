@@ -117,6 +117,10 @@ class Fleet:
         asyncio.set_event_loop(self.loop)
         self.lives = [self.loop.create_task(agent.live()) for agent in self.agents]
         self.loop.run_forever()
+        while tasks := asyncio.all_tasks(self.loop):  # wait_for may swallow a cancellation
+            for task in tasks:
+                task.cancel()
+            self.loop.run_until_complete(asyncio.wait(tasks, timeout=0.1))
 
     def end(self):
         self.loop.call_soon_threadsafe(self.loop.stop)
@@ -124,4 +128,4 @@ class Fleet:
 
     def failures(self):
         """What is wrong with the fleet itself."""
-        return [life.exception() for life in self.lives if life.done()]
+        return [life.exception() for life in self.lives if life.done() and not life.cancelled()]

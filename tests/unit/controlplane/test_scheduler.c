@@ -30,6 +30,24 @@ START_TEST(children_spread_over_the_nodes)
 }
 END_TEST
 
+START_TEST(a_long_round_chooses_as_a_look_at_every_node_would)
+{
+    static const char *const children[] = {"web", "web", "here", "web", "web", "here", "here"};
+    char reason[256];
+    add_node("n1", "a"), add_node("n2", "b"), add_node("n3", "c"), add_node("n4", "a");
+    add_child("web", NULL, NULL), add_child("here", "zone == a", NULL);
+    struct scheduler *scheduler = scheduler_new(state);
+    for (unsigned i = 0; i < 200; i++) {
+        const struct child_record *child = state_child(state, children[i % G_N_ELEMENTS(children)]);
+        Brood__Placing *placing = scheduler_explain(scheduler, child);
+        const struct node_record *node = scheduler_choose(scheduler, child, reason, sizeof reason);
+        ck_assert(placing->nodes[node->name[1] - '1']->chosen);
+        brood__placing__free_unpacked(placing, NULL);
+    }
+    scheduler_free(scheduler);
+}
+END_TEST
+
 START_TEST(constraints_decide_and_say_why_not)
 {
     char reason[256];
@@ -236,6 +254,7 @@ TCase *scheduler_tests(void)
     tcase_add_test(tests, a_child_returns_to_where_it_ran_but_not_to_where_it_is_moved_away_from);
     tcase_add_test(tests, a_ring_moves_few_names_when_a_node_comes);
     tcase_add_test(tests, weights_share_out_by_spread_and_by_ring);
+    tcase_add_test(tests, a_long_round_chooses_as_a_look_at_every_node_would);
     tcase_add_test(tests, binpack_leaves_nodes_free);
     tcase_add_test(tests, those_that_keep_apart_are_on_different_nodes_and_say_why_they_wait);
     tcase_add_test(tests, it_is_explained_per_node);
