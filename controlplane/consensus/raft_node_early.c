@@ -5,8 +5,7 @@
  * a pre-vote (Ongaro, "Consensus", 9.6), so one follower's false alarm deposes nobody. */
 #include "controlplane/consensus/raft_node_internal.h"
 
-#define DRAIN_MS 2 /* the leader's last messages are read by then; they would make it look alive   \
-                    */
+#define DRAIN_MS 2 /* to read the leader's last messages, which would make it look alive */
 #define TURN_MS 10 /* voters campaign in turns, so that they do not split the vote */
 #define IDLE_MS 2  /* a batch that follows within this time carries the commit index for free */
 
