@@ -40,6 +40,7 @@ endif
 
 # From left to right: a folder uses only what stands above it here.
 include base/local.mk
+include tls/local.mk
 include model/local.mk
 include raft_fsm/local.mk
 include client/local.mk

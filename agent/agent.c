@@ -111,6 +111,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
     describe_identity(registration, store_identity(agent->store));
     registration->address = agent_address(agent);
     registration->http = g_strdup(agent_http_address(agent->http));
+    registration->http_key = g_strdup(agent_http_key(agent->http));
     registration->version = g_strdup(agent->options->version);
     registration->has_containment = TRUE;
     registration->containment = agent->weak ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
@@ -366,8 +367,8 @@ static bool open_session(struct agent *agent, GError **error)
         .left = agent_left,
         .servers = on_servers,
     };
-    agent->session = session_open(&agent->loop, servers, agent->options->name, find_lease_socket(),
-                                  agent->reports, &hooks, error);
+    agent->session = session_open(&agent->loop, servers, agent->options->tls, agent->options->name,
+                                  find_lease_socket(), agent->reports, &hooks, error);
     return agent->session != NULL;
 }
 
@@ -431,7 +432,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (!agent_recall(agent, error)) return false;
     if ((agent->logs = logs_open(&agent->loop, logs_dir, error)) == NULL) return false;
     http_hooks.channels = agent->channels;
-    agent->http = agent_http_open(&agent->loop, http, agent->logs, &http_hooks, error);
+    agent->http =
+        agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
     if (agent->http == NULL || !open_session(agent, error)) return false;
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS / 60);
     open_checks(agent);

@@ -2,6 +2,7 @@
 #ifndef BROOD_AGENT_AGENT_H
 #define BROOD_AGENT_AGENT_H
 
+#include "tls/watch.h"
 #include <stdint.h>
 
 /* Strings are borrowed for as long as agent_main runs; those that may be NULL say so. */
@@ -15,6 +16,7 @@ struct agent_options {
     unsigned weight;           /* of the node, 1 … LIMIT_NODE_WEIGHT */
     int64_t stop_within_ms;    /* how long a child may take to stop when the agent leaves */
     const char *version;
+    struct tls_watch *tls;    /* to the servers, and on `http`; NULL: plain HTTP */
     const char *pid_file;     /* NULL: <data_dir>/agent.pid */
     char *const *warden_argv; /* replaces a warden that dies; NULL: exit instead */
 };

@@ -2,7 +2,9 @@
 #include "agent/log.h"
 #include "agent/logs/log_request.h"
 #include "agent/message_request.h"
+#include "base/origin.h"
 #include "model/spec.h"
+#include "tls/port.h"
 #include <arpa/inet.h>
 #include <cjson/cJSON.h>
 #include <errno.h>
@@ -31,6 +33,8 @@ struct agent_http {
     uv_timer_t check;
     unsigned handles;
     char *address;
+    struct tls_port *tls; /* NULL: plain HTTP */
+    char *key;
     struct logs *logs;
     struct agent_http_hooks hooks;
     GHashTable *requests; /* set of struct pending */
@@ -171,6 +175,32 @@ static enum MHD_Result continue_logs(const struct pending *pending,
     return log_request_answer(pending->log);
 }
 
+static const char *header(struct MHD_Connection *connection, const char *name)
+{
+    return MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
+}
+
+static bool check_sender(const struct agent_http *http, struct MHD_Connection *connection,
+                         const char *path, struct fault *fault)
+{
+    const char *const names[] = {http->address, NULL};
+    if (header(connection, "Origin") != NULL ||
+        origin_site_is_foreign(header(connection, "Sec-Fetch-Site")) ||
+        !origin_host_is_known(header(connection, "Host"), NULL, names)) {
+        return fault_set(fault, FAULT_FORBIDDEN, "", "Host or Origin is that of a web page");
+    }
+    if (http->tls == NULL || strcmp(path, "/livez") == 0) return true;
+    struct tls_connection *tls =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+    struct tls_identity sender;
+    g_autoptr(GError) error = NULL;
+    if (!tls_connection_identify(tls, &sender, &error))
+        return fault_set(fault, FAULT_UNAUTHORIZED, "", "%s", error->message);
+    return sender.role == TLS_SERVER ||
+           fault_set(fault, sender.role == TLS_NOBODY ? FAULT_UNAUTHORIZED : FAULT_FORBIDDEN, "",
+                     "an agent answers only to a server's certificate");
+}
+
 static enum MHD_Result on_request(void *data, struct MHD_Connection *connection, const char *path,
                                   const char *method, const char *version, const char *body,
                                   size_t *body_size, void **slot)
@@ -181,6 +211,9 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     if (pending != NULL && pending->message != NULL)
         return continue_messages(pending->message, connection, body, body_size);
     if (pending != NULL) return continue_logs(pending, connection);
+    struct fault fault;
+    if (!check_sender(http, connection, path, &fault))
+        return answer_fault(connection, fault.code, fault.field, fault.detail);
     bool is_post = strcmp(method, MHD_HTTP_METHOD_POST) == 0;
     if (strcmp(path, PATH_MESSAGES) == 0 && is_post) return begin_messages(http, connection, slot);
     if (*body_size > 0) {
@@ -195,6 +228,15 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return answer_fault(connection, FAULT_NOT_ALLOWED, "", "only GET is possible here");
     if (is_live) return answer_text(connection, MHD_HTTP_OK, "text/plain", "ok\n");
     return begin_logs(http, connection, name, slot);
+}
+
+static void on_connection(void *data, struct MHD_Connection *connection, void **context,
+                          enum MHD_ConnectionNotificationCode code)
+{
+    const struct agent_http *http = data;
+    if (code == MHD_CONNECTION_NOTIFY_STARTED)
+        *context = tls_connection_open(http->tls, connection);
+    else tls_connection_close(*context);
 }
 
 static void on_completed(void *data, struct MHD_Connection *connection, void **slot,
@@ -330,14 +372,26 @@ static char *address_of(int fd, const char *asked)
 
 static struct MHD_Daemon *start_daemon(struct agent_http *http, int fd)
 {
-    return MHD_start_daemon(MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL, on_request,
-                            http, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_NOTIFY_COMPLETED,
-                            on_completed, http, MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
-                            MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, MHD_OPTION_END);
+    unsigned flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | tls_port_flags(http->tls);
+    return MHD_start_daemon(
+        flags, 0, NULL, NULL, on_request, http, MHD_OPTION_LISTEN_SOCKET, fd,
+        MHD_OPTION_NOTIFY_COMPLETED, on_completed, http, MHD_OPTION_CONNECTION_LIMIT,
+        CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, MHD_OPTION_NOTIFY_CONNECTION,
+        on_connection, http, MHD_OPTION_ARRAY, tls_port_options(http->tls), MHD_OPTION_END);
 }
 
-struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct logs *logs,
-                                   const struct agent_http_hooks *hooks, GError **error)
+static void free_http(struct agent_http *http)
+{
+    tls_port_free(http->tls);
+    g_hash_table_destroy(http->requests);
+    g_free(http->key);
+    g_free(http->address);
+    g_free(http);
+}
+
+struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,
+                                   struct logs *logs, const struct agent_http_hooks *hooks,
+                                   GError **error)
 {
     int fd = listen_anyway(address, error);
     if (fd < 0) return NULL;
@@ -347,14 +401,12 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
     http->hooks = *hooks;
     http->address = address_of(fd, address);
     http->requests = g_hash_table_new(NULL, NULL);
+    http->tls = tls_port_new(loop, tls, wake, http);
+    if (tls != NULL && (http->key = tls_port_use_own_key(http->tls, error)) == NULL) goto close_fd;
     http->daemon = start_daemon(http, fd);
     if (http->daemon == NULL) {
         fail(error, address, "the HTTP server cannot be started");
-        close(fd);
-        g_hash_table_destroy(http->requests);
-        g_free(http->address);
-        g_free(http);
-        return NULL;
+        goto close_fd;
     }
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(http->daemon, MHD_DAEMON_INFO_EPOLL_FD);
     http->poll.data = http->timer.data = http->again.data = http->check.data = http;
@@ -366,6 +418,15 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
     uv_poll_start(&http->poll, UV_READABLE, on_ready);
     uv_timer_start(&http->check, on_check, CHECK_MS, CHECK_MS);
     return http;
+close_fd:
+    close(fd);
+    free_http(http);
+    return NULL;
+}
+
+const char *agent_http_key(const struct agent_http *http)
+{
+    return http->key;
 }
 
 const char *agent_http_address(const struct agent_http *http)
@@ -379,9 +440,7 @@ static void on_closed(uv_handle_t *handle)
     http->handles -= 1;
     if (http->handles > 0) return;
     MHD_stop_daemon(http->daemon); /* after the poll: the epoll descriptor goes with it */
-    g_hash_table_destroy(http->requests);
-    g_free(http->address);
-    g_free(http);
+    free_http(http);
 }
 
 void agent_http_close(struct agent_http *http)
@@ -393,6 +452,7 @@ void agent_http_close(struct agent_http *http)
         if (pending->log != NULL) log_request_end(pending->log);
         if (pending->message != NULL) message_request_end(pending->message);
     }
+    tls_port_stop(http->tls);
     MHD_run(http->daemon);
     uv_close((uv_handle_t *)&http->poll, on_closed);
     uv_close((uv_handle_t *)&http->timer, on_closed);

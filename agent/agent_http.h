@@ -13,6 +13,7 @@
 
 #include "agent/channel.h"
 #include "agent/logs/logs.h"
+#include "tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <uv.h>
@@ -28,11 +29,15 @@ struct agent_http_hooks {
 };
 
 struct agent_http;
-/* `address` is host:port; port 0 is chosen by the kernel. */
-struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct logs *logs,
-                                   const struct agent_http_hooks *hooks, GError **error);
+/* `address` is host:port; port 0 is chosen by the kernel. With `tls`, which is borrowed, it
+ * speaks TLS with a new key, and serves only those who have a server's certificate. */
+struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,
+                                   struct logs *logs, const struct agent_http_hooks *hooks,
+                                   GError **error);
 /* Where it listens, as host:port. */
 const char *agent_http_address(const struct agent_http *http);
+/* The digest of that key, for the registration; NULL without TLS. */
+const char *agent_http_key(const struct agent_http *http);
 /* Ends what is under way; freed by the loop's later turns, which must still be run. */
 void agent_http_close(struct agent_http *http);
 

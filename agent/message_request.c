@@ -2,10 +2,9 @@
 #include "base/clock.h"
 #include "model/json.h"
 #include "model/spec.h"
-#include <errno.h>
+#include "tls/port.h"
 #include <inttypes.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #define BODY_BYTES (512u * 1024) /* LIMIT_CALL_MEMBERS names, and the message */
 #define ENVELOPE_DEPTH 1
@@ -268,12 +267,7 @@ void message_request_end(struct message_request *request)
 void message_request_check(struct message_request *request)
 {
     if (!request->suspended) return;
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
-    char byte;
-    if (info == NULL) return;
-    ssize_t size = recv(info->connect_fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
-    if (size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR)) message_request_end(request);
+    if (tls_port_client_is_gone(request->connection)) message_request_end(request);
 }
 
 void message_request_close(struct message_request *request)

@@ -304,8 +304,9 @@ static void renewer_free(uv_handle_t *handle)
     g_free(renewer);
 }
 
-struct renewer *renewer_open(uv_loop_t *owner, const char *servers, const char *node, int socket,
-                             const struct renewer_hooks *hooks, GError **error)
+struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_watch *tls,
+                             const char *node, int socket, const struct renewer_hooks *hooks,
+                             GError **error)
 {
     struct loop_thread *thread = loop_thread_new();
     struct client *client = client_open(loop_thread_loop(thread), error);
@@ -317,6 +318,7 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, const char *
     g_mutex_init(&renewer->mutex);
     renewer->thread = thread;
     renewer->client = client;
+    client_set_tls(client, tls);
     renewer->node = g_strdup(node);
     renewer->servers = endpoints_new(servers);
     endpoints_spread(renewer->servers, node);

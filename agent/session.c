@@ -451,8 +451,8 @@ static void session_free(void *data)
     g_free(session);
 }
 
-struct session *session_open(uv_loop_t *loop, const char *servers, const char *node,
-                             int lease_socket, struct reports *reports,
+struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
+                             const char *node, int lease_socket, struct reports *reports,
                              const struct session_hooks *hooks, GError **error)
 {
     struct session *session = g_new0(struct session, 1);
@@ -471,7 +471,8 @@ struct session *session_open(uv_loop_t *loop, const char *servers, const char *n
     endpoints_spread(session->servers, node);
     endpoints_spread(session->poll_servers, node);
     if ((session->client = client_open(loop, error)) == NULL) goto fail;
-    session->renewer = renewer_open(loop, servers, node, lease_socket, &renewer_hooks, error);
+    client_set_tls(session->client, tls);
+    session->renewer = renewer_open(loop, servers, tls, node, lease_socket, &renewer_hooks, error);
     if (session->renewer == NULL) goto close_client;
     open_exchange(session, &session->registering, session->servers, send_registration);
     open_exchange(session, &session->polling, session->poll_servers, session_poll);

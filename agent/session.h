@@ -6,6 +6,7 @@
 #include "agent/decide/lease.h"
 #include "agent/decide/reports.h"
 #include "model/brood.pb-c.h"
+#include "tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -29,8 +30,8 @@ struct session_hooks {
 
 struct session;
 /* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports`. */
-struct session *session_open(uv_loop_t *loop, const char *servers, const char *node,
-                             int lease_socket, struct reports *reports,
+struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
+                             const char *node, int lease_socket, struct reports *reports,
                              const struct session_hooks *hooks, GError **error);
 /* 0: not registered. */
 uint64_t session_id(const struct session *session);

@@ -10,6 +10,7 @@ base_libbase_a_SOURCES = \
 	base/little_endian.h \
 	base/message.c base/message.h \
 	base/new_file.c base/new_file.h \
+	base/origin.c base/origin.h \
 	base/precompiled.h \
 	base/random_token.c base/random_token.h \
 	base/trace.c base/trace.h

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <uv.h>
 
-#define SERVER_DEFAULT "http://127.0.0.1:4700"
+#define SERVER_DEFAULT "127.0.0.1:4700"
 #define PATIENCE_MS 5000      /* an election takes one or two seconds */
 #define RESTART_MS 30000      /* the restart of a machine's server, or the stop of a child */
 #define ANSWER_LIMIT_MS 20000 /* servers give up a write after 10 s */
@@ -17,6 +17,7 @@
 struct api {
     uv_loop_t loop;
     struct client *client;
+    struct tls_watch *tls;
     struct endpoints *endpoints;
     uv_timer_t timer;
     bool timer_fired;
@@ -43,18 +44,43 @@ int64_t monotonic_ms(void)
     return (int64_t)(uv_hrtime() / 1000000);
 }
 
+static const char *setting(const char *option, const char *variable)
+{
+    const char *value = option != NULL ? option : getenv(variable);
+    return value != NULL && *value != '\0' ? value : NULL;
+}
+
+static bool open_tls(struct api *api, const char *authority, int *exit_code)
+{
+    const struct tls_files files = {.authority = authority,
+                                    .certificate = setting(global_options.cert, "BROOD_CERT"),
+                                    .key = setting(global_options.key, "BROOD_KEY")};
+    g_autoptr(GError) error = NULL;
+    if (!endpoints_use_tls(api->endpoints)) return true;
+    if ((files.certificate == NULL) != (files.key == NULL) ||
+        (files.key != NULL && authority == NULL)) {
+        *exit_code = command_fail(EXIT_USAGE, "--cert and --key go together, and need --cacert");
+        return false;
+    }
+    if (authority == NULL || (api->tls = tls_watch_open(&files, &error)) != NULL) return true;
+    *exit_code = command_fail(EXIT_USAGE, "%s", error->message);
+    return false;
+}
+
 struct api *api_open(int *exit_code)
 {
-    const char *servers = global_options.server;
-    if (servers == NULL) servers = getenv("BROOD_ADDR");
-    bool by_default = servers == NULL || *servers == '\0';
+    const char *servers = setting(global_options.server, "BROOD_ADDR");
+    const char *authority = setting(global_options.cacert, "BROOD_CACERT");
+    bool by_default = servers == NULL;
     if (by_default) servers = SERVER_DEFAULT;
-    struct endpoints *endpoints = endpoints_new(servers);
+    g_autofree char *urls = authority != NULL ? endpoints_prefer_tls(servers) : g_strdup(servers);
+    struct endpoints *endpoints = endpoints_new(urls);
     if (endpoints == NULL) {
-        *exit_code = command_fail(EXIT_USAGE,
-                                  "'%s' names no servers; write http://HOST:PORT, several "
-                                  "separated by commas",
-                                  servers);
+        *exit_code = command_fail(
+            EXIT_USAGE,
+            "'%s' names no servers; write http://HOST:PORT or https://HOST:PORT, several "
+            "separated by commas",
+            servers);
         return NULL;
     }
     struct api *api = g_new0(struct api, 1);
@@ -62,6 +88,7 @@ struct api *api_open(int *exit_code)
     api->by_default = by_default;
     api->deadline_ms = INT64_MAX;
     g_autoptr(GError) error = NULL;
+    if (!open_tls(api, authority, exit_code)) goto free_endpoints;
     int code = uv_loop_init(&api->loop);
     if (code != 0) {
         *exit_code = command_fail(EXIT_FAILED, "start the event loop: %s", uv_strerror(code));
@@ -72,12 +99,14 @@ struct api *api_open(int *exit_code)
         *exit_code = command_fail(EXIT_FAILED, "%s", error->message);
         goto close_loop;
     }
+    client_set_tls(api->client, api->tls);
     uv_timer_init(&api->loop, &api->timer);
     api->timer.data = api;
     return api;
 close_loop:
     uv_loop_close(&api->loop);
 free_endpoints:
+    tls_watch_close(api->tls);
     endpoints_free(endpoints);
     g_free(api);
     return NULL;
@@ -90,6 +119,7 @@ void api_close(struct api *api)
     uv_close((uv_handle_t *)&api->timer, NULL);
     uv_run(&api->loop, UV_RUN_DEFAULT);
     uv_loop_close(&api->loop);
+    tls_watch_close(api->tls);
     endpoints_free(api->endpoints);
     g_free(api);
 }
@@ -97,6 +127,16 @@ void api_close(struct api *api)
 void api_cleanup(struct api **api)
 {
     api_close(*api);
+}
+
+struct tls_watch *api_tls(const struct api *api)
+{
+    return api->tls;
+}
+
+char *api_url_of(const struct api *api, const char *address)
+{
+    return g_strconcat(endpoints_use_tls(api->endpoints) ? "https://" : "http://", address, NULL);
 }
 
 void api_limit(struct api *api, int64_t limit_ms)

@@ -7,7 +7,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-struct global_options global_options = {NULL, OUTPUT_TABLE};
+struct global_options global_options = {.output = OUTPUT_TABLE};
 
 static char *given_server;
 static char *given_output;
@@ -16,6 +16,12 @@ static gboolean given_help;
 const GOptionEntry global_entries[] = {
     {"server", 's', 0, G_OPTION_ARG_FILENAME, &given_server,
      "Servers to try in turn (default: $BROOD_ADDR, or http://127.0.0.1:4700)", "URL[,URL]"},
+    {"cacert", 0, 0, G_OPTION_ARG_FILENAME, &global_options.cacert,
+     "CA certificate of the cluster (default: $BROOD_CACERT)", "FILE"},
+    {"cert", 0, 0, G_OPTION_ARG_FILENAME, &global_options.cert,
+     "Client certificate (default: $BROOD_CERT)", "FILE"},
+    {"key", 0, 0, G_OPTION_ARG_FILENAME, &global_options.key,
+     "Private key for --cert (default: $BROOD_KEY)", "FILE"},
     {"output", 'o', 0, G_OPTION_ARG_FILENAME, &given_output,
      "Output format: table (default), wide, json or name", "FORMAT"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
@@ -85,7 +91,8 @@ int global_options_end(int argc, char *const *argv)
 {
     int words = 1;
     while (words < argc && argv[words][0] == '-' && argv[words][1] != '\0') {
-        static const char *const with_value[] = {"-s", "--server", "-o", "--output", NULL};
+        static const char *const with_value[] = {"-s",       "--server", "-o",    "--output",
+                                                 "--cacert", "--cert",   "--key", NULL};
         bool takes_next = g_strv_contains(with_value, argv[words]);
         words += takes_next && words + 1 < argc ? 2 : 1;
     }

@@ -31,6 +31,7 @@ command_function nodes_command, nodes_remove_command, drain_command, undrain_com
 command_function events_command, cluster_command, supervisors_command, groups_command, api_command;
 command_function snapshot_command, snapshot_save_command, snapshot_inspect_command,
     snapshot_restore_command;
+command_function tls_command, tls_ca_command, tls_cert_command;
 command_function manual_command, complete_command;
 
 enum output_format { OUTPUT_TABLE, OUTPUT_WIDE, OUTPUT_JSON, OUTPUT_NAME };
@@ -39,6 +40,7 @@ enum output_format { OUTPUT_TABLE, OUTPUT_WIDE, OUTPUT_JSON, OUTPUT_NAME };
 struct global_options {
     char *server; /* URL[,URL] */
     enum output_format output;
+    char *cacert, *cert, *key; /* files; NULL: not given */
 };
 /* Set by the options before the subcommand's name; those after it override them. */
 extern struct global_options global_options;

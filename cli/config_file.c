@@ -4,6 +4,17 @@
 #define CONFIG_FILE_ERROR g_quark_from_static_string("brood-config-file")
 
 char *config_file;
+bool option_insecure;
+
+gboolean option_insecure_parse(const char *name, const char *value, void *data, GError **error)
+{
+    (void)data;
+    option_insecure = value == NULL || strcmp(value, "true") == 0;
+    if (option_insecure || strcmp(value, "false") == 0) return TRUE;
+    g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE, "%s is true or false, not '%s'",
+                name, value);
+    return FALSE;
+}
 
 char **config_file_merge(const char *file_text, int argc, char *const *argv, GError **error)
 {

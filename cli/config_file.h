@@ -25,4 +25,12 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
  * given, to be parsed; they live as long as the program. False: the file cannot be read. */
 bool config_file_insert(int *argc, char ***argv, GError **error);
 
+/* --insecure, or "insecure = true". GLib would take "--insecure=false" of a plain switch for true.
+ */
+extern bool option_insecure;
+gboolean option_insecure_parse(const char *name, const char *value, void *data, GError **error);
+#define INSECURE_OPTION(help)                                                                      \
+    {"insecure", 0,   G_OPTION_FLAG_OPTIONAL_ARG, G_OPTION_ARG_CALLBACK, option_insecure_parse,    \
+     help,       NULL}
+
 #endif

@@ -31,7 +31,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/nodes.c \
 	cli/commands/rebalance.c \
 	cli/commands/run.c \
-	cli/commands/status.c \
+	cli/commands/tls.c cli/commands/status.c \
 	cli/commands/supervisors.c
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
 

@@ -39,6 +39,9 @@ const struct command commands[] = {
     {"snapshot inspect", snapshot_inspect_command, "Verify and summarise a snapshot file"},
     {"snapshot restore", snapshot_restore_command,
      "Create a server's data directory from a snapshot"},
+    {"tls", tls_command, "Create the certificates of a cluster"},
+    {"tls ca", tls_ca_command, "Create a certificate authority"},
+    {"tls cert", tls_cert_command, "Create a server's, an agent's or a client's certificate"},
     {"api", api_command, "Send any request to the REST API"},
     {"dev", dev_command, "Run a development cluster on this machine"},
     {"server", server_command, "Run a control plane server"},
@@ -64,6 +67,8 @@ static char *help_text(void)
                     "\nOptions for all commands that contact a server:\n"
                     "  -s, --server URL[,URL]   Servers to try in turn\n"
                     "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
+                    "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
+                    "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_KEY)\n"
                     "  -o, --output FORMAT      table (default), wide, json or name\n"
                     "  -h, --help               Help on a command: brood COMMAND --help\n"
                     "      --version            Print the version\n");

@@ -54,6 +54,8 @@ static const struct {
     {"server_failed", "look at its disk; once that works, the server restarts"},
     {"disk_low", "make room on the disk of its data directory"},
     {"certificate_expires", "put a new certificate in its place: the server reads it by itself"},
+    {"agent_certificate_expires", "brood tls cert --agent NODE, and put the files in their place"},
+    {"insecure", "give the cluster certificates: brood tls --help"},
     {"credentials_refused", "mend the files that are named: the server reads them by itself"},
     {"snapshot_failed", "look at the folder of --snapshot-dir, and at its disk"},
     {"no_leader", "start the other servers: most of them must reach each other"},

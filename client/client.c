@@ -1,6 +1,7 @@
 #include "config.h"
 
 #include "client/client.h"
+#include "client/curl_tls.h"
 #include <curl/curl.h>
 #include <linux/close_range.h>
 #include <stdlib.h>
@@ -29,6 +30,7 @@ struct client_call {
     bool has_work;
     enum call_state state;
     CURL *easy;
+    struct tls_credentials *credentials; /* which `easy` uses; may be NULL */
     struct curl_slist *headers;
     struct client_request request; /* callbacks and limits; its pointers to text are not used */
     GByteArray *body;
@@ -43,6 +45,7 @@ struct client_call {
 struct client {
     uv_loop_t *loop;
     CURLM *multi;
+    struct tls_watch *tls;
     uv_timer_t timer; /* libcurl's own */
     uv_idle_t soon;   /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
     GQueue calls;
@@ -99,6 +102,10 @@ static void call_finish_with(struct client_call *call, CURLcode code)
         return;
     }
     const char *error = call->error[0] != '\0' ? call->error : curl_easy_strerror(code);
+    if (code == CURLE_PEER_FAILED_VERIFICATION) { /* libcurl would name the copies in memory */
+        error = "its certificate is not of the trusted authority (--cacert, --tls-ca), not for "
+                "this address, or not valid by this machine's clock";
+    }
     if (call->too_large) error = "the answer is larger than allowed";
     if (code == CURLE_ABORTED_BY_CALLBACK) error = "the connection broke before an answer came";
     call_finish(call, call->sent ? CLIENT_BROKEN : CLIENT_UNREACHABLE, error);
@@ -115,6 +122,7 @@ static void call_free(struct client_call *call)
         curl_easy_cleanup(call->easy);
     }
     curl_slist_free_all(call->headers);
+    tls_credentials_unref(call->credentials);
     g_byte_array_unref(call->body);
     g_free(call);
 }
@@ -370,6 +378,16 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     return client;
 }
 
+void client_set_tls(struct client *client, struct tls_watch *watch)
+{
+    client->tls = watch;
+}
+
+const char *client_scheme(const struct client *client)
+{
+    return tls_scheme(client->tls);
+}
+
 void client_close(struct client *client, void (*closed)(void *data), void *data)
 {
     if (client == NULL) return;
@@ -473,6 +491,8 @@ struct client_call *client_send(struct client *client, const struct client_reque
     curl_easy_setopt(easy, CURLOPT_HEADERDATA, call);
     curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_body_part);
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, call);
+    call->credentials = tls_watch_current(client->tls);
+    curl_tls_set(easy, call->credentials, request->pinned_key);
     call_set_headers(call, request);
     call_set_method(call, request);
     call_set_limits(call);

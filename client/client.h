@@ -4,6 +4,7 @@
 #ifndef BROOD_CLIENT_CLIENT_H
 #define BROOD_CLIENT_CLIENT_H
 
+#include "tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -17,9 +18,15 @@ struct client *client_open(uv_loop_t *loop, GError **error);
  * closed, the loop frees the client and calls `closed(data)`. Takes NULL. */
 void client_close(struct client *client, void (*closed)(void *data), void *data);
 
+/* Makes it a client of the cluster: later requests use the credentials that are then in force, as
+ * curl_tls_set says. Borrows `watch`; NULL: none, as at first. */
+void client_set_tls(struct client *client, struct tls_watch *watch);
+/* "https" for a client with credentials, else "http". */
+const char *client_scheme(const struct client *client);
+
 enum client_outcome {
     CLIENT_ANSWERED,    /* a whole HTTP answer, of any status */
-    CLIENT_UNREACHABLE, /* nothing was sent: refused, no route, unknown host */
+    CLIENT_UNREACHABLE, /* nothing was sent: refused, no route, unknown host, not trusted */
     CLIENT_BROKEN, /* the connection broke, or time ran out, after something may have been sent: the
                       outcome is unknown */
     CLIENT_CANCELLED,
@@ -35,7 +42,8 @@ struct client_answer {
 
 struct client_request {
     const char *method;
-    const char *url;            /* http://host:port/path?query */
+    const char *url;            /* http[s]://host:port/path?query */
+    const char *pinned_key;     /* SHA-256 in base64: who has this key is the host; may be NULL */
     const char *const *headers; /* "Name: value", NULL at the end; may be NULL */
     const char *body;           /* copied; NULL: none */
     size_t body_size;

@@ -3,12 +3,14 @@
 #include <glib.h>
 #include <string.h>
 
+#define HTTPS "https://"
 #define WAIT_FIRST_MS 100
 #define WAIT_MAX_MS 2000
 
 struct endpoints {
-    GPtrArray *urls;  /* "http://host:port"; no duplicates; never empty */
-    GPtrArray *given; /* the initial list, tried again when no server answers */
+    GPtrArray *urls;    /* "http://host:port"; no duplicates; never empty */
+    GPtrArray *given;   /* the initial list, tried again when no server answers */
+    const char *scheme; /* with its "://" */
     guint current;
     char *who;           /* the key of endpoints_spread, or NULL */
     guint failed_in_row; /* since the last answer */
@@ -31,11 +33,11 @@ static bool host_is_valid(const char *host, size_t length)
 }
 
 /* Newly allocated "http://host:port", or NULL when `address` is malformed. */
-static char *url_of(const char *address)
+static char *url_of(const char *scheme, const char *address)
 {
     g_autofree char *trimmed = g_strstrip(g_strdup(address));
     const char *rest = trimmed;
-    if (g_ascii_strncasecmp(rest, "http://", strlen("http://")) == 0) rest += strlen("http://");
+    if (g_ascii_strncasecmp(rest, scheme, strlen(scheme)) == 0) rest += strlen(scheme);
     g_autofree char *place = g_strdup(rest);
     size_t length = strlen(place);
     if (length > 0 && place[length - 1] == '/') place[length - 1] = '\0';
@@ -44,7 +46,7 @@ static char *url_of(const char *address)
         !g_ascii_string_to_unsigned(colon + 1, 10, 1, 65535, NULL, NULL))
         return NULL;
     if (!host_is_valid(place, (size_t)(colon - place))) return NULL;
-    return g_strconcat("http://", place, NULL);
+    return g_strconcat(scheme, place, NULL);
 }
 
 static void add_url(GPtrArray *urls, char *url)
@@ -64,17 +66,31 @@ struct endpoints *endpoints_new(const char *addresses)
     if (addresses == NULL) return NULL;
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
     g_auto(GStrv) parts = g_strsplit(addresses, ",", -1);
+    bool tls = g_ascii_strncasecmp(addresses + strspn(addresses, " \t"), HTTPS, strlen(HTTPS)) == 0;
+    const char *scheme = tls ? HTTPS : "http://";
     for (size_t i = 0; parts[i] != NULL; i++) {
-        char *url = url_of(parts[i]);
+        char *url = url_of(scheme, parts[i]);
         if (url == NULL) return NULL;
         add_url(urls, url);
     }
     if (urls->len == 0) return NULL;
     struct endpoints *endpoints = g_new0(struct endpoints, 1);
     endpoints->urls = g_steal_pointer(&urls);
+    endpoints->scheme = scheme;
     endpoints->given = g_ptr_array_new_with_free_func(g_free);
     add_urls(endpoints->given, endpoints->urls);
     return endpoints;
+}
+
+char *endpoints_prefer_tls(const char *addresses)
+{
+    bool has_scheme = g_strstr_len(addresses, (gssize)strcspn(addresses, ","), "://") != NULL;
+    return g_strconcat(has_scheme ? "" : HTTPS, addresses + strspn(addresses, " \t"), NULL);
+}
+
+bool endpoints_use_tls(const struct endpoints *endpoints)
+{
+    return strcmp(endpoints->scheme, HTTPS) == 0;
 }
 
 void endpoints_free(struct endpoints *endpoints)
@@ -88,7 +104,7 @@ void endpoints_free(struct endpoints *endpoints)
 
 void endpoints_add(struct endpoints *endpoints, const char *address)
 {
-    char *url = url_of(address);
+    char *url = url_of(endpoints->scheme, address);
     if (url != NULL) add_url(endpoints->urls, url);
 }
 
@@ -163,7 +179,7 @@ void endpoints_update(struct endpoints *endpoints, const char *const *addresses,
 {
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
     for (size_t i = 0; i < count; i++) {
-        char *url = addresses[i] == NULL ? NULL : url_of(addresses[i]);
+        char *url = addresses[i] == NULL ? NULL : url_of(endpoints->scheme, addresses[i]);
         if (url != NULL) add_url(urls, url);
     }
     if (urls->len == 0) return;

@@ -10,9 +10,13 @@
 #include <stdint.h>
 
 struct endpoints;
-/* `addresses`: "host:port" or "http://host:port", comma-separated. NULL when there is none, or one
- * is malformed. */
+/* `addresses`: "host:port", "http://host:port" or "https://host:port", comma-separated. The first
+ * one's scheme is that of all, also of those that are added later. NULL when there is none, one is
+ * malformed, or one has another scheme. */
 struct endpoints *endpoints_new(const char *addresses);
+/* `addresses` with "https://" before the first, if that has no scheme; for g_free. */
+char *endpoints_prefer_tls(const char *addresses);
+bool endpoints_use_tls(const struct endpoints *endpoints);
 void endpoints_free(struct endpoints *endpoints);
 /* The current one as "http://host:port"; borrowed until the next change. */
 const char *endpoints_current(const struct endpoints *endpoints);

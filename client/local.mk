@@ -2,5 +2,6 @@
 noinst_LIBRARIES += client/libclient.a
 client_libclient_a_SOURCES = \
 	client/client.c client/client.h \
+	client/curl_tls.c client/curl_tls.h \
 	client/endpoints.c client/endpoints.h
-CLIENT_LIBS = client/libclient.a $(BASE_LIBS) $(CURL_LIBS) $(UV_LIBS)
+CLIENT_LIBS = client/libclient.a $(TLS_LIBS) $(CURL_LIBS) $(UV_LIBS)

@@ -3,9 +3,9 @@
 #include "base/clock.h"
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/peers/peer_stream.h"
+#include "tls/identity.h"
 #include <pthread.h>
 
-#define CERTIFICATE_ALARM_DAYS 30
 #define DAY_S (24 * 60 * 60)
 
 struct status_board {

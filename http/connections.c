@@ -3,7 +3,6 @@
 #include "http/http_thread.h"
 #include "http/request.h"
 
-#include <errno.h>
 #include <sys/socket.h>
 
 void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
@@ -15,6 +14,7 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         connection = g_new0(struct connection, 1);
         connection->handle = handle;
+        connection->tls = tls_connection_open(thread->tls, handle);
         connection->next = thread->connections;
         if (connection->next != NULL) connection->next->previous = connection;
         thread->connections = connection;
@@ -31,6 +31,7 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
     if (connection->previous != NULL) connection->previous->next = connection->next;
     else thread->connections = connection->next;
     *context = NULL;
+    tls_connection_close(connection->tls);
     g_free(connection);
 }
 
@@ -44,14 +45,6 @@ static int descriptor_of(struct MHD_Connection *handle)
     return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-bool connections_is_closed(struct MHD_Connection *handle)
-{
-    int fd = descriptor_of(handle);
-    char byte = 0;
-    ssize_t size = recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
-    return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
-}
-
 void connections_sweep(struct http_thread *thread)
 {
     uint64_t waiting = 0;
@@ -61,7 +54,7 @@ void connections_sweep(struct http_thread *thread)
         struct request *request = connection->request;
         next = connection->next;
         waiting += request != NULL && request->suspended;
-        if (!connections_is_closed(connection->handle)) continue;
+        if (!tls_port_client_is_gone(connection->handle)) continue;
         if (request != NULL && request->begun) {
             request_client_gone(request);
         } else {

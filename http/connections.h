@@ -14,16 +14,14 @@ struct request;
 struct connection {
     struct connection *previous, *next;
     struct MHD_Connection *handle;
-    struct request *request; /* the one that is being read or answered; NULL: none */
+    struct tls_connection *tls; /* NULL: plain HTTP */
+    struct request *request;    /* the one that is being read or answered; NULL: none */
 };
 
 /* libmicrohttpd's callback; `cls` is the thread, whose list of connections it keeps. */
 void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
                         enum MHD_ConnectionNotificationCode code);
 struct connection *connections_find(struct MHD_Connection *handle);
-
-/* Has the client closed its side, with nothing left to read? */
-bool connections_is_closed(struct MHD_Connection *handle);
 
 struct http_thread;
 /* Closes the connections whose client has gone. Called periodically. */

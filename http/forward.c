@@ -3,6 +3,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "http/sender.h"
 #include "model/limits.h"
 
 #include <string.h>
@@ -168,7 +169,8 @@ static void send_on(struct request *request, const char *leader)
     g_autoptr(GPtrArray) headers = g_ptr_array_new_with_free_func(g_free);
     const char *target =
         request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
-    g_autofree char *url = g_strdup_printf("http://%s%s", leader, target);
+    g_autofree char *url =
+        g_strdup_printf("%s://%s%s", client_scheme(request->thread->client), leader, target);
 
     for (size_t i = 0; i < G_N_ELEMENTS(request_headers); i++) {
         const char *value = request_header(request, request_headers[i]);
@@ -185,6 +187,10 @@ static void send_on(struct request *request, const char *leader)
     if (request->idempotency_key != NULL) {
         g_ptr_array_add(headers, g_strdup_printf(FORWARD_TAKEN_HEADER ": %" G_GUINT64_FORMAT,
                                                  request->taken_revision));
+    }
+    if (request->certificate.role != TLS_NOBODY) {
+        g_autofree char *certificate = tls_identity_format(&request->certificate);
+        g_ptr_array_add(headers, g_strconcat(SENDER_CERTIFICATE_HEADER ": ", certificate, NULL));
     }
     g_ptr_array_add(headers, NULL);
 
@@ -230,7 +236,8 @@ static void redirect(struct request *request, const char *leader)
 {
     struct MHD_Response *response =
         MHD_create_response_from_buffer(0, (void *)"", MHD_RESPMEM_PERSISTENT);
-    g_autofree char *location = g_strdup_printf("http://%s%s", leader, request->raw);
+    g_autofree char *location =
+        g_strdup_printf("%s://%s%s", client_scheme(request->thread->client), leader, request->raw);
 
     MHD_add_response_header(response, MHD_HTTP_HEADER_LOCATION, location);
     response_add_headers(request, response);

@@ -127,6 +127,8 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->options.advertise =
         g_strdup(options->advertise != NULL ? options->advertise : options->listen);
     server->options.version = g_strdup(options->version != NULL ? options->version : "");
+    server->options.hosts = (const char *const *)g_strdupv((char **)options->hosts);
+    server->agent_certificates = agent_certificates_new();
     server->plane = plane;
     server->opened_ms = clock_wall_ms();
     server->port = port;
@@ -163,6 +165,8 @@ void http_server_free(struct http_server *server)
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_clear(&server->threads[i]);
     g_free(server->threads);
+    agent_certificates_free(server->agent_certificates);
+    g_strfreev((char **)server->options.hosts);
     g_free((char *)server->options.listen);
     g_free((char *)server->options.advertise);
     g_free((char *)server->options.version);

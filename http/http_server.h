@@ -7,6 +7,7 @@
 #define BROOD_HTTP_HTTP_SERVER_H
 
 #include "controlplane/controlplane.h"
+#include "tls/watch.h"
 #include <glib.h>
 #include <stdint.h>
 
@@ -18,6 +19,9 @@ struct http_options {
     uint64_t server_id;
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;
+    struct tls_watch *tls;    /* borrowed; NULL: plain HTTP, here and to the others */
+    bool insecure;            /* by --insecure: an alarm */
+    const char *const *hosts; /* its DNS names, for origin_host_is_known */
     /* What GET /v1/cluster/self answers: JSON text for g_free, called in an HTTP thread. NULL: the
      * route is not there. */
     char *(*self_json)(void *data);

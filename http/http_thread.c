@@ -300,7 +300,8 @@ static struct MHD_Daemon *start_daemon(struct http_thread *thread, int listen_fd
     /* MHD_USE_TURBO would leave connections out of epoll until they block, and skips shutdown() on
      * close, which cuts answers short for clients that still send. It brings nothing that wrk can
      * see. */
-    unsigned flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG;
+    unsigned flags =
+        MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG | tls_port_flags(thread->tls);
     return MHD_start_daemon(
         flags, 0, NULL, NULL, request_access, thread, MHD_OPTION_EXTERNAL_LOGGER, log_daemon, NULL,
         MHD_OPTION_LISTEN_SOCKET, listen_fd, MHD_OPTION_CONNECTION_LIMIT,
@@ -308,7 +309,13 @@ static struct MHD_Daemon *start_daemon(struct http_thread *thread, int listen_fd
         CONNECTION_IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONNECTION_BYTES,
         MHD_OPTION_NOTIFY_CONNECTION, connections_notify, thread, MHD_OPTION_URI_LOG_CALLBACK,
         request_open, thread, MHD_OPTION_NOTIFY_COMPLETED, request_completed, thread,
-        MHD_OPTION_UNESCAPE_CALLBACK, leave_escaped, NULL, MHD_OPTION_END);
+        MHD_OPTION_UNESCAPE_CALLBACK, leave_escaped, NULL, MHD_OPTION_ARRAY,
+        tls_port_options(thread->tls), MHD_OPTION_END);
+}
+
+static void want_turn(void *thread)
+{
+    http_thread_want_turn(thread);
 }
 
 static void thread_main(void *data)
@@ -373,6 +380,7 @@ static void close_thread(struct http_thread *thread)
         next = request->next;
         request_abort(request);
     }
+    tls_port_stop(thread->tls);
     for (int i = 0; i < CLOSE_TURNS; i++)
         MHD_run(thread->daemon);
     uv_poll_stop(&thread->poll);
@@ -397,6 +405,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "start an HTTP thread's loop");
         goto close_fd;
     }
+    thread->tls = tls_port_new(&thread->loop, server->options.tls, want_turn, thread);
     thread->daemon = start_daemon(thread, listen_fd);
     if (thread->daemon == NULL) {
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "start libmicrohttpd");
@@ -406,6 +415,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
     if (!open_handles(thread, error)) goto stop_daemon;
     thread->client = client_open(&thread->loop, error);
     if (thread->client == NULL) goto stop_daemon;
+    client_set_tls(thread->client, server->options.tls);
     if (uv_thread_create(&thread->thread, thread_main, thread) != 0) {
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "create an HTTP thread");
         client_close(thread->client, client_closed, thread);
@@ -417,6 +427,7 @@ stop_daemon:
     MHD_stop_daemon(thread->daemon);
     listen_fd = -1;
 close_loop:
+    tls_port_free(thread->tls);
     uv_walk(&thread->loop, close_handle, NULL);
     uv_run(&thread->loop, UV_RUN_DEFAULT);
     uv_loop_close(&thread->loop);
@@ -442,6 +453,7 @@ void http_thread_clear(struct http_thread *thread)
 {
     finish_operations(thread->done_first);
     thread->done_first = thread->done_last = NULL;
+    tls_port_free(thread->tls);
     waiters_free(thread->waiters);
     uv_loop_close(&thread->loop);
     g_mutex_clear(&thread->mutex);

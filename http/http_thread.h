@@ -6,9 +6,11 @@
 #include "client/client.h"
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/waiters.h"
+#include "http/agent_certificates.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"
+#include "tls/port.h"
 #include <microhttpd.h>
 #include <uv.h>
 
@@ -35,6 +37,7 @@ struct http_thread {
     uv_timer_t sweep_timer; /* looks for clients that have gone while their request waited */
     uv_async_t async;
     struct MHD_Daemon *daemon;
+    struct tls_port *tls; /* NULL: plain HTTP */
     struct client *client;
 
     struct waiters *waiters;
@@ -71,6 +74,7 @@ struct http_server {
     struct http_options options; /* strings are owned */
     struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
+    struct agent_certificates *agent_certificates;
     unsigned port, thread_count;
     struct http_thread *threads;
 };

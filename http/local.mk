@@ -1,6 +1,7 @@
 # http: the REST API; api/ has one file for each resource.
 noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
+	http/agent_certificates.c http/agent_certificates.h \
 	http/connections.c http/connections.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \
@@ -11,6 +12,7 @@ http_libhttp_a_SOURCES = \
 	http/request.c http/request.h \
 	http/response.c http/response.h \
 	http/routes.c http/routes.h \
+	http/sender.c http/sender.h \
 	http/target.c http/target.h \
 	http/api/agents.c \
 	http/api/alarms.c http/api/alarms.h \

@@ -120,7 +120,15 @@ static void append_state(GString *out, struct request *request)
     state_each_node(tally.state, NULL, tally_node, &tally);
     uint64_t kills = state_kill_count(tally.state);
     alarms_each(request->thread, tally.state, count_alarm, alarms);
+    struct tls_identity agent =
+        agent_certificates_first(request->thread->server->agent_certificates, tally.state);
     request_read_unlock(request);
+    if (agent.role != TLS_NOBODY && request->thread->status.leads) {
+        append_head(out, "brood_agent_certificate_days_left", "gauge",
+                    "Until the first of the agents' certificates expires; on the leader.");
+        g_string_append_printf(out, "brood_agent_certificate_days_left %.2f\n",
+                               (double)(agent.expires_s - time(NULL)) / 86400);
+    }
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
                  request->shown_index);
     append_head(out, "brood_children", "gauge", "Children by state.");

@@ -5,6 +5,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "http/sender.h"
 #include "model/json.h"
 #include "model/limits.h"
 
@@ -66,19 +67,6 @@ static void set_id(struct request *request)
     *out = '\0';
 }
 
-/* Against cross-site request forgery: a browser names the page's site in Origin. */
-static bool check_origin(struct request *request, struct fault *fault)
-{
-    if (request->method == HTTP_GET) return true;
-    const char *origin = request_header(request, "Origin");
-    if (origin == NULL) return true;
-    const char *host = request_header(request, "Host");
-    const char *name = strstr(origin, "://");
-    if (name != NULL && host != NULL && g_ascii_strcasecmp(name + 3, host) == 0) return true;
-    return fault_set(fault, FAULT_FORBIDDEN, "", "a page of '%s' may not change anything here",
-                     origin);
-}
-
 /* The default type of curl -d, taken as JSON for convenience. A cross-site form cannot exploit
  * that: its Origin is refused. */
 #define CURL_DEFAULT_TYPE "application/x-www-form-urlencoded"
@@ -114,6 +102,7 @@ static bool find_route(struct request *request, const char *method, struct fault
 {
     request->method = http_method_from_name(method);
     request->head = strcmp(method, "HEAD") == 0;
+    if (!sender_check(request, fault)) return false;
     if (!target_parse(request->parsed, &request->target, fault)) return false;
     switch (routes_find(request->method, &request->target, &request->route, request->arguments,
                         allow)) {
@@ -125,7 +114,7 @@ static bool find_route(struct request *request, const char *method, struct fault
     case ROUTE_FOUND: break;
     }
     request->body_max = request->route->body_max != 0 ? request->route->body_max : LIMIT_BODY_BYTES;
-    if (!check_origin(request, fault) || !check_body_headers(request, fault)) return false;
+    if (!check_body_headers(request, fault)) return false;
     if (!target_check_known(&request->target, routes_common_parameters(request->route),
                             request->route->parameters, fault)) {
         return false;
@@ -199,7 +188,7 @@ static bool admit_write(struct request *request)
      * repeated the request at any earlier revision. */
     struct fault fault = {.code = FAULT_NONE};
     if (!take_idempotency_key(request, &fault)) return response_fault(request, &fault);
-    if (!connections_is_closed(request->connection)) return true;
+    if (!tls_port_client_is_gone(request->connection)) return true;
     /* This server or the network may have stalled for so long that the client gave up, repeated the
      * write elsewhere, and has undone it since. */
     return response_problem(request, FAULT_UNAVAILABLE, "",

@@ -10,6 +10,7 @@
 #include "http/routes.h"
 #include "http/target.h"
 #include "model/fault.h"
+#include "tls/identity.h"
 #include <cjson/cJSON.h>
 #include <glib.h>
 #include <microhttpd.h>
@@ -39,6 +40,10 @@ struct request {
     size_t body_max, body_dropped;
     char id[72]; /* X-Request-Id */
     uint64_t started_ns;
+
+    /* Who sent it (sender.h). */
+    struct tls_identity certificate; /* verified; of a forwarded request the first client's */
+    bool from_server;                /* the connection itself has a server's certificate */
 
     /* The common parameters. */
     bool pretty, dry_run, stale, consistent, redirect, forwarded;

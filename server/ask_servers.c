@@ -29,6 +29,7 @@ bool asker_open(struct asker *asker, GError **error)
         uv_loop_close(&asker->loop);
         return false;
     }
+    client_set_tls(asker->client, asker->tls);
     uv_timer_init(&asker->loop, &asker->timer);
     uv_async_init(&asker->loop, &asker->cancel, on_cancel);
     asker->timer.data = asker->cancel.data = asker;
@@ -135,7 +136,8 @@ static void on_answer(const struct client_answer *answer, void *data)
 static void ask(struct asker *asker, const char *address, struct question question)
 {
     static const char *const headers[] = {"Content-Type: application/json", NULL};
-    g_autofree char *url = g_strdup_printf("http://%s%s", address, question.path);
+    g_autofree char *url =
+        g_strdup_printf("%s://%s%s", tls_scheme(asker->tls), address, question.path);
     size_t size = 0;
     g_autofree char *body = question.body != NULL ? json_encode_text(question.body, &size) : NULL;
     question.asker = asker;

@@ -13,6 +13,7 @@ struct asker {
     void *data;                  /* also of each reply */
     uint64_t delay_ms, every_ms; /* before the first round, and between rounds */
     uint64_t timeout_ms;         /* of a request */
+    struct tls_watch *tls;       /* NULL: plain HTTP */
 
     unsigned pending; /* replies that are still to come */
     bool over, interrupted;

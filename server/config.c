@@ -84,6 +84,25 @@ static bool check_raft(struct config *config, GError **error)
     return true;
 }
 
+bool config_is_closed(const struct config *config)
+{
+    return config->tls_cert != NULL && !config->insecure;
+}
+
+static bool check_exposure(const struct config *config, GError **error)
+{
+    for (char **host = config->allow_hosts; host != NULL && *host != NULL; host++) {
+        const char *name = g_str_has_prefix(*host, "*.") ? *host + 2 : *host;
+        if (!address_is_host(name, strlen(name)))
+            return refuse_address(error, "allow-host", *host, "is not a DNS name");
+    }
+    return config_is_closed(config) || config->insecure || address_is_loopback(config->http) ||
+           refuse_address(
+               error, "http", config->http,
+               "can be reached by strangers, who could run any program on the nodes: "
+               "give --tls-cert, --tls-key and --tls-ca (brood tls makes them), or --insecure");
+}
+
 /* Takes the spaces beside the commas away, and refuses what is no address or is repeated. */
 static bool tidy_join(struct config *config, int *count, GError **error)
 {
@@ -151,6 +170,7 @@ bool config_check(struct config *config, GError **error)
             error, "advertise-http",
             "must name an address that others can reach, when --http listens on all of them");
     }
+    if (!check_exposure(config, error)) return false;
     return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
                        error) &&
            check_range("election-ms", config->election_ms, 100, 60000, error) &&

@@ -29,6 +29,8 @@ struct config {
     char *pid_file;
     char *peer_secret_file;            /* authenticates the servers to each other */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */
+    bool insecure;                     /* the API has no TLS and no tokens, wherever it listens */
+    char **allow_hosts;                /* further DNS names of the API */
 };
 
 /* Elections start after 1–2 × 300 ms of silence: nine heartbeats of 30 ms may be lost before.
@@ -46,6 +48,9 @@ struct config {
      .snapshot_every_ms = 3600 * 1000,                                                             \
      .keep = 24,                                                                                   \
      .http_threads = 1}
+
+/* Does the API speak TLS, and ask for tokens? */
+bool config_is_closed(const struct config *config);
 
 /* Validates and normalises an address that is advertised to other servers. */
 bool config_check_advertised(const char *flag, char **address, GError **error);

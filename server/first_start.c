@@ -135,8 +135,11 @@ bool first_start_wait(struct server_identity *identity, unsigned expect, GError 
                                 .addresses = addresses,
                                 .answers = answers,
                                 .silent = silent};
-    start.asker = (struct asker){
-        .round = on_round, .data = &start, .every_ms = ASK_MS, .timeout_ms = ASK_TIMEOUT_MS};
+    start.asker = (struct asker){.round = on_round,
+                                 .data = &start,
+                                 .every_ms = ASK_MS,
+                                 .timeout_ms = ASK_TIMEOUT_MS,
+                                 .tls = identity->https};
     bool done = asker_wait(&start.asker, &start.error);
     if (start.asker.interrupted) g_message("stopping, before this server has taken part");
     if (start.error == NULL) return done;

@@ -132,6 +132,7 @@ struct server_identity *server_identity_open(const struct server_identity_option
     }
     struct server_identity *identity = g_new0(struct server_identity, 1);
     identity->self = kept != NULL ? kept : message_new(&brood__server_self__descriptor);
+    identity->https = options->https;
     identity->data_dir = g_strdup(options->data_dir);
     identity->join = g_strsplit(options->join != NULL ? options->join : "", ",", -1);
     pthread_mutex_init(&identity->mutex, NULL);

@@ -4,6 +4,7 @@
 #define BROOD_SERVER_IDENTITY_FILE_H
 
 #include "model/brood.pb-c.h"
+#include "tls/watch.h"
 #include <glib.h>
 #include <pthread.h>
 #include <stdbool.h>
@@ -15,6 +16,7 @@ struct server_identity_options {
     const char *join;        /* host:port,…; NULL: none */
     bool initialised;        /* Raft has run in this directory */
     bool tls, peer_secret;   /* how the servers authenticate each other */
+    struct tls_watch *https; /* with which it asks the others; borrowed; NULL: plain HTTP */
 };
 
 /* The identity of a running server. */
@@ -22,8 +24,9 @@ struct server_identity {
     Brood__ServerSelf *self; /* server_identity_store follows each change */
     bool stored;             /* the file exists */
     char *data_dir;
-    char **join;           /* the addresses of --join */
-    pthread_mutex_t mutex; /* guards the next one */
+    struct tls_watch *https; /* as in the options */
+    char **join;             /* the addresses of --join */
+    pthread_mutex_t mutex;   /* guards the next one */
     char *shown;
 };
 

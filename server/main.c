@@ -23,6 +23,7 @@ struct run {
     struct server_options options;
     struct server *server;
     struct server_identity *identity;
+    struct tls_watch *https; /* NULL: the API is plain */
     struct http_server *http;
     struct removal_watch *removal_watch;
 };
@@ -43,7 +44,8 @@ static struct server_options options_of(const struct config *config)
                   .secret_file = config->peer_secret_file,
                   .certificate_file = config->tls_cert,
                   .key_file = config->tls_key,
-                  .authority_file = config->tls_ca},
+                  .authority_file = config->tls_ca,
+                  .https = config_is_closed(config) ? config->advertise_http : NULL},
         .election_timeout_ms = (unsigned)config->election_ms,
         .heartbeat_ms = (unsigned)config->heartbeat_ms,
         .snapshot_threshold = (unsigned)config->snapshot_threshold,
@@ -65,6 +67,10 @@ static bool open_server(struct run *run, GError **error)
         peer_credentials_read_if_changed(&run->options.peers, NULL, error);
     if (credentials == NULL) return false;
     peer_credentials_unref(credentials);
+    if (config_is_closed(run->config)) {
+        run->https = peer_credentials_watch_for_http(&run->options.peers, error);
+        if (run->https == NULL) return false;
+    }
     run->server = server_open(&run->options, error);
     return run->server != NULL;
 }
@@ -79,6 +85,7 @@ static bool open_identity(struct run *run, GError **error)
                                                     .raft = config->raft,
                                                     .http = config->advertise_http,
                                                     .join = config->join,
+                                                    .https = run->https,
                                                     .tls = config->tls_cert != NULL,
                                                     .peer_secret = config->peer_secret_file != NULL,
                                                     .initialised =
@@ -92,13 +99,28 @@ static void transfer(void *server)
     server_transfer(server);
 }
 
+/* The names by which its settings say that it may be reached; for g_strfreev. */
+static char **hosts_of(const struct config *config)
+{
+    g_autoptr(GStrvBuilder) hosts = g_strv_builder_new();
+    g_auto(GStrv) join = g_strsplit(config->join != NULL ? config->join : "", ",", -1);
+    g_strv_builder_add_many(hosts, config->http, config->advertise_http, NULL);
+    g_strv_builder_addv(hosts, (const char **)join);
+    if (config->allow_hosts != NULL) g_strv_builder_addv(hosts, (const char **)config->allow_hosts);
+    return g_strv_builder_end(hosts);
+}
+
 static bool open_http(struct run *run, GError **error)
 {
+    g_auto(GStrv) hosts = hosts_of(run->config);
     const struct http_options options = {.listen = run->config->http,
                                          .threads = (unsigned)run->config->http_threads,
                                          .server_id = run->options.id,
                                          .advertise = run->config->advertise_http,
                                          .version = PACKAGE_VERSION,
+                                         .tls = run->https,
+                                         .insecure = run->config->insecure,
+                                         .hosts = (const char *const *)hosts,
                                          .self_json = server_identity_json,
                                          .self_data = run->identity,
                                          .transfer = transfer,
@@ -148,7 +170,8 @@ static int open_and_serve(struct run *run, GError **error)
     if (!start_raft(run, error))
         return raft_node_is_damage(*error) ? await_readmission(run, error) : EXIT_FAILURE;
     brood_notify("STATUS=takes part in its cluster");
-    g_message("server %" G_GUINT64_FORMAT " serves http://%s", run->options.id, run->config->http);
+    g_message("server %" G_GUINT64_FORMAT " serves %s://%s", run->options.id,
+              tls_scheme(run->https), run->config->http);
     run->removal_watch = removal_watch_open(run->server, run->identity, PACKAGE_VERSION, error);
     return run->removal_watch != NULL ? server_run(run->server) : EXIT_FAILURE;
 }
@@ -181,6 +204,7 @@ int server_main(const struct config *config, GError **error)
         server_close(run.server);
         http_server_free(run.http);
         server_identity_close(run.identity);
+        tls_watch_close(run.https);
     } while (exit_code == START_AGAIN);
     return exit_code;
 }

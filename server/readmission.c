@@ -210,8 +210,11 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
                                       .board = board,
                                       .addresses = addresses,
                                       .kept = kept};
-    readmission.asker = (struct asker){
-        .round = on_round, .data = &readmission, .every_ms = ASK_MS, .timeout_ms = ASK_TIMEOUT_MS};
+    readmission.asker = (struct asker){.round = on_round,
+                                       .data = &readmission,
+                                       .every_ms = ASK_MS,
+                                       .timeout_ms = ASK_TIMEOUT_MS,
+                                       .tls = identity->https};
     bool done = asker_wait(&readmission.asker, &readmission.error);
     g_free(readmission.reason);
     if (readmission.error == NULL) return done ? readmission.outcome : READMISSION_STOPPED;

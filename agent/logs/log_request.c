@@ -1,7 +1,6 @@
 #include "agent/logs/log_request.h"
-#include <errno.h>
+#include "tls/port.h"
 #include <string.h>
-#include <sys/socket.h>
 
 #define BLOCK_BYTES (32u * 1024)
 #define NUMBER_MAX UINT64_C(999999999999999999)
@@ -232,16 +231,11 @@ enum MHD_Result log_request_answer(struct log_request *request)
 void log_request_check(struct log_request *request)
 {
     if (!request->suspended || request->busy) return;
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
-    char byte;
     /* Show a prompt, which has no newline, once the child is quiet. */
     bool has_text = request->quiet && log_reader_show_open_lines(request->reader);
     request->quiet = true;
     if (has_text || is_over(request)) resume(request);
-    if (info == NULL) return;
-    ssize_t size = recv(info->connect_fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
-    if (size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR)) log_request_end(request);
+    if (tls_port_client_is_gone(request->connection)) log_request_end(request);
 }
 
 void log_request_end(struct log_request *request)

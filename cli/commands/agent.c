@@ -2,6 +2,7 @@
 #include "config.h"
 
 #include "agent/agent.h"
+#include "base/address.h"
 #include "cli/command.h"
 #include "cli/config_file.h"
 #include "client/endpoints.h"
@@ -18,6 +19,7 @@
 
 static char *option_name, *option_servers, *option_data_dir, *option_http, *option_advertise;
 static char **option_labels;
+static char *option_tls_ca, *option_tls_cert, *option_tls_key;
 static int option_weight = 1;
 static char *option_stop_within;
 static int64_t stop_within_ms = STOP_WITHIN_DEFAULT_MS;
@@ -34,6 +36,12 @@ static const GOptionEntry entries[] = {
      "HTTP listen address (default: 127.0.0.1, any free port)", "HOST:PORT"},
     {"advertise", 0, 0, G_OPTION_ARG_FILENAME, &option_advertise,
      "Address at which clients reach the children (default: the host of --http)", "HOST"},
+    {"tls-ca", 0, 0, G_OPTION_ARG_FILENAME, &option_tls_ca,
+     "CA certificate of the cluster; turns TLS on", "FILE"},
+    {"tls-cert", 0, 0, G_OPTION_ARG_FILENAME, &option_tls_cert,
+     "This node's certificate (brood tls cert --agent NAME)", "FILE"},
+    {"tls-key", 0, 0, G_OPTION_ARG_FILENAME, &option_tls_key, "Private key for --tls-cert", "FILE"},
+    INSECURE_OPTION("Allow --http beyond loopback without TLS"),
     {"weight", 0, 0, G_OPTION_ARG_INT, &option_weight,
      "This node's relative share of children, 1 to 1000 (default: 1)", "N"},
     {"label", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_labels,
@@ -50,6 +58,47 @@ static const GOptionEntry entries[] = {
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
+static bool listens_on_loopback(void)
+{
+    if (option_http == NULL) return true;
+    g_autofree char *address = g_strdup(option_http);
+    if (g_str_has_suffix(address, ":0")) address[strlen(address) - 1] = '1'; /* any port */
+    return address_is_loopback(address);
+}
+
+/* What is wrong with the servers' addresses and the options for TLS; NULL: nothing. */
+static const char *find_connection_fault(void)
+{
+    bool tls = option_tls_ca != NULL;
+    struct endpoints *endpoints = endpoints_new(option_servers);
+    if (endpoints == NULL)
+        return "--servers: write http://HOST:PORT or https://HOST:PORT, several separated by "
+               "commas";
+    bool https = endpoints_use_tls(endpoints);
+    endpoints_free(endpoints);
+    if (https != tls) return "--tls-ca and https:// in --servers go together";
+    if ((option_tls_cert == NULL) != (option_tls_key == NULL))
+        return "--tls-cert and --tls-key go together";
+    if (option_tls_cert != NULL && !tls) return "--tls-ca is needed with --tls-cert";
+    if (tls || option_insecure || listens_on_loopback()) return NULL;
+    return "--http can be reached by strangers, who could read the children's output and send them "
+           "messages: give --tls-ca, or --insecure";
+}
+
+/* `*watch` stays NULL without TLS. False after a sentence about what is wrong with the files. */
+static bool open_tls(struct tls_watch **watch)
+{
+    const struct tls_files files = {.authority = option_tls_ca,
+                                    .certificate = option_tls_cert,
+                                    .key = option_tls_key,
+                                    .role = TLS_AGENT,
+                                    .name = option_name};
+    g_autoptr(GError) error = NULL;
+    if (option_tls_ca == NULL || (*watch = tls_watch_open(&files, &error)) != NULL) return true;
+    command_fail(EXIT_FAILED, "%s", error->message);
+    return false;
+}
+
 static bool check_options(void)
 {
     if (option_name == NULL) option_name = g_ascii_strdown(g_get_host_name(), -1);
@@ -58,12 +107,15 @@ static bool check_options(void)
                      option_name);
         return false;
     }
-    struct endpoints *endpoints = endpoints_new(option_servers);
-    if (endpoints == NULL) {
-        command_fail(EXIT_USAGE, "--servers: write http://HOST:PORT, several separated by commas");
+    if (option_tls_ca != NULL && option_servers != NULL) {
+        g_autofree char *given = option_servers;
+        option_servers = endpoints_prefer_tls(given);
+    }
+    const char *fault = find_connection_fault();
+    if (fault != NULL) {
+        command_fail(EXIT_USAGE, "%s", fault);
         return false;
     }
-    endpoints_free(endpoints);
     if (option_data_dir == NULL) {
         command_fail(EXIT_USAGE, "--data-dir is required");
         return false;
@@ -108,7 +160,8 @@ static bool parse(int argc, char **argv, int *exit_code)
         .summary =
             "Runs children on this machine. To stop the agent and its children, send SIGTERM\n"
             "to the process in DIR/warden.pid.\n\n"
-            "  brood agent --name n1 --servers http://a:4700,http://b:4700 \\\n"
+            "  brood agent --name n1 --servers https://a:4700,https://b:4700 \\\n"
+            "    --tls-ca ca.pem --tls-cert agent-n1.pem --tls-key agent-n1.key \\\n"
             "    --data-dir /var/lib/brood-agent --label zone=a",
         .options = entries,
         .plain = true};
@@ -122,6 +175,9 @@ static bool parse(int argc, char **argv, int *exit_code)
     if (!check_options() || !option_duration("stop-within", option_stop_within, &stop_within_ms))
         return false;
     make_absolute(&option_data_dir);
+    make_absolute(&option_tls_ca);
+    make_absolute(&option_tls_cert);
+    make_absolute(&option_tls_key);
     make_absolute(&option_agent_pid_file);
     make_absolute(&option_warden_pid_file);
     make_absolute(&option_watchdog);
@@ -175,6 +231,10 @@ static char **warden_arguments(const char *warden, const char *program)
     add(arguments, "--data-dir", option_data_dir);
     add(arguments, "--http", option_http);
     add(arguments, "--advertise", option_advertise);
+    add(arguments, "--tls-ca", option_tls_ca);
+    add(arguments, "--tls-cert", option_tls_cert);
+    add(arguments, "--tls-key", option_tls_key);
+    if (option_insecure) g_ptr_array_add(arguments, g_strdup("--insecure"));
     for (char **label = option_labels; label != NULL && *label != NULL; label++)
         add(arguments, "--label", *label);
     add(arguments, "--stop-within", option_stop_within);
@@ -206,6 +266,9 @@ int agent_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     char **arguments = NULL;
     if (!parse(argc, argv, &exit_code)) return exit_code;
+    struct tls_watch *tls = NULL;
+    if (!open_tls(&tls)) return EXIT_FAILED; /* the warden would start the agent again and again */
+    tls_watch_close(tls);
     if (g_mkdir_with_parents(option_data_dir, 0711) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", option_data_dir, g_strerror(errno));
     if (!make_warden_arguments(&arguments)) return EXIT_FAILED;
@@ -233,7 +296,8 @@ int agent_worker_command(int argc, char **argv)
                                     .version = PACKAGE_VERSION,
                                     .pid_file = option_agent_pid_file,
                                     .warden_argv = warden};
-    exit_code = agent_main(&options);
+    exit_code = open_tls(&options.tls) ? agent_main(&options) : EXIT_FAILED;
+    tls_watch_close(options.tls);
     g_strfreev(warden);
     return exit_code;
 }

@@ -46,10 +46,14 @@ static const GOptionEntry options[] = {
     {"peer-secret-file", 0, 0, G_OPTION_ARG_FILENAME, &config.peer_secret_file,
      "File with the shared secret that authenticates servers to each other", "FILE"},
     {"tls-cert", 0, 0, G_OPTION_ARG_FILENAME, &config.tls_cert,
-     "Certificate for TLS between servers, issued for server-ID.brood", "FILE"},
+     "Certificate for both ports (brood tls cert --server ID); the API then asks for tokens",
+     "FILE"},
     {"tls-key", 0, 0, G_OPTION_ARG_FILENAME, &config.tls_key, "Private key for --tls-cert", "FILE"},
     {"tls-ca", 0, 0, G_OPTION_ARG_FILENAME, &config.tls_ca,
-     "CA certificate for verifying the other servers", "FILE"},
+     "CA certificate for verifying servers, agents and clients", "FILE"},
+    INSECURE_OPTION("Serve the API without TLS and tokens, even beyond loopback"),
+    {"allow-host", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &config.allow_hosts,
+     "Another DNS name by which clients reach the API, such as a proxy's (repeatable)", "NAME"},
     {"pid-file", 0, 0, G_OPTION_ARG_FILENAME, &config.pid_file,
      "Write the process id here (default: DIR/server.pid)", "FILE"},
     CONFIG_FILE_OPTION,
@@ -63,7 +67,7 @@ int server_command(int argc, char **argv)
             "Runs a control plane server. For example, the first of three in a new cluster:\n\n"
             "  brood server --id 1 --data-dir /var/lib/brood \\\n"
             "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701 \\\n"
-            "    --peer-secret-file /etc/brood/peer-secret \\\n"
+            "    --tls-ca ca.pem --tls-cert server-1.pem --tls-key server-1.key \\\n"
             "    --bootstrap-expect 3 --join 10.0.0.1:4700,10.0.0.2:4700,10.0.0.3:4700\n\n"
             "To add a server to a running cluster, omit --bootstrap-expect and list only\n"
             "existing servers in --join.\n\n"
@@ -78,6 +82,7 @@ int server_command(int argc, char **argv)
     if (!config_file_insert(&argc, &argv, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    config.insecure = option_insecure;
     if (!config_check(&config, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     if (config.pid_file == NULL)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);

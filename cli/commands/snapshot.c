@@ -242,15 +242,16 @@ static bool restore(GMappedFile *file, GError **error)
     state_free(state);
     bool done = known && restore_locked(&contents, error);
     if (done) {
-        /* A server refuses to listen beyond loopback without authenticating its peers. */
-        const char *secret = address_is_loopback(option_raft) ? "" : " --peer-secret-file FILE";
+        /* A server refuses to listen beyond loopback without certificates. */
+        bool local = address_is_loopback(option_raft) && address_is_loopback(option_http);
+        const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
         printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
                ", with %" G_GUINT64_FORMAT " children, and is the only one of its cluster.\n"
                "Start it: brood server --id %" G_GINT64_FORMAT
                " --data-dir %s --http %s --raft %s%s\n"
                "Others join with empty directories, new ids, and --join %s\n",
                option_id, contents.description->revision, contents.description->children, option_id,
-               option_data_dir, option_http, option_raft, secret, option_http);
+               option_data_dir, option_http, option_raft, tls, option_http);
     }
     brood__snapshot_description__free_unpacked(contents.description, NULL);
     return done;

@@ -59,7 +59,7 @@ static cJSON *judge_with_servers(struct api *api, struct status_known known)
         const Brood__ClusterServer *server = known.cluster->servers[i];
         if (!server->reachable) continue;
         servers[urls->len].id = server->id;
-        g_ptr_array_add(urls, g_strconcat("http://", server->http, NULL));
+        g_ptr_array_add(urls, api_url_of(api, server->http));
     }
     g_autofree struct reply *replies = g_new0(struct reply, urls->len);
     api_get_each(api, (const char *const *)urls->pdata, urls->len, "/v1/cluster?stale", replies);

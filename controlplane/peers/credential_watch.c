@@ -119,6 +119,7 @@ struct credential_watch *credential_watch_new(const struct peer_options *options
     watch->options = (struct peer_options){.id = options->id,
                                            .secret_file = g_strdup(options->secret_file),
                                            .certificate_file = g_strdup(options->certificate_file),
+                                           .https = g_strdup(options->https),
                                            .key_file = g_strdup(options->key_file),
                                            .authority_file = g_strdup(options->authority_file)};
     watch->current = first;
@@ -135,6 +136,7 @@ void credential_watch_free(struct credential_watch *watch)
     g_free((char *)watch->options.secret_file);
     g_free((char *)watch->options.certificate_file);
     g_free((char *)watch->options.key_file);
+    g_free((char *)watch->options.https);
     g_free((char *)watch->options.authority_file);
     g_free(watch->fault);
     g_free(watch);

@@ -6,6 +6,7 @@
 
 #include "controlplane/peers/peer_hello.h"
 #include "controlplane/peers/peer_options.h"
+#include "tls/watch.h"
 #include <glib.h>
 #include <gnutls/x509.h>
 #include <stdint.h>
@@ -16,11 +17,8 @@
 
 struct peer_credentials {
     gatomicrefcount references;
-    GPtrArray *secrets; /* GBytes *: the first one proves, each is accepted; NULL: none */
-    gnutls_certificate_credentials_t certificate; /* NULL: no TLS */
-    gnutls_priority_t priority;
-    int64_t good_until; /* the first expiry in the chain, in seconds since 1970; 0: no TLS */
-    uint8_t digest[32]; /* of all that was read */
+    GPtrArray *secrets;          /* GBytes *: the first one proves, each is accepted; NULL: none */
+    struct tls_credentials *tls; /* NULL: no TLS */
 };
 
 /* Reads all files. An error says in one sentence which one is not good, and why: it cannot be read,
@@ -36,6 +34,11 @@ struct peer_credentials *peer_credentials_read_if_changed(const struct peer_opti
                                                           GError **error);
 struct peer_credentials *peer_credentials_ref(struct peer_credentials *credentials);
 void peer_credentials_unref(struct peer_credentials *credentials); /* Accepts NULL */
+
+/* Watches the same certificate, by the same rules, for the HTTP port. That is open before Raft
+ * runs, and has other threads. */
+struct tls_watch *peer_credentials_watch_for_http(const struct peer_options *options,
+                                                  GError **error);
 
 /* One secret a line; empty lines do not count. Pure. */
 GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error);

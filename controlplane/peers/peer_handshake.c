@@ -219,7 +219,7 @@ void peer_handshake_resume(struct peer_connection *connection)
     connection->credentials = peer_credentials_ref(credentials);
     if (credentials->secrets != NULL) connection->secret = credentials->secrets->pdata[0];
     peer_connection_expect(connection, PEER_HANDSHAKE_MS);
-    if (credentials->certificate != NULL) {
+    if (credentials->tls != NULL) {
         connection->tls = peer_tls_new(credentials, connection->role);
         peer_connection_secure(connection, on_secured);
     } else {

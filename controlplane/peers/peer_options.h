@@ -13,6 +13,7 @@ struct peer_options {
     /* PEM; all three or none. The certificate's name (DNS, or the common name where it has none) is
      * server-ID.brood, and it is good for both ends of a connection. */
     const char *certificate_file, *key_file, *authority_file;
+    const char *https; /* host:port of the API, if the certificate must be for that too */
     /* A text that names the cluster, the same on all of its servers and for all of its life. NULL:
      * not known yet; then the first peer that proves itself tells it. */
     const char *cluster;

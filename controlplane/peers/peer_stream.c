@@ -245,7 +245,7 @@ static bool is_loopback(const struct sockaddr *address)
 /* Do its peers have to prove who they are? */
 static bool is_guarded(const struct peer_stream *stream)
 {
-    return stream->self.proves || credential_watch_current(stream->watch)->certificate != NULL;
+    return stream->self.proves || credential_watch_current(stream->watch)->tls != NULL;
 }
 
 static bool listen_at(struct peer_stream *stream, const struct sockaddr *address)
@@ -499,7 +499,9 @@ void peer_stream_read_files(struct peer_stream *stream)
 int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fault)
 {
     *fault = stream == NULL ? NULL : credential_watch_fault(stream->watch);
-    return stream == NULL ? 0 : credential_watch_current(stream->watch)->good_until;
+    const struct tls_credentials *tls =
+        stream == NULL ? NULL : credential_watch_current(stream->watch)->tls;
+    return tls == NULL ? 0 : tls->identity.expires_s;
 }
 
 const char *peer_stream_fault(const struct peer_stream *stream)

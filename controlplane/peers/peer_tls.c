@@ -78,8 +78,8 @@ struct peer_tls *peer_tls_new(struct peer_credentials *credentials, enum peer_ro
     tls->role = role;
     tls->out = g_byte_array_new();
     if (gnutls_init(&tls->session, flags) != 0 ||
-        gnutls_priority_set(tls->session, credentials->priority) != 0 ||
-        gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, credentials->certificate) !=
+        gnutls_priority_set(tls->session, credentials->tls->priority) != 0 ||
+        gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, credentials->tls->loaded) !=
             0) {
         g_error("no memory for a TLS session");
     }

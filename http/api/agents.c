@@ -10,6 +10,8 @@
 
 #include <string.h>
 
+#define KEY_DIGEST_SIZE 44
+
 static bool check_name(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
@@ -66,6 +68,12 @@ static bool check_registration(const Brood__AgentRegistration *registration, str
         return fault_set(fault, FAULT_INVALID, "/weight", "a node's weight is from 1 to %d",
                          LIMIT_NODE_WEIGHT);
     }
+    /* Servers put it into URLs that they ask with their own certificate. */
+    if (registration->http != NULL && strpbrk(registration->http, "/\\?#@") != NULL)
+        return fault_set(fault, FAULT_INVALID, "/http", "'http' must be host:port");
+    if (registration->http_key != NULL && strlen(registration->http_key) != KEY_DIGEST_SIZE)
+        return fault_set(fault, FAULT_INVALID, "/http_key",
+                         "'http_key' must be a SHA-256 in base64");
     return labels_check(registration->labels, registration->n_labels, "/labels", fault);
 }
 
@@ -118,6 +126,10 @@ void agents_lease(struct request *request)
     message_autofree Brood__LeaseRequest *body =
         request_decode_tolerant(request, &brood__lease_request__descriptor);
     if (body == NULL) return;
+    const struct http_server *server = request->thread->server;
+    if (server->options.tls != NULL)
+        agent_certificates_note(server->agent_certificates, request->arguments[0],
+                                &request->certificate);
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
     else request_renew(request, request->arguments[0], body, lease_done);

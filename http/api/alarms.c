@@ -43,6 +43,12 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
                     "since the new files are not good: %s",
                     status->id, status->credentials_fault);
     }
+    if (alarms->thread->server->options.insecure) {
+        raise_alarm(alarms, "insecure",
+                    "server %" G_GUINT64_FORMAT
+                    " runs with --insecure: whoever reaches its API controls the cluster",
+                    status->id);
+    }
     if (status->copies.trouble[0] != '\0') {
         raise_alarm(alarms, "snapshot_failed", "no copy of the state could be kept: %s",
                     status->copies.trouble);
@@ -99,6 +105,17 @@ static bool of_waiting_agent(const struct node_record *node, void *data)
     return true;
 }
 
+static void of_agent_certificates(const struct alarms *alarms, const struct state *state)
+{
+    struct tls_identity first =
+        agent_certificates_first(alarms->thread->server->agent_certificates, state);
+    double days = (double)(first.expires_s - time(NULL)) / 86400;
+    if (first.role == TLS_NOBODY || days > CERTIFICATE_ALARM_DAYS) return;
+    raise_alarm(alarms, "agent_certificate_expires",
+                "the certificate of node %s has %.1f days left, and no other has fewer", first.name,
+                MAX(days, 0));
+}
+
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
                  void *data)
 {
@@ -120,5 +137,6 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
         raise_alarm(&alarms, "nodes_set_aside", "nodes that are set aside: %u; %s: %s", bad.aside,
                     bad.first_aside->name, bad.first_aside->aside_reason);
     }
+    if (status->leads) of_agent_certificates(&alarms, state);
     if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);
 }

@@ -200,15 +200,18 @@ static bool ask_agent(struct request *request, const struct log_stream *log)
     static const char *const headers[] = {"Accept: text/plain", NULL};
     const struct node_record *node =
         state_node(shared_state_read(request->thread->plane->state), log->node);
-    g_autofree char *url = has_agent(node)
-                               ? g_strdup_printf("http://%s%s", node->registration->http, log->path)
-                               : NULL;
+    g_autofree char *url =
+        has_agent(node) ? g_strdup_printf("%s://%s%s", client_scheme(request->thread->client),
+                                          node->registration->http, log->path)
+                        : NULL;
+    g_autofree char *key = url != NULL ? g_strdup(node->registration->http_key) : NULL;
 
     shared_state_done(request->thread->plane->state);
     if (url == NULL) return false;
     request->call = client_send(request->thread->client, &(struct client_request){
                                                              .method = "GET",
                                                              .url = url,
+                                                             .pinned_key = key,
                                                              .headers = headers,
                                                              .connect_timeout_ms = CONNECT_MS,
                                                              .data = request,

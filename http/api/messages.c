@@ -22,13 +22,14 @@
 struct recipient {
     struct child_record *child;
     char *agent;            /* its HTTP address; NULL: the reply is known already */
+    char *agent_key;        /* of its port; NULL: it has no TLS */
     struct json_text reply; /* owned, as in an agent's answer; text NULL: none yet */
 };
 
 /* What one agent is asked. */
 struct batch {
     struct delivery *delivery;
-    const char *agent;
+    const char *agent, *agent_key;
     GPtrArray *members; /* struct recipient, borrowed */
     struct client_call *call;
 };
@@ -58,6 +59,7 @@ static void clear_recipient(void *data)
     struct recipient *recipient = data;
     child_unref(recipient->child);
     g_free(recipient->agent);
+    g_free(recipient->agent_key);
     g_free((char *)recipient->reply.text);
 }
 
@@ -163,6 +165,7 @@ static void delivery_add(struct delivery *delivery, const struct state *state,
              "the agent of node '%s' has no HTTP address", node->name);
     } else {
         recipient.agent = g_strdup(node->registration->http);
+        recipient.agent_key = g_strdup(node->registration->http_key);
     }
     g_array_append_val(delivery->recipients, recipient);
 }
@@ -275,10 +278,11 @@ static void make_batches(struct delivery *delivery)
 
         if (recipient->agent == NULL) continue;
         struct batch *batch = g_hash_table_lookup(by_agent, recipient->agent);
-        if (batch == NULL) {
+        if (batch == NULL || g_strcmp0(batch->agent_key, recipient->agent_key) != 0) {
             batch = g_new0(struct batch, 1);
             batch->delivery = delivery;
             batch->agent = recipient->agent;
+            batch->agent_key = recipient->agent_key;
             batch->members = g_ptr_array_new();
             g_hash_table_insert(by_agent, recipient->agent, batch);
             g_ptr_array_add(delivery->batches, batch);
@@ -290,7 +294,8 @@ static void make_batches(struct delivery *delivery)
 static void start_batch(struct batch *batch)
 {
     struct delivery *delivery = batch->delivery;
-    g_autofree char *url = g_strdup_printf("http://%s/v1/messages", batch->agent);
+    g_autofree char *url = g_strdup_printf(
+        "%s://%s/v1/messages", client_scheme(delivery->request->thread->client), batch->agent);
     GString *text = g_string_sized_new(delivery->body_size + 256);
 
     g_string_append_printf(text, "{\"call\":%s,\"timeout_ms\":%" G_GUINT64_FORMAT ",\"to\":[",
@@ -308,6 +313,7 @@ static void start_batch(struct batch *batch)
                     &(struct client_request){
                         .method = "POST",
                         .url = url,
+                        .pinned_key = batch->agent_key,
                         .body = text->str,
                         .body_size = text->len,
                         .connect_timeout_ms = MIN((uint64_t)CONNECT_MS, delivery->timeout_ms),

@@ -5,13 +5,14 @@ import json
 import os
 import shutil
 import signal
+import ssl
 import subprocess
 import threading
 import time
 import urllib.parse
 
 from harness import Failure, expect, expect_equal, kill_all, process_lives, processes_of, wait_until
-from programs import UNREACHABLE, Agent, Program, Server, exchange, fetch
+from programs import UNREACHABLE, Agent, Program, Server, connect, exchange, fetch
 
 
 class Cluster:
@@ -26,6 +27,7 @@ class Cluster:
         self.server_count, self.agent_count = servers, agents
         self.programs = {}  # by name, in the order of starting
         self.may_overlap = set()  # names whose partition policy allows two processes at once
+        self.environment = {}  # added for the command line
         self._local = threading.local()
         os.makedirs(self.data, exist_ok=True)
         os.makedirs(self.testimony, exist_ok=True)
@@ -151,10 +153,10 @@ class Cluster:
                 try:
                     kept.sock.settimeout(timeout)
                     return exchange(kept, method, path, body, headers)
-                except (ConnectionError, http.client.HTTPException):
+                except (ConnectionError, ssl.SSLError, http.client.HTTPException):
                     pass
             kept.close()
-        connections[server] = http.client.HTTPConnection(self.address(server), timeout=timeout)
+        connections[server] = connect(self.address(server), timeout)
         return exchange(connections[server], method, path, body, headers)
 
     def get(self, path, **options):
@@ -225,7 +227,7 @@ class Cluster:
     def run(self, *arguments, timeout=30, server=1, stdin=None):
         """The command line, against this cluster. Returns the finished process."""
         return subprocess.run([self.brood, "--server", self.url(server), *arguments], capture_output=True, text=True,
-                              timeout=timeout * self.slow, input=stdin, check=False)
+                              timeout=timeout * self.slow, input=stdin, env=dict(os.environ, **self.environment), check=False)
 
     # ------------------------------------------------------------ what the children recorded (tests/e2e/witness.c)
 

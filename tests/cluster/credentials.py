@@ -63,6 +63,7 @@ class Desk:
             self.put(server, f"server.{kind}", self.read(f"server-{number}.{kind}"))
 
     def flags(self, server, secret=True, tls=True):
+        """These protect Raft alone; closed.py has a cluster whose API is protected too."""
         place = self.place(server)
-        return ((["--peer-secret-file", f"{place}/peer-secret"] if secret else []) +
+        return (["--insecure"] + (["--peer-secret-file", f"{place}/peer-secret"] if secret else []) +
                 (["--tls-cert", f"{place}/server.pem", "--tls-key", f"{place}/server.key", "--tls-ca", f"{place}/ca.pem"] if tls else []))

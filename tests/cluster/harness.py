@@ -139,6 +139,7 @@ SCENARIOS = {}
 
 def scenario(seconds=60, alone=False, heavy=False, **settings):
     """Marks a function as a scenario; its name is the sentence that it shows. It is called with a cluster made from `settings`.
+    closed=True: with TLS and tokens (closed.py).
     seconds: its time limit. alone: it measures time, so no other scenario runs beside it.
     heavy: it loads all processors or the disk, so none does even with --together."""
     def mark(function):

@@ -10,6 +10,7 @@ import subprocess
 from harness import Failure, expect
 
 UNREACHABLE = (OSError, http.client.HTTPException)
+CLOSED = {}  # a server's address: its ClosedCluster
 
 
 class Answer:
@@ -34,9 +35,19 @@ class Answer:
         return f"{self.status} {self.text[:300]}"
 
 
+def connect(address, timeout=10):
+    """A connection for `exchange`. To a closed cluster it has TLS, and the admin's token."""
+    if address not in CLOSED:
+        return http.client.HTTPConnection(address, timeout=timeout)
+    connection = http.client.HTTPSConnection(address, timeout=timeout, context=CLOSED[address].context)
+    connection.usual_headers = {"Authorization": f"Bearer {CLOSED[address].token}"}
+    return connection
+
+
 def exchange(connection, method, path, body=None, headers=None):
     """One request. A `body` of bytes or str is sent as it is, anything else as JSON. Closes the connection if it fails."""
-    headers = dict(headers or {})
+    headers = {**getattr(connection, "usual_headers", {}), **(headers or {})}
+    headers = {name: value for name, value in headers.items() if value is not None}
     if body is not None:
         headers.setdefault("Content-Type", "application/json")
         body = body if isinstance(body, bytes) else (body if isinstance(body, str) else json.dumps(body)).encode()
@@ -51,7 +62,7 @@ def exchange(connection, method, path, body=None, headers=None):
 
 def fetch(address, method, path, body=None, timeout=10):
     """One request on a new connection. Raises one of UNREACHABLE when there is no answer."""
-    connection = http.client.HTTPConnection(address, timeout=timeout)
+    connection = connect(address, timeout)
     answer = exchange(connection, method, path, body)
     connection.close()
     return answer

@@ -186,7 +186,7 @@ def a_restore_names_the_secret_that_a_start_beyond_loopback_needs(cluster):
     file = os.path.join(cluster.directory, "kept")
     expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
     server = extra_server(cluster, "next", 1, [1])
-    for raft, secret in (("127.0.0.1:4701", ""), ("192.0.2.1:4701", " --peer-secret-file FILE")):
+    for raft, secret in (("127.0.0.1:4701", ""), ("192.0.2.1:4701", " --tls-ca FILE --tls-cert FILE --tls-key FILE")):
         done = restore(cluster, file, server, "--raft", raft)
         expect(f"--raft {raft}{secret}\n" in done.stdout, f"the command to start it with: {done}")
         shutil.rmtree(server.directory)

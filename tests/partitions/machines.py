@@ -168,7 +168,7 @@ class Machines(Cluster):
     def new_agent(self, node):
         agent = super().new_agent(node)
         agent.wrapper = self._enter(node)
-        agent.flags = ["--http", f"{self.host(node)}:{HTTP_PORT}", "--agent-pid-file", f"{self.data}/agent-{node}.pid",
+        agent.flags = ["--insecure", "--http", f"{self.host(node)}:{HTTP_PORT}", "--agent-pid-file", f"{self.data}/agent-{node}.pid",
                        "--warden-pid-file", f"{self.data}/warden-{node}.pid"]
         return agent
 

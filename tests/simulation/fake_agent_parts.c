@@ -110,15 +110,23 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
     (void)incarnation;
 }
 
-struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct logs *logs,
-                                   const struct agent_http_hooks *hooks, GError **error)
+struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,
+                                   struct logs *logs, const struct agent_http_hooks *hooks,
+                                   GError **error)
 {
+    g_assert(tls == NULL);
     (void)loop;
     (void)address;
     (void)logs;
     (void)hooks;
     (void)error;
     return (struct agent_http *)&nothing;
+}
+
+const char *agent_http_key(const struct agent_http *http)
+{
+    (void)http;
+    return NULL;
 }
 
 const char *agent_http_address(const struct agent_http *http)

@@ -71,6 +71,12 @@ static void on_closed(uv_handle_t *handle)
     g_free(closing);
 }
 
+void client_set_tls(struct client *client, struct tls_watch *watch)
+{
+    (void)client;
+    g_assert(watch == NULL);
+}
+
 void client_close(struct client *client, void (*closed)(void *data), void *data)
 {
     if (client == NULL) return;

@@ -34,7 +34,7 @@ tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=state_apply_entry
 tests_simulation_simulate_LDADD = agent/libagent.a client/libclient.a $(CONTROLPLANE_LIBS) -ldl
 tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a \
 	client/libclient.a controlplane/libcontrolplane.a \
-	raft_fsm/libraft_fsm.a model/libmodel.a base/libbase.a
+	raft_fsm/libraft_fsm.a model/libmodel.a tls/libtls.a base/libbase.a
 dist_check_SCRIPTS = tests/simulation/check
 TESTS += tests/simulation/check
 EXTRA_DIST += tests/simulation/mutants tests/simulation/scenarios

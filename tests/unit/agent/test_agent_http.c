@@ -44,7 +44,7 @@ static void set_up(void)
     directory = g_dir_make_tmp("brood-http-XXXXXX", NULL);
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     logs = logs_open(&loop, directory, NULL);
-    http = agent_http_open(&loop, "127.0.0.1:0", logs, &hooks, NULL);
+    http = agent_http_open(&loop, "127.0.0.1:0", NULL, logs, &hooks, NULL);
     client = client_open(&loop, NULL);
     ck_assert_ptr_nonnull(http);
     ck_assert_int_eq(pipe2(out, O_CLOEXEC | O_NONBLOCK), 0);
@@ -256,7 +256,7 @@ START_TEST(an_address_that_makes_no_sense_is_an_error)
     for (size_t i = 0; i < G_N_ELEMENTS(addresses); i++) {
         g_autoptr(GError) error = NULL;
         struct agent_http_hooks hooks = {.knows = knows};
-        ck_assert_ptr_null(agent_http_open(&loop, addresses[i], logs, &hooks, &error));
+        ck_assert_ptr_null(agent_http_open(&loop, addresses[i], NULL, logs, &hooks, &error));
         ck_assert(g_str_has_prefix(error->message, "listen on '"));
     }
 }

@@ -45,7 +45,7 @@ static void set_up(void)
     logs = logs_open(&loop, directory, NULL);
     channels = channels_open(&loop);
     struct agent_http_hooks hooks = {.knows = knows, .runs = runs, .channels = channels};
-    http = agent_http_open(&loop, "127.0.0.1:0", logs, &hooks, NULL);
+    http = agent_http_open(&loop, "127.0.0.1:0", NULL, logs, &hooks, NULL);
     client = client_open(&loop, NULL);
     ck_assert_ptr_nonnull(http);
     for (int i = 0; i < CHILDREN; i++) {

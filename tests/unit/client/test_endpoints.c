@@ -22,9 +22,27 @@ END_TEST
 START_TEST(malformed_addresses_are_refused)
 {
     static const char *const malformed[] = {
-        "",        ",",        "host",  "host:", ":1",          "host:0",   "host:65536",
-        "host:1x", "host:-1",  "a b:1", "a/b:1", "https://a:1", "http://",  "http://a:1/x",
-        "a:1,",    "a:1,,b:1", "[]:1",  "a@b:1", "a?b:1",       "a\r\nb:1", "host:000001",
+        "",
+        ",",
+        "host",
+        "host:",
+        ":1",
+        "host:0",
+        "host:65536",
+        "host:1x",
+        "host:-1",
+        "a b:1",
+        "a/b:1",
+        "https://a:1,http://b:1",
+        "http://",
+        "http://a:1/x",
+        "a:1,",
+        "a:1,,b:1",
+        "[]:1",
+        "a@b:1",
+        "a?b:1",
+        "a\r\nb:1",
+        "host:000001",
     };
     for (size_t i = 0; i < sizeof malformed / sizeof malformed[0]; i++)
         ck_assert_msg(endpoints_new(malformed[i]) == NULL, "'%s' was taken", malformed[i]);

@@ -105,7 +105,7 @@ START_TEST(pages_of_other_sites)
     ck_assert_uint_eq(answer->status, 403);
     ck_assert_str_eq(text_of(answer->json, "code"), "forbidden");
     ck_assert_uint_eq(
-        ask("GET", "/v1/children", "Origin: http://elsewhere.example\r\n", NULL)->status, 200);
+        ask("GET", "/v1/children", "Origin: http://elsewhere.example\r\n", NULL)->status, 403);
     ck_assert_uint_eq(ask("PUT", "/v1/children/web", "Origin: http://127.0.0.1\r\n", SPEC)->status,
                       201);
 }

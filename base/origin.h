@@ -1,0 +1,18 @@
+/* origin.h — tells the requests that a foreign web page makes a browser send. Pure.
+ * Arguments are the values of headers; NULL: not sent. */
+#ifndef BROOD_BASE_ORIGIN_H
+#define BROOD_BASE_ORIGIN_H
+
+#include <stdbool.h>
+
+/* Against DNS rebinding, where a page's own name comes to point at this machine. Known are
+ * addresses, localhost, and `names` (NULL at the end, or NULL), which may have a port and begin
+ * with "*.". No public name lacks a dot, so such a name is known too, unless a page is asking. */
+bool origin_host_is_known(const char *host, const char *origin, const char *const *names);
+
+/* Against cross-site requests: is Origin absent, or the site in Host? */
+bool origin_is_same(const char *origin, const char *host);
+/* Does Sec-Fetch-Site name another origin? An image or a script is fetched without Origin. */
+bool origin_site_is_foreign(const char *fetch_site);
+
+#endif

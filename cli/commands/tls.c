@@ -1,0 +1,182 @@
+/* tls: makes a cluster's certificate authority and its certificates. No server is asked. */
+#include "base/address.h"
+#include "cli/command.h"
+#include "model/spec.h"
+#include "tls/issue.h"
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define DAY_S INT64_C(86400)
+#define DAYS_MAX 36500
+#define HOSTS_MAX 100
+
+static char *option_dir, *option_server, *option_agent, *option_client;
+static char **option_hosts;
+static int option_ca_days = 3650, option_days = 365;
+
+static char *path_of(const char *stem, const char *extension)
+{
+    g_autofree char *name = g_strconcat(stem, extension, NULL);
+    return g_build_filename(option_dir != NULL ? option_dir : "", name, NULL);
+}
+
+static bool check_days(int days, GError **error)
+{
+    return (days >= 1 && days <= DAYS_MAX) ||
+           tls_fail(error, "--days: from 1 to %d, not %d", DAYS_MAX, days);
+}
+
+static bool write_pair(const struct tls_pair *pair, const char *stem, GError **error)
+{
+    g_autofree char *certificate = path_of(stem, ".pem"), *key = path_of(stem, ".key");
+    if (!tls_pair_write(pair, certificate, key, error)) return false;
+    g_autoptr(GDateTime) end =
+        g_date_time_new_from_unix_utc(gnutls_x509_crt_get_expiration_time(pair->certificate));
+    g_autofree char *day = g_date_time_format(end, "%F");
+    printf("wrote %s and %s, valid until %s\n", certificate, key, day);
+    return true;
+}
+
+int tls_command(int argc, char **argv)
+{
+    struct command_line line = {
+        .usage = "ca|cert [OPTION...]",
+        .summary = "Creates the certificates of a cluster, as files with mode 0600.\n\n"
+                   "  brood tls ca\n"
+                   "  brood tls cert --server 1 --host 10.0.0.1\n"
+                   "  brood tls cert --agent n1",
+        .plain = true};
+    int exit_code;
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    return command_fail(EXIT_USAGE, "say ca or cert; see brood tls --help");
+}
+
+/* ---------------------------------------------------------------- ca */
+
+static const GOptionEntry ca_options[] = {
+    {"dir", 0, 0, G_OPTION_ARG_FILENAME, &option_dir,
+     "Directory for the files (default: the current one)", "DIR"},
+    {"days", 0, 0, G_OPTION_ARG_INT, &option_ca_days, "Lifetime (default: 3650)", "N"},
+    {NULL, 0, 0, 0, NULL, NULL, NULL},
+};
+
+int tls_ca_command(int argc, char **argv)
+{
+    struct command_line line = {
+        .usage = "[OPTION...]",
+        .summary =
+            "Creates a certificate authority. Every machine and every user needs ca.pem.\n"
+            "Whoever has ca.key controls the cluster: keep it off the cluster's machines.\n\n"
+            "  brood tls ca --dir tls",
+        .options = ca_options,
+        .plain = true};
+    g_autoptr(GError) error = NULL;
+    g_auto(tls_pair) pair = {0};
+    int exit_code;
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (!check_days(option_ca_days, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
+    g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
+    if (g_file_test(certificate, G_FILE_TEST_EXISTS) || g_file_test(key, G_FILE_TEST_EXISTS)) {
+        return command_fail(
+            EXIT_FAILED, "%s or %s exists, and an authority is never replaced: use another --dir",
+            certificate, key);
+    }
+    if (option_dir != NULL && g_mkdir_with_parents(option_dir, 0700) != 0)
+        return command_fail(EXIT_FAILED, "make %s: %s", option_dir, g_strerror(errno));
+    if (tls_issue_authority(option_ca_days * DAY_S, &pair, &error) &&
+        write_pair(&pair, "ca", &error)) {
+        return EXIT_DONE;
+    }
+    return command_fail(EXIT_FAILED, "make the authority: %s", error->message);
+}
+
+/* ---------------------------------------------------------------- cert */
+
+static const GOptionEntry cert_options[] = {
+    {"server", 0, 0, G_OPTION_ARG_FILENAME, &option_server, "For the server with this id", "ID"},
+    {"agent", 0, 0, G_OPTION_ARG_FILENAME, &option_agent, "For the agent of this node", "NAME"},
+    {"client", 0, 0, G_OPTION_ARG_FILENAME, &option_client, "For a person or a program", "NAME"},
+    {"host", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_hosts,
+     "Address or DNS name at which the server is reached, besides localhost (repeatable)", "HOST"},
+    {"dir", 0, 0, G_OPTION_ARG_FILENAME, &option_dir,
+     "Directory of ca.pem, ca.key and the new files (default: the current one)", "DIR"},
+    {"days", 0, 0, G_OPTION_ARG_INT, &option_days, "Lifetime (default: 365)", "N"},
+    {NULL, 0, 0, 0, NULL, NULL, NULL},
+};
+
+static const char *const role_names[] = {
+    [TLS_SERVER] = "server", [TLS_AGENT] = "agent", [TLS_CLIENT] = "client"};
+
+static bool take_hosts(GPtrArray *hosts, GError **error)
+{
+    static const char *const always[] = {"localhost", "127.0.0.1", "::1", NULL};
+    for (char **host = option_hosts; host != NULL && *host != NULL; host++) {
+        g_autofree char *lower = g_ascii_strdown(*host, -1);
+        bool is_name = lower[0] != '[' && address_is_host(lower, strlen(lower));
+        if (!is_name && !g_hostname_is_ip_address(lower))
+            return tls_fail(error, "--host: '%s' is no address or DNS name, without a port", *host);
+        if (g_str_has_suffix(lower, ".brood"))
+            return tls_fail(error, "--host: names that end in .brood are for roles");
+        if (hosts->len == HOSTS_MAX) return tls_fail(error, "--host: at most %d", HOSTS_MAX);
+        if (!g_strv_contains(always, lower)) g_ptr_array_add(hosts, *host);
+    }
+    for (size_t i = 0; i < G_N_ELEMENTS(always); i++)
+        g_ptr_array_add(hosts, (char *)always[i]);
+    return true;
+}
+
+/* `subject` borrows from `hosts`. */
+static bool take_subject(struct tls_subject *subject, GPtrArray *hosts, GError **error)
+{
+    if ((option_server != NULL) + (option_agent != NULL) + (option_client != NULL) != 1)
+        return tls_fail(error, "give one of --server ID, --agent NAME and --client NAME");
+    if (!check_days(option_days, error)) return false;
+    subject->lifetime_s = option_days * DAY_S;
+    if (option_server == NULL) {
+        subject->role = option_agent != NULL ? TLS_AGENT : TLS_CLIENT;
+        subject->name = option_agent != NULL ? option_agent : option_client;
+        if (option_hosts != NULL) return tls_fail(error, "--host is only for --server");
+        return name_is_valid(subject->name) ||
+               tls_fail(error, "--%s: a name has a-z, 0-9, '.', '_' and '-', not '%s'",
+                        role_names[subject->role], subject->name);
+    }
+    if (option_server[0] == '0' ||
+        !g_ascii_string_to_unsigned(option_server, 10, 1, G_MAXINT64, NULL, NULL)) {
+        return tls_fail(error, "--server: the server's --id, such as 1, not '%s'", option_server);
+    }
+    if (!take_hosts(hosts, error)) return false;
+    subject->role = TLS_SERVER;
+    subject->name = option_server;
+    subject->hosts = (const char *const *)hosts->pdata;
+    return true;
+}
+
+int tls_cert_command(int argc, char **argv)
+{
+    struct command_line line = {
+        .usage = "--server ID | --agent NAME | --client NAME [OPTION...]",
+        .summary = "Creates or renews a certificate and its key, such as server-1.pem and\n"
+                   "server-1.key. Servers and agents read replaced files by themselves.\n\n"
+                   "  brood tls cert --server 1 --host 10.0.0.1 --host brood.example.org\n"
+                   "  brood tls cert --agent n1",
+        .options = cert_options,
+        .plain = true};
+    g_autoptr(GError) error = NULL;
+    g_autoptr(GPtrArray) hosts = g_ptr_array_new();
+    g_auto(tls_pair) authority = {0}, pair = {0};
+    struct tls_subject subject = {.role = TLS_NOBODY};
+    int exit_code;
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (!take_subject(&subject, hosts, &error))
+        return command_fail(EXIT_USAGE, "%s", error->message);
+    g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
+    g_autofree char *stem = g_strconcat(role_names[subject.role], "-", subject.name, NULL);
+    if (!tls_pair_read_authority(certificate, key, &authority, &error))
+        return command_fail(EXIT_FAILED, "%s; brood tls ca makes an authority", error->message);
+    if (tls_issue_certificate(&authority, &subject, &pair, &error) &&
+        write_pair(&pair, stem, &error)) {
+        return EXIT_DONE;
+    }
+    return command_fail(EXIT_FAILED, "make the certificate: %s", error->message);
+}

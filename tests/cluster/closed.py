@@ -1,0 +1,68 @@
+"""A closed cluster: TLS on every port, tokens, and agents that join with their certificates. `@scenario(closed=True)` gets one."""
+
+import os
+import secrets
+import ssl
+
+import programs
+from cluster import Cluster
+from harness import call
+
+
+class Authority:
+    """A directory in which `brood tls` keeps a CA and what it has issued."""
+
+    def __init__(self, brood, directory):
+        self.brood, self.directory, self.ca = brood, directory, os.path.join(directory, "ca.pem")
+        call(brood, "tls", "ca", "--dir", directory)
+
+    def files(self, role, name):
+        return [os.path.join(self.directory, f"{role}-{name}.{kind}") for kind in ("pem", "key")]
+
+    def issue(self, role, name, *options):
+        """Issues or renews; returns the paths of the certificate and its key."""
+        call(self.brood, "tls", "cert", "--dir", self.directory, f"--{role}", str(name), *options)
+        return self.files(role, name)
+
+    def flags(self, role, name, *options):
+        certificate, key = self.issue(role, name, *options)
+        return ["--tls-ca", self.ca, "--tls-cert", certificate, "--tls-key", key]
+
+    def context(self, *files):
+        """For a client that trusts this CA, and presents the certificate and key in `files`, if any."""
+        context = ssl.create_default_context(cafile=self.ca)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        if files:
+            context.load_cert_chain(*files)
+        return context
+
+
+class ClosedCluster(Cluster):
+    """Requests and `run` carry `token`, an admin's; `headers={"Authorization": None}` leaves it out. `environment` has the
+    variables for other commands. Nothing restarts a program that ends."""
+
+    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None):
+        super().__init__(tools, directory, port, servers, agents)
+        self.lease_ms = lease_ms or int(3000 * self.slow)
+        self.authority = Authority(self.brood, os.path.join(directory, "tls"))
+        self.token, self.token_file = secrets.token_hex(32), os.path.join(self.authority.directory, "admin.token")
+        with open(os.open(self.token_file, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
+            file.write(self.token + "\n")
+        self.context = self.authority.context()
+        self.environment = {"BROOD_CACERT": self.authority.ca, "BROOD_TOKEN": self.token}
+
+    def new_server(self, number):
+        server = super().new_server(number)
+        server.arguments += [*self.authority.flags("server", number), "--lease-ms", str(self.lease_ms),
+                             "--pid-file", f"{self.data}/server-{number}.pid"]
+        programs.CLOSED[server.http] = self
+        return server
+
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        agent.arguments += [*self.authority.flags("agent", node), "--agent-pid-file", f"{self.data}/agent-{node}.pid",
+                            "--warden-pid-file", f"{self.data}/warden-{node}.pid"]
+        return agent
+
+    def url(self, server=1):
+        return f"https://{self.address(server)}"

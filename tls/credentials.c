@@ -1,0 +1,197 @@
+#include "tls/credentials.h"
+#include "base/address.h"
+#include "base/fail_errno.h"
+#include "base/new_file.h"
+#include "tls/verify.h"
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define PATH_SPELLINGS 1000
+
+/* ---- files */
+
+static bool read_file(const char *path, struct tls_file *file, GError **error)
+{
+    if (path == NULL) return true;
+    FILE *stream = fopen(path, "re");
+    if (stream == NULL) return fail_errno(error, "read", path);
+    GString *text = g_string_sized_new(BUFSIZ);
+    char part[BUFSIZ];
+    for (size_t size;
+         text->len <= TLS_FILE_BYTES_MAX && (size = fread(part, 1, sizeof part, stream)) > 0;)
+        g_string_append_len(text, part, (gssize)size);
+    bool whole = !ferror(stream) || fail_errno(error, "read", path);
+    fclose(stream);
+    file->pem.size = (unsigned)text->len;
+    file->pem.data = (unsigned char *)g_string_free(text, FALSE);
+    return whole && (file->pem.size <= TLS_FILE_BYTES_MAX ||
+                     tls_fail(error, "'%s' is larger than %d bytes", path, TLS_FILE_BYTES_MAX));
+}
+
+static bool is_same(const struct tls_file *one, const struct tls_file *other)
+{
+    return one->pem.size == other->pem.size &&
+           (one->pem.size == 0 || memcmp(one->pem.data, other->pem.data, one->pem.size) == 0);
+}
+
+/* libcurl reuses a connection or a session that was made with the same paths, and descriptors'
+ * numbers come again. So each copy's path has another count of slashes. */
+static bool make_copy(struct tls_file *file, GError **error)
+{
+    static int copies;
+    if (file->pem.data == NULL) return true;
+    file->copy_fd = memfd_create("brood-tls", MFD_CLOEXEC);
+    if (file->copy_fd >= 0) {
+        g_autofree char *slashes =
+            g_strnfill((unsigned)g_atomic_int_add(&copies, 1) % PATH_SPELLINGS, '/');
+        file->copy_path = g_strdup_printf("/proc/self/fd/%s%d", slashes, file->copy_fd);
+        if (new_file_write_all(file->copy_fd, file->pem.data, file->pem.size)) return true;
+    }
+    return tls_fail(error, "copy the certificates into memory: %s", g_strerror(errno));
+}
+
+static void clear_file(struct tls_file *file)
+{
+    if (file->pem.data != NULL) gnutls_memset(file->pem.data, 0, file->pem.size);
+    g_free(file->pem.data);
+    if (file->copy_path != NULL) close(file->copy_fd);
+    g_free(file->copy_path);
+}
+
+/* ---- the own certificate */
+
+static bool check_names(gnutls_x509_crt_t certificate, const struct tls_files *files,
+                        GError **error)
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    if (files->role == TLS_NOBODY) return true;
+    if (files->name != NULL ? !tls_certificate_is_for(certificate, files->role, files->name)
+                            : tls_certificate_identity(certificate).role != files->role) {
+        g_autofree char *wanted =
+            tls_identity_dns_name(files->role, files->name != NULL ? files->name : "ID");
+        return tls_fail(error, "has a certificate that is not for its %s (%s)",
+                        files->role == TLS_SERVER ? "id" : "name alone", wanted);
+    }
+    return files->address == NULL || !address_split(files->address, host, port) ||
+           gnutls_x509_crt_check_hostname(certificate, host) != 0 ||
+           tls_fail(error,
+                    "has a certificate that is not for its address (brood tls cert --host %s)",
+                    host);
+}
+
+static bool load_chain(struct tls_credentials *into, const struct tls_files *files,
+                       gnutls_x509_crt_t *chain, unsigned count, GError **error)
+{
+    g_auto(gnutls_x509_privkey_t) key = NULL;
+    int code = gnutls_x509_privkey_init(&key);
+    if (code >= 0)
+        code = gnutls_x509_privkey_import2(key, &into->key.pem, GNUTLS_X509_FMT_PEM, NULL, 0);
+    if (code >= 0) {
+        code = gnutls_certificate_set_x509_key_mem(into->loaded, &into->certificate.pem,
+                                                   &into->key.pem, GNUTLS_X509_FMT_PEM);
+    }
+    if (code == GNUTLS_E_CERTIFICATE_KEY_MISMATCH) {
+        return tls_fail(error, "the key in '%s' does not belong to the certificate in '%s'",
+                        files->key, files->certificate);
+    }
+    if (code < 0) {
+        return tls_fail(error, "'%s' holds no key that can be used: %s", files->key,
+                        gnutls_strerror(code));
+    }
+    into->names = tls_certificate_names(chain[0]);
+    if (check_names(chain[0], files, error) &&
+        tls_verify_chain(into->loaded, chain, count, &into->identity, error)) {
+        return true;
+    }
+    g_prefix_error(error, "with '%s' and '%s' others would refuse this process: it ",
+                   files->certificate, files->authority);
+    return false;
+}
+
+/* Certificate and key are each read by themselves first: GnuTLS 3.7.9 loses memory in
+ * set_x509_key_mem when one cannot be read, and a file that stays so is read again and again. */
+static bool load_certificate(struct tls_credentials *into, const struct tls_files *files,
+                             GError **error)
+{
+    gnutls_x509_crt_t *chain = NULL;
+    unsigned count = 0;
+    int code = gnutls_x509_crt_list_import2(&chain, &count, &into->certificate.pem,
+                                            GNUTLS_X509_FMT_PEM, 0);
+    if (code < 0) {
+        return tls_fail(error, "'%s' holds no certificate that can be used: %s", files->certificate,
+                        gnutls_strerror(code));
+    }
+    bool good = count <= TLS_CHAIN_MAX ? load_chain(into, files, chain, count, error)
+                                       : tls_fail(error, "'%s' holds more than %d certificates",
+                                                  files->certificate, TLS_CHAIN_MAX);
+    for (unsigned i = 0; i < count; i++)
+        gnutls_x509_crt_deinit(chain[i]);
+    gnutls_free(chain);
+    return good;
+}
+
+/* ---- all together */
+
+static bool load(struct tls_credentials *into, const struct tls_files *files, GError **error)
+{
+    if (gnutls_certificate_allocate_credentials(&into->loaded) < 0 ||
+        gnutls_session_ticket_key_generate(&into->ticket_key) < 0 ||
+        gnutls_priority_init2(&into->priority,
+                              "-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA:-MAC-ALL:+AEAD", NULL,
+                              GNUTLS_PRIORITY_INIT_DEF_APPEND) < 0) {
+        return tls_fail(error, "GnuTLS cannot be prepared for TLS 1.2 or later");
+    }
+    int count = gnutls_certificate_set_x509_trust_mem(into->loaded, &into->authority.pem,
+                                                      GNUTLS_X509_FMT_PEM);
+    if (count <= 0) {
+        return tls_fail(error, "'%s' holds no authority that can be used: %s", files->authority,
+                        gnutls_strerror(count == 0 ? GNUTLS_E_NO_CERTIFICATE_FOUND : count));
+    }
+    return (files->certificate == NULL || load_certificate(into, files, error)) &&
+           make_copy(&into->authority, error) && make_copy(&into->certificate, error) &&
+           make_copy(&into->key, error);
+}
+
+struct tls_credentials *tls_credentials_read(const struct tls_files *files,
+                                             struct tls_credentials *former, GError **error)
+{
+    g_assert(files->authority != NULL && (files->certificate == NULL) == (files->key == NULL));
+    g_autoptr(tls_credentials) found = g_atomic_rc_box_new0(struct tls_credentials);
+    if (!read_file(files->certificate, &found->certificate, error) ||
+        !read_file(files->key, &found->key, error) ||
+        !read_file(files->authority, &found->authority, error)) {
+        return NULL;
+    }
+    if (former != NULL && is_same(&found->certificate, &former->certificate) &&
+        is_same(&found->key, &former->key) && is_same(&found->authority, &former->authority)) {
+        return tls_credentials_ref(former);
+    }
+    return load(found, files, error) ? g_steal_pointer(&found) : NULL;
+}
+
+struct tls_credentials *tls_credentials_ref(struct tls_credentials *credentials)
+{
+    return g_atomic_rc_box_acquire(credentials);
+}
+
+static void clear(void *data)
+{
+    struct tls_credentials *credentials = data;
+    gnutls_datum_t *ticket_key = &credentials->ticket_key;
+    clear_file(&credentials->authority);
+    clear_file(&credentials->certificate);
+    clear_file(&credentials->key);
+    if (credentials->priority != NULL) gnutls_priority_deinit(credentials->priority);
+    if (credentials->loaded != NULL) gnutls_certificate_free_credentials(credentials->loaded);
+    if (ticket_key->data != NULL) gnutls_memset(ticket_key->data, 0, ticket_key->size);
+    gnutls_free(ticket_key->data);
+    g_strfreev(credentials->names);
+}
+
+void tls_credentials_unref(struct tls_credentials *credentials)
+{
+    if (credentials != NULL) g_atomic_rc_box_release_full(credentials, clear);
+}

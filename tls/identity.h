@@ -1,0 +1,34 @@
+/* identity.h — whom a certificate names. Pure.
+ *
+ * The role is part of a DNS name in it: server-ID.brood, NODE.agent.brood or NAME.client.brood. */
+#ifndef BROOD_TLS_IDENTITY_H
+#define BROOD_TLS_IDENTITY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define TLS_NAME_SIZE 64
+#define CERTIFICATE_ALARM_DAYS 30 /* before its expiry */
+
+enum tls_role { TLS_NOBODY, TLS_SERVER, TLS_AGENT, TLS_CLIENT };
+
+struct tls_identity {
+    enum tls_role role;
+    char name[TLS_NAME_SIZE]; /* "3", "n1", "ann"; "" for nobody */
+    /* Since 1970: when the certificate became valid, and the first expiry in its chain. */
+    int64_t issued_s, expires_s;
+};
+
+/* The DNS name for a role other than TLS_NOBODY; for g_free. */
+char *tls_identity_dns_name(enum tls_role role, const char *name);
+/* The role and name that a certificate's names (NULL at the end) give it. Only a server may have
+ * further names: an agent or a client with an address could pose as the server at that address,
+ * so it is nobody. */
+struct tls_identity tls_identity_of_names(const char *const *names);
+
+/* One line, for a server that forwards a request; for g_free. Not for TLS_NOBODY. */
+char *tls_identity_format(const struct tls_identity *identity);
+/* Nobody, if `text` is NULL or not such a line. */
+struct tls_identity tls_identity_parse(const char *text);
+
+#endif

@@ -1,0 +1,46 @@
+/* port.h — TLS for a libmicrohttpd daemon that a uv loop drives. Loop thread only.
+ *
+ * libmicrohttpd makes each connection's GnuTLS session and runs it. This gives the session the
+ * credentials that are in force, lets it be resumed, asks for a client certificate, and answers a
+ * client that speaks plain HTTP. */
+#ifndef BROOD_TLS_PORT_H
+#define BROOD_TLS_PORT_H
+
+#include "tls/watch.h"
+#include <microhttpd.h>
+#include <uv.h>
+
+struct tls_port;
+struct tls_connection;
+
+/* `wake(data)` asks for a run of the daemon soon. NULL if `watch` is NULL: such a port is plain. */
+struct tls_port *tls_port_new(uv_loop_t *loop, struct tls_watch *watch, void (*wake)(void *data),
+                              void *data);
+/* Presents a new key of its own instead of the watch's certificate. Before the first connection.
+ * Returns what tls_issue_anonymous does. */
+char *tls_port_use_own_key(struct tls_port *port, GError **error);
+/* Ends the handshakes under way; the daemon must run once more before it is stopped. Takes NULL. */
+void tls_port_stop(struct tls_port *port);
+/* After the daemon has been stopped. Takes NULL. */
+void tls_port_free(struct tls_port *port);
+
+/* For MHD_start_daemon: a flag, and the value of an MHD_OPTION_ARRAY. Both take NULL. */
+unsigned tls_port_flags(const struct tls_port *port);
+const struct MHD_OptionItem *tls_port_options(const struct tls_port *port);
+
+/* From MHD_OPTION_NOTIFY_CONNECTION. NULL for a plain port. Freed by the loop's next turn. */
+struct tls_connection *tls_connection_open(struct tls_port *port, struct MHD_Connection *handle);
+void tls_connection_close(struct tls_connection *connection); /* Takes NULL */
+
+/* Whom the client's certificate names; nobody if it has sent none. Call it for each request: the
+ * certificate is verified again once it has expired, or the authorities have changed.
+ * errors  why the certificate is refused, as a sentence for the client */
+bool tls_connection_identify(struct tls_connection *connection, struct tls_identity *identity,
+                             GError **error);
+/* The names in the watch's certificate when the connection began; borrowed. */
+const char *const *tls_connection_own_names(const struct tls_connection *connection);
+
+/* Has the client of a connection, with TLS or without, closed its side? */
+bool tls_port_client_is_gone(struct MHD_Connection *handle);
+
+#endif
