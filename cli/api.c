@@ -18,6 +18,7 @@ struct api {
     uv_loop_t loop;
     struct client *client;
     struct tls_watch *tls;
+    char *token;
     struct endpoints *endpoints;
     uv_timer_t timer;
     bool timer_fired;
@@ -67,6 +68,27 @@ static bool open_tls(struct api *api, const char *authority, int *exit_code)
     return false;
 }
 
+/* Flags come before variables. */
+static bool read_token(struct api *api, int *exit_code)
+{
+    const char *file = setting(global_options.token_file, "BROOD_TOKEN_FILE");
+    g_autoptr(GError) error = NULL;
+    api->token =
+        g_strdup(global_options.token_file != NULL ? global_options.token
+                                                   : setting(global_options.token, "BROOD_TOKEN"));
+    if (api->token == NULL && file == NULL) return true;
+    if (api->token == NULL && !g_file_get_contents(file, &api->token, NULL, &error)) {
+        *exit_code = command_fail(EXIT_USAGE, "--token-file: %s", error->message);
+        return false;
+    }
+    const char *end = g_strstrip(api->token);
+    while (g_ascii_isgraph(*end))
+        end++;
+    if (end > api->token && *end == '\0') return true;
+    *exit_code = command_fail(EXIT_USAGE, "a token is one word of printable ASCII characters");
+    return false;
+}
+
 struct api *api_open(int *exit_code)
 {
     const char *servers = setting(global_options.server, "BROOD_ADDR");
@@ -88,7 +110,7 @@ struct api *api_open(int *exit_code)
     api->by_default = by_default;
     api->deadline_ms = INT64_MAX;
     g_autoptr(GError) error = NULL;
-    if (!open_tls(api, authority, exit_code)) goto free_endpoints;
+    if (!read_token(api, exit_code) || !open_tls(api, authority, exit_code)) goto free_endpoints;
     int code = uv_loop_init(&api->loop);
     if (code != 0) {
         *exit_code = command_fail(EXIT_FAILED, "start the event loop: %s", uv_strerror(code));
@@ -100,12 +122,14 @@ struct api *api_open(int *exit_code)
         goto close_loop;
     }
     client_set_tls(api->client, api->tls);
+    client_set_token(api->client, api->token);
     uv_timer_init(&api->loop, &api->timer);
     api->timer.data = api;
     return api;
 close_loop:
     uv_loop_close(&api->loop);
 free_endpoints:
+    g_free(api->token);
     tls_watch_close(api->tls);
     endpoints_free(endpoints);
     g_free(api);
@@ -120,6 +144,7 @@ void api_close(struct api *api)
     uv_run(&api->loop, UV_RUN_DEFAULT);
     uv_loop_close(&api->loop);
     tls_watch_close(api->tls);
+    g_free(api->token);
     endpoints_free(api->endpoints);
     g_free(api);
 }

@@ -16,6 +16,10 @@ static gboolean given_help;
 const GOptionEntry global_entries[] = {
     {"server", 's', 0, G_OPTION_ARG_FILENAME, &given_server,
      "Servers to try in turn (default: $BROOD_ADDR, or http://127.0.0.1:4700)", "URL[,URL]"},
+    {"token", 0, 0, G_OPTION_ARG_FILENAME, &global_options.token,
+     "Token; other users can see it here, but not in $BROOD_TOKEN", "TOKEN"},
+    {"token-file", 0, 0, G_OPTION_ARG_FILENAME, &global_options.token_file,
+     "File with the token (default: $BROOD_TOKEN_FILE)", "FILE"},
     {"cacert", 0, 0, G_OPTION_ARG_FILENAME, &global_options.cacert,
      "CA certificate of the cluster (default: $BROOD_CACERT)", "FILE"},
     {"cert", 0, 0, G_OPTION_ARG_FILENAME, &global_options.cert,
@@ -91,8 +95,9 @@ int global_options_end(int argc, char *const *argv)
 {
     int words = 1;
     while (words < argc && argv[words][0] == '-' && argv[words][1] != '\0') {
-        static const char *const with_value[] = {"-s",       "--server", "-o",    "--output",
-                                                 "--cacert", "--cert",   "--key", NULL};
+        static const char *const with_value[] = {"-s",           "--server", "-o",    "--output",
+                                                 "--cacert",     "--cert",   "--key", "--token",
+                                                 "--token-file", NULL};
         bool takes_next = g_strv_contains(with_value, argv[words]);
         words += takes_next && words + 1 < argc ? 2 : 1;
     }

@@ -40,7 +40,7 @@ enum output_format { OUTPUT_TABLE, OUTPUT_WIDE, OUTPUT_JSON, OUTPUT_NAME };
 struct global_options {
     char *server; /* URL[,URL] */
     enum output_format output;
-    char *cacert, *cert, *key; /* files; NULL: not given */
+    char *cacert, *cert, *key, *token, *token_file; /* NULL: not given */
 };
 /* Set by the options before the subcommand's name; those after it override them. */
 extern struct global_options global_options;

@@ -67,6 +67,8 @@ static char *help_text(void)
                     "\nOptions for all commands that contact a server:\n"
                     "  -s, --server URL[,URL]   Servers to try in turn\n"
                     "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
+                    "      --token TOKEN        Token ($BROOD_TOKEN)\n"
+                    "      --token-file FILE    File with the token ($BROOD_TOKEN_FILE)\n"
                     "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
                     "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_KEY)\n"
                     "  -o, --output FORMAT      table (default), wide, json or name\n"

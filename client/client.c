@@ -46,8 +46,9 @@ struct client {
     uv_loop_t *loop;
     CURLM *multi;
     struct tls_watch *tls;
-    uv_timer_t timer; /* libcurl's own */
-    uv_idle_t soon;   /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
+    char *authorization; /* the whole header; NULL: none */
+    uv_timer_t timer;    /* libcurl's own */
+    uv_idle_t soon;      /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
     GQueue calls;
     GQueue work;      /* calls that client_settle has to look at */
     GPtrArray *spare; /* CURL handles */
@@ -191,6 +192,7 @@ static void client_handle_closed(struct client *client)
     void (*closed)(void *) = client->closed;
     void *data = client->closed_data;
     g_ptr_array_unref(client->spare);
+    g_free(client->authorization);
     g_free(client);
     if (closed != NULL) closed(data);
 }
@@ -383,6 +385,13 @@ void client_set_tls(struct client *client, struct tls_watch *watch)
     client->tls = watch;
 }
 
+void client_set_token(struct client *client, const char *token)
+{
+    g_free(client->authorization);
+    client->authorization =
+        token != NULL ? g_strconcat("Authorization: Bearer ", token, NULL) : NULL;
+}
+
 const char *client_scheme(const struct client *client)
 {
     return tls_scheme(client->tls);
@@ -418,6 +427,8 @@ static void call_set_headers(struct client_call *call, const struct client_reque
         list = curl_slist_append(list, request->body == NULL ? "Content-Type:"
                                                              : "Content-Type: application/json");
     }
+    if (call->client->authorization != NULL)
+        list = curl_slist_append(list, call->client->authorization);
     list = curl_slist_append(list, "Expect:");
     g_assert(list != NULL);
     call->headers = list;

@@ -21,6 +21,8 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
 /* Makes it a client of the cluster: later requests use the credentials that are then in force, as
  * curl_tls_set says. Borrows `watch`; NULL: none, as at first. */
 void client_set_tls(struct client *client, struct tls_watch *watch);
+/* Later requests carry this bearer token, which is copied; NULL: none, as at first. */
+void client_set_token(struct client *client, const char *token);
 /* "https" for a client with credentials, else "http". */
 const char *client_scheme(const struct client *client);
 

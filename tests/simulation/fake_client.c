@@ -77,6 +77,12 @@ void client_set_tls(struct client *client, struct tls_watch *watch)
     g_assert(watch == NULL);
 }
 
+void client_set_token(struct client *client, const char *token)
+{
+    (void)client;
+    g_assert(token == NULL);
+}
+
 void client_close(struct client *client, void (*closed)(void *data), void *data)
 {
     if (client == NULL) return;

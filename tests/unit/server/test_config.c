@@ -118,6 +118,7 @@ END_TEST
 
 START_TEST(host_names_and_ipv6_are_fine_for_http)
 {
+    config.insecure = true;
     static const char *const right[] = {"localhost:1", "s-1.example.com:65535", "[::1]:4700",
                                         "[fe80::1%0]:4700"};
     for (size_t i = 0; i < G_N_ELEMENTS(right); i++) {
@@ -178,6 +179,8 @@ START_TEST(an_address_that_others_cannot_reach_is_not_told_to_them)
     g_clear_pointer(&config.advertise_http, g_free);
     refuse_config("advertise-http", "listens on all");
     set(&config.advertise_http, "10.0.0.1:4700");
+    refuse_config("http", "brood tls");
+    config.insecure = true;
     accept_config();
     set(&config.peer_secret_file, "/etc/brood/secret");
     set(&config.raft, "0.0.0.0:4701");
