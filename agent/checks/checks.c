@@ -143,6 +143,10 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
                  .failure = start_failure_of(decision->failure, true, "%s", decision->reason),
              });
         break;
+    case CHECK_UNREADY:
+        feed(checks, &identity,
+             (struct supervisor_event){.kind = EVENT_UNREADY, .text = decision->reason});
+        break;
     case CHECK_TELL:
         g_strlcpy(text, subject->policy.told, sizeof text);
         feed(checks, &identity, (struct supervisor_event){.kind = EVENT_STATUS_TEXT, .text = text});

@@ -10,7 +10,7 @@
 struct child_checks_hooks {
     void *data;
     struct supervisor_watched (*watched)(const char *name, void *data);
-    /* READY, UNHEALTHY and STATUS_TEXT; never called from within a function of this file. */
+    /* What the checks find; never called from within a function of this file. */
     void (*feed)(const struct supervisor_event *event, void *data);
 };
 

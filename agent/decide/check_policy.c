@@ -6,6 +6,7 @@
 #define NEVER UINT64_MAX
 #define FIRST_WAIT_MS 20 /* between probes of a child that is not ready yet, longer each time */
 #define LAST_WAIT_MS 1000
+#define EXPLAIN_MS 3000 /* an ordinary start is over by then, and costs no further report */
 #define READINESS_PROBE_MS 2000
 #define READINESS_COMMAND_MS 10000 /* Java and Erlang tools take seconds to start */
 /* A timer this late means that the agent or the machine was paused. That is not the child's
@@ -84,6 +85,7 @@ static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t n
     /* A new agent must first read the notifications that queued up while there was none. */
     if (started_ms + LATE_MS < now_ms) check->limit_ms = MAX(check->limit_ms, now_ms + GRACE_MS);
     check->wait_ms = FIRST_WAIT_MS;
+    check->explain_ms = now_ms + EXPLAIN_MS;
     if (is_probed(check)) check->next_ms = now_ms;
 }
 
@@ -194,6 +196,15 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
     return nothing;
 }
 
+static struct check_decision explain(struct check *check, uint64_t now_ms)
+{
+    if (now_ms < check->explain_ms) return nothing;
+    struct check_decision decision = {.verdict = CHECK_UNREADY};
+    g_strlcpy(decision.reason, check->last, sizeof decision.reason);
+    check->explain_ms = now_ms + CHECK_TEXT_STEP_MS;
+    return decision;
+}
+
 struct check_decision check_answered(struct check *check, bool good, const char *why,
                                      uint64_t now_ms)
 {
@@ -213,7 +224,7 @@ struct check_decision check_answered(struct check *check, bool good, const char 
     if (check->phase == CHECK_READINESS) {
         check->next_ms = now_ms + check->wait_ms;
         check->wait_ms = MIN(check->wait_ms + check->wait_ms / 2, (uint64_t)LAST_WAIT_MS);
-        return nothing;
+        return explain(check, now_ms);
     }
     if (counts && check->failed >= check->failures_max) return fail_health(check);
     check->next_ms = MAX(check->begun_ms + check->interval_ms, now_ms + 1);

@@ -33,6 +33,7 @@ struct check {
     uint64_t next_ms;                /* of the next probe; UINT64_MAX: none, or one is under way */
     uint64_t begun_ms;               /* the last probe */
     uint64_t wait_ms;                /* READINESS: before the next one */
+    uint64_t explain_ms;             /* READINESS: a failed probe is reported from then on */
     uint64_t leaving_ms;             /* after STOPPING=1: no checks until then */
     uint64_t limit_ms;               /* when patience ends; UINT64_MAX: never */
     uint64_t start_end_ms;           /* end of the start period; 0 after the first success */
@@ -48,8 +49,9 @@ enum check_verdict {
     CHECK_WAIT,  /* until check_deadline_ms, or for an answer or a notice */
     CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the answer goes to check_answered */
     CHECK_PASSED,
-    CHECK_FAILED, /* with `failure` and `reason` */
-    CHECK_TELL,   /* `text` is new */
+    CHECK_FAILED,  /* with `failure` and `reason` */
+    CHECK_UNREADY, /* for some time now, because of `reason`; repeated at intervals */
+    CHECK_TELL,    /* `text` is new */
 };
 struct check_decision {
     enum check_verdict verdict;

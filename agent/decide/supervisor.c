@@ -535,6 +535,10 @@ static bool step_process(struct supervisor *supervisor, const struct supervisor_
     case EVENT_EXITED: return step_exited(supervisor, child, event, error);
     case EVENT_READY: return step_ready(supervisor, child, event, error);
     case EVENT_UNHEALTHY: return step_unhealthy(supervisor, child, event, error);
+    case EVENT_UNREADY:
+        if (child_show_unready(child, event->text))
+            supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+        return true;
     case EVENT_STATUS_TEXT: return step_status_text(supervisor, child, event, error);
     case EVENT_EXTEND: return step_extend(supervisor, child, event, error);
     case EVENT_UNKILLABLE: step_unkillable(supervisor, child); return true;
@@ -661,6 +665,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_EXITED:
     case EVENT_READY:
     case EVENT_UNHEALTHY:
+    case EVENT_UNREADY:
     case EVENT_STATUS_TEXT:
     case EVENT_EXTEND:
     case EVENT_UNKILLABLE:

@@ -24,6 +24,7 @@ enum supervisor_event_kind {
     EVENT_EMPTY,        /* all its processes have ended; `exit` */
     EVENT_READY,        /* it passed its readiness check; stable_ms starts now */
     EVENT_UNHEALTHY,    /* it failed a check; `failure` */
+    EVENT_UNREADY,      /* its readiness check keeps failing; `text` */
     EVENT_STATUS_TEXT,  /* it sent STATUS=; `text` */
     EVENT_EXTEND,       /* it needs `limit_ms` more to stop */
     EVENT_UNKILLABLE,   /* a process of it has survived SIGKILL */

@@ -369,6 +369,16 @@ static void show_starting(struct child *child)
     set_reason(child, reason);
 }
 
+bool child_show_unready(struct child *child, const char *why)
+{
+    /* After a restart the reason tells how the previous process ended, which says more. */
+    if (child->state != CHILD_STARTING || child->why != NULL) return false;
+    g_autofree char *reason = g_strconcat("started, and not ready yet: ", why, NULL);
+    if (g_strcmp0(reason, child->status->reason) == 0) return false;
+    set_reason(child, reason);
+    return true;
+}
+
 void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 {
     if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;

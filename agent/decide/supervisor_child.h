@@ -91,6 +91,8 @@ void child_begin(struct child *child, uint64_t now_ms);
 void child_give_back(struct child *child);
 /* Brings the status into line with the state that the child has just entered. */
 void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms);
+/* Adds to its reason why its readiness check fails. False: its status has not changed. */
+bool child_show_unready(struct child *child, const char *why);
 
 uint8_t *child_pack_record(const struct child *child, size_t *size);
 /* NULL when the record makes no sense. */

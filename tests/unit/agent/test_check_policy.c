@@ -75,7 +75,9 @@ START_TEST(readiness_is_asked_for_at_once_and_then_less_often)
     ck_assert_uint_eq(check_deadline_ms(&check), 31000);
     uint64_t now_ms = 1001, wait_ms = 0;
     for (int i = 0; i < 20; i++) {
-        expect_verdict(check_answered(&check, false, "port 1: refused", now_ms), CHECK_WAIT);
+        bool explains = now_ms >= 4000 && now_ms - wait_ms < 4000;
+        expect_verdict(check_answered(&check, false, "port 1: refused", now_ms),
+                       explains ? CHECK_UNREADY : CHECK_WAIT);
         ck_assert_uint_ge(check_deadline_ms(&check) - now_ms, wait_ms);
         wait_ms = check_deadline_ms(&check) - now_ms;
         ck_assert_uint_le(wait_ms, 1000);
