@@ -366,8 +366,8 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - name: wait
           in: query
-          description: "Wait until the child is `running` or `stopped`"
-          schema: {"type": "string", "enum": ["running", "stopped"]}
+          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
+          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
@@ -412,8 +412,8 @@ paths:
         - {"$ref": "#/components/parameters/If-None-Match"}
         - name: wait
           in: query
-          description: "Wait until the child is `running` or `stopped`"
-          schema: {"type": "string", "enum": ["running", "stopped"]}
+          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
+          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
@@ -518,7 +518,7 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
         - name: supervisor
           in: query
-          description: "Only children of this supervisor"
+          description: "Only children of this supervisor; 404 if there is no such supervisor"
           schema: {"type": "string"}
         - name: group
           in: query
@@ -541,6 +541,7 @@ paths:
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/ChildList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/start:
     post:
@@ -555,8 +556,8 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - name: wait
           in: query
-          description: "Wait until the child is `running` or `stopped`"
-          schema: {"type": "string", "enum": ["running", "stopped"]}
+          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
+          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
@@ -589,8 +590,8 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - name: wait
           in: query
-          description: "Wait until the child is `running` or `stopped`"
-          schema: {"type": "string", "enum": ["running", "stopped"]}
+          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
+          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
@@ -623,8 +624,8 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - name: wait
           in: query
-          description: "Wait until the child is `running` or `stopped`"
-          schema: {"type": "string", "enum": ["running", "stopped"]}
+          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
+          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
@@ -657,8 +658,8 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - name: wait
           in: query
-          description: "Wait until the child is `running` or `stopped`"
-          schema: {"type": "string", "enum": ["running", "stopped"]}
+          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
+          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
@@ -742,6 +743,10 @@ paths:
         - name: timestamps
           in: query
           description: "Prefix each line with the time its first byte arrived: `2026-12-21T05:30:00.123Z`"
+          schema: {"type": "boolean"}
+        - name: until_end
+          in: query
+          description: "With `follow`: also end once the child has completed or failed"
           schema: {"type": "boolean"}
         - name: positions
           in: query
@@ -1632,7 +1637,7 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if nothing is wrong", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout"]}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout"]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}

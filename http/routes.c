@@ -54,7 +54,8 @@ const struct route routes[] = {
           .parameters = {WAIT}),
     ROUTE(POST, CHILD "/signal", OPERATE, CHILD, .where = ON_LEADER, .handle = children_signal),
     ROUTE(GET, CHILD "/logs", READ, CHILD, .where = HERE, .handle = logs_get,
-          .parameters = {"stream", "tail", "follow", "epoch", "timestamps", "positions", "from"}),
+          .parameters = {"stream", "tail", "follow", "epoch", "timestamps", "positions",
+                         "until_end", "from"}),
     ROUTE(GET, CHILD "/events", READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = children_events,
           .interest = child_interest, .parameters = {"after", "limit"}),
 

@@ -16,7 +16,12 @@
 /* A process that ends sooner did not start well: a wrong setting, a missing file. */
 #define STABLE_DEFAULT_MS 1000
 
-enum child_wait_until { CHILD_WAIT_RUNNING, CHILD_WAIT_STOPPED, CHILD_WAIT_GONE };
+enum child_wait_until {
+    CHILD_WAIT_RUNNING,
+    CHILD_WAIT_COMPLETED,
+    CHILD_WAIT_STOPPED,
+    CHILD_WAIT_GONE
+};
 
 struct waiting {
     enum child_wait_until until;
@@ -51,10 +56,12 @@ bool child_wait_parse(struct request *request)
     if (until == NULL) return true;
     if (request->method == HTTP_DELETE) waiting.until = CHILD_WAIT_GONE;
     else if (strcmp(until, "running") == 0) waiting.until = CHILD_WAIT_RUNNING;
+    else if (strcmp(until, "completed") == 0) waiting.until = CHILD_WAIT_COMPLETED;
     else if (strcmp(until, "stopped") == 0) waiting.until = CHILD_WAIT_STOPPED;
     else
-        return response_problem(request, FAULT_INVALID, "/wait",
-                                "query parameter 'wait' must be 'running' or 'stopped'");
+        return response_problem(
+            request, FAULT_INVALID, "/wait",
+            "query parameter 'wait' must be 'running', 'completed' or 'stopped'");
     if (request->method == HTTP_GET && waiting.until != CHILD_WAIT_RUNNING)
         return response_problem(request, FAULT_INVALID, "/wait",
                                 "query parameter 'wait' can only be 'running' here");
@@ -75,6 +82,8 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
     bool over = child->state == BROOD__CHILD_STATE__STOPPED ||
                 child->state == BROOD__CHILD_STATE__COMPLETED ||
                 child->state == BROOD__CHILD_STATE__FAILED;
+    bool unplaced = child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0';
+    enum verdict meanwhile = unplaced ? VERDICT_UNPLACED : VERDICT_NOT_YET;
 
     switch (until) {
     case CHILD_WAIT_RUNNING:
@@ -93,9 +102,11 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
                      waiting->generation != 0)) {
             return VERDICT_NEVER;
         }
-        return child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0'
-                   ? VERDICT_UNPLACED
-                   : VERDICT_NOT_YET;
+        return meanwhile;
+    case CHILD_WAIT_COMPLETED:
+        if (child->spec->restart == BROOD__RESTART_POLICY__PERMANENT) return VERDICT_NEVER;
+        if (child->node != NULL || !over) return meanwhile;
+        return child->state == BROOD__CHILD_STATE__COMPLETED ? VERDICT_REACHED : VERDICT_NEVER;
     case CHILD_WAIT_STOPPED:
         if (child->node == NULL && over) return VERDICT_REACHED;
         /* A child that is not permanent may end by itself. */
@@ -115,7 +126,11 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
     struct fault fault = {.code = never ? FAULT_CONFLICT : FAULT_TIMEOUT};
     size_t size = 0;
     g_autofree char *text = render_child_text(child, node, &size);
-    const char *reason = child->reason[0] != '\0' ? child->reason : "it gives no reason";
+    const char *reason = child->reason;
+    if (waiting->until == CHILD_WAIT_COMPLETED &&
+        child->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
+        reason = "a permanent child never completes; set 'restart' to 'temporary'";
+    const char *colon = reason[0] != '\0' ? ": " : "";
 
     if (!never && judge(waiting, child) == VERDICT_REACHED) { /* but see judge_stability */
         g_snprintf(fault.detail, sizeof fault.detail,
@@ -123,12 +138,12 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
                    " ms (stable_ms) after %" G_GUINT64_FORMAT " ms",
                    waiting->name, waiting->stable_ms, waiting->timeout_ms);
     } else if (never) {
-        g_snprintf(fault.detail, sizeof fault.detail, "'%s' is %s: %s", waiting->name,
-                   render_child_state(child->state), reason);
+        g_snprintf(fault.detail, sizeof fault.detail, "'%s' is %s%s%s", waiting->name,
+                   render_child_state(child->state), colon, reason);
     } else {
         g_snprintf(fault.detail, sizeof fault.detail,
-                   "'%s' is still %s after %" G_GUINT64_FORMAT " ms: %s", waiting->name,
-                   render_child_state(child->state), waiting->timeout_ms, reason);
+                   "'%s' is still %s after %" G_GUINT64_FORMAT " ms%s%s", waiting->name,
+                   render_child_state(child->state), waiting->timeout_ms, colon, reason);
     }
     request->etag = child->modify_index;
     response_fault_with(request, &fault, "child", text);
@@ -255,7 +270,7 @@ void child_wait_start(struct request *request, const struct child_record *writte
     waiting->reached = reached;
     if (written != NULL) {
         waiting->create_index = written->create_index;
-        waiting->generation = waiting->until == CHILD_WAIT_RUNNING ? written->generation : 0;
+        waiting->generation = waiting->until != CHILD_WAIT_STOPPED ? written->generation : 0;
         waiting->over_epoch = written->ended_at_ms != 0 ? written->epoch : 0;
     }
     request->waiter.interest =

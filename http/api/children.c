@@ -141,6 +141,16 @@ bool children_interest(struct request *request, struct waiter_interest *interest
     return children_parse_state(request, &interest->state);
 }
 
+/* An empty list for a misspelt supervisor would pass every "all of them run". */
+static bool check_known(struct request *request, const char *supervisor)
+{
+    if (supervisor == NULL) return true;
+    bool known = state_supervisor(request_read_lock(request), supervisor) != NULL;
+    request_read_unlock(request);
+    return known || response_problem(request, FAULT_NOT_FOUND, "/supervisor",
+                                     "there is no supervisor '%s'", supervisor);
+}
+
 void children_list(struct request *request)
 {
     struct waiter_interest filter;
@@ -148,7 +158,9 @@ void children_list(struct request *request)
     bool first = true, room = true;
     uint64_t index = 0;
 
-    if (!children_interest(request, &filter) || !list_open(&list, request)) return;
+    if (!children_interest(request, &filter) || !check_known(request, filter.supervisor) ||
+        !list_open(&list, request))
+        return;
     g_autofree char *after = g_strdup(list.after);
     for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
         GArray *found = child_views_new();

@@ -31,6 +31,7 @@ struct log_stream {
     uint64_t asked_epoch; /* 0: none was asked for */
     bool may_be_empty;    /* its answer begins before anything has come */
     bool follows_epochs;  /* follows from epoch to epoch */
+    bool until_end;       /* … until the child has completed or failed */
     bool timestamps, positions;
     uint64_t created, epoch; /* which child, and what has been asked for of it */
     bool received;           /* something has come from this agent */
@@ -230,6 +231,12 @@ static const char *parameter_stream(const struct request *request)
     return stream == NULL ? "both" : stream;
 }
 
+static bool has_ended(const struct child_record *child)
+{
+    return child->state == BROOD__CHILD_STATE__COMPLETED ||
+           child->state == BROOD__CHILD_STATE__FAILED;
+}
+
 /* What comes after the epoch that was asked for last. Nodes that are no longer known are passed
  * over. */
 static enum log_turn find_next_epoch(struct request *request, struct log_stream *log)
@@ -242,6 +249,9 @@ static enum log_turn find_next_epoch(struct request *request, struct log_stream 
     do {
         turn = log_place_next(state, name, log->created, next.epoch, &next);
     } while (turn == LOG_TURN_EPOCH && !has_agent(state_node(state, next.node)));
+    if (turn == LOG_TURN_NONE && log->until_end && request->call == NULL && !log->lost &&
+        has_ended(state_child(state, name)))
+        turn = LOG_TURN_REMOVED;
     if (turn == LOG_TURN_EPOCH && request->call == NULL) {
         log->epoch = next.epoch;
         g_free(log->node);
@@ -328,7 +338,7 @@ static void free_log(void *data)
 
 struct log_question {
     uint64_t tail, epoch;
-    bool follow, timestamps, positions;
+    bool follow, until_end, timestamps, positions;
     uint64_t from_epoch, from_ms; /* the position to resume at; 0: none */
 };
 
@@ -359,6 +369,7 @@ static bool parse(const struct request *request, struct log_question *question, 
     return target_number(&request->target, "tail", 0, 1000000, &question->tail, fault) &&
            target_number(&request->target, "epoch", 0, UINT64_MAX, &question->epoch, fault) &&
            target_flag(&request->target, "follow", &question->follow, fault) &&
+           target_flag(&request->target, "until_end", &question->until_end, fault) &&
            target_flag(&request->target, "timestamps", &question->timestamps, fault) &&
            target_flag(&request->target, "positions", &question->positions, fault) &&
            parse_position(request_parameter(request, "from"), question, fault);
@@ -438,6 +449,7 @@ void logs_get(struct request *request)
     log->problem = g_string_new(NULL);
     log->asked_epoch = question.epoch;
     log->follows_epochs = question.follow && question.epoch == 0;
+    log->until_end = question.until_end;
     log->timestamps = question.timestamps;
     log->positions = question.positions;
     request_set_data(request, log, free_log);
