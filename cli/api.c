@@ -511,6 +511,7 @@ void reply_clear(struct reply *reply)
 int reply_fail(const struct reply *reply)
 {
     g_assert(reply->error != NULL);
+    if (reply->status >= 400) command_note_problem(reply->json);
     return command_fail(reply->exit_code, "%s", reply->error);
 }
 

@@ -6,12 +6,14 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
+#include <wchar.h>
 
 struct global_options global_options = {.output = OUTPUT_TABLE};
 
 static char *given_server;
 static char *given_output;
 static gboolean given_help;
+static cJSON *first_problem; /* complete once it has "exit_code" */
 
 const GOptionEntry global_entries[] = {
     {"server", 's', 0, G_OPTION_ARG_FILENAME, &given_server,
@@ -44,7 +46,38 @@ int command_fail(enum exit_code exit_code, const char *format, ...)
     va_end(arguments);
     fflush(stdout);
     fprintf(stderr, "brood: %s\n", text);
+    if (first_problem == NULL) first_problem = cJSON_CreateObject();
+    if (!cJSON_HasObjectItem(first_problem, "exit_code")) {
+        g_autofree char *valid = g_utf8_make_valid(text, -1);
+        if (!cJSON_HasObjectItem(first_problem, "detail"))
+            cJSON_AddStringToObject(first_problem, "detail", valid);
+        cJSON_AddNumberToObject(first_problem, "exit_code", exit_code);
+    }
     return exit_code;
+}
+
+void command_note_problem(const cJSON *problem)
+{
+    if (first_problem == NULL && cJSON_IsObject(problem))
+        first_problem = cJSON_Duplicate(problem, true);
+}
+
+int command_finish(int exit_code)
+{
+    bool silent = fwide(stdout, 0) == 0; /* a stream has no orientation until it is written to */
+    if (exit_code != EXIT_DONE && global_options.output == OUTPUT_JSON && silent &&
+        first_problem != NULL) {
+        cJSON_ReplaceItemInObject(first_problem, "exit_code", cJSON_CreateNumber(exit_code));
+        g_autofree char *text = cJSON_PrintUnformatted(first_problem);
+        puts(text);
+    }
+    g_clear_pointer(&first_problem, cJSON_Delete);
+    return exit_code;
+}
+
+bool output_is_for_people(void)
+{
+    return global_options.output == OUTPUT_TABLE || global_options.output == OUTPUT_WIDE;
 }
 
 static bool output_parse(const char *text, enum output_format *output)
@@ -70,7 +103,9 @@ static bool take_global_options(int *exit_code)
         global_options.server = g_steal_pointer(&given_server);
     }
     g_autofree char *output = g_steal_pointer(&given_output);
-    if (output != NULL && !output_parse(output, &global_options.output)) {
+    if (output == NULL) return true;
+    global_options.markdown = strcmp(output, "markdown") == 0;
+    if (!output_parse(global_options.markdown ? "table" : output, &global_options.output)) {
         *exit_code = command_fail(
             EXIT_USAGE,
             "'%s' is not an output format: table, wide, json or name; brood export prints YAML",
@@ -138,6 +173,19 @@ static void print_help(const char *name, const struct command_line *line)
 
 command_help_function *command_help = print_help;
 
+/* Makes --wait of --wait=GOAL. GLib's optional values will not do: they take the next word too. */
+static bool take_goal(struct command_line *line, int argc, char **argv)
+{
+    for (int i = 1; line->has_goal && i < argc; i++) {
+        if (!g_str_has_prefix(argv[i], "--wait=")) continue;
+        line->until_completed = strcmp(argv[i], "--wait=completed") == 0;
+        if (!line->until_completed && strcmp(argv[i], "--wait=running") != 0) return false;
+        line->until_running = !line->until_completed;
+        argv[i] = (char *)"--wait";
+    }
+    return true;
+}
+
 bool command_line_parse(struct command_line *line, int argc, char **argv, int *exit_code)
 {
     const char *name = argv[0];
@@ -147,6 +195,10 @@ bool command_line_parse(struct command_line *line, int argc, char **argv, int *e
         line->rest = argv + i + 1;
         argv[i] = NULL;
         argc = i;
+    }
+    if (!take_goal(line, argc, argv)) {
+        *exit_code = command_fail(EXIT_USAGE, "--wait= takes 'running' or 'completed'");
+        return false;
     }
     g_autoptr(GOptionContext) context = context_new(line->usage, line->options, line->plain);
     g_autoptr(GError) error = NULL;
@@ -161,6 +213,10 @@ bool command_line_parse(struct command_line *line, int argc, char **argv, int *e
         return false;
     }
     if (!take_global_options(exit_code)) return false;
+    if (global_options.markdown && !line->has_markdown) {
+        *exit_code = command_fail(EXIT_USAGE, "brood %s has no -o markdown", name);
+        return false;
+    }
     line->arguments = argv + 1;
     line->count = argc - 1;
     bool too_many = line->arguments_max >= 0 && line->count > line->arguments_max;
@@ -174,6 +230,24 @@ bool command_line_parse(struct command_line *line, int argc, char **argv, int *e
         return false;
     }
     return true;
+}
+
+GOptionEntry *options_join(const GOptionEntry *first, const GOptionEntry *second)
+{
+    GArray *options = g_array_new(TRUE, TRUE, sizeof(GOptionEntry));
+    for (; first->long_name != NULL; first++)
+        g_array_append_vals(options, first, 1);
+    for (; second->long_name != NULL; second++)
+        g_array_append_vals(options, second, 1);
+    return (void *)g_array_free(options, FALSE);
+}
+
+bool option_number(const char *option, const char *text, uint64_t *number)
+{
+    if (text == NULL || g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, number, NULL))
+        return true;
+    command_fail(EXIT_USAGE, "--%s: '%s' is not a number", option, text);
+    return false;
 }
 
 bool option_duration(const char *option, const char *text, int64_t *ms)

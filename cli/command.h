@@ -3,6 +3,7 @@
 #define BROOD_CLI_COMMAND_H
 
 #include "cli/exit_code.h"
+#include <cjson/cJSON.h>
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -41,6 +42,7 @@ struct global_options {
     char *server; /* URL[,URL] */
     enum output_format output;
     char *cacert, *cert, *key, *token, *token_file; /* NULL: not given */
+    bool markdown; /* -o markdown: OUTPUT_TABLE in another notation */
 };
 /* Set by the options before the subcommand's name; those after it override them. */
 extern struct global_options global_options;
@@ -52,10 +54,13 @@ struct command_line {
     const GOptionEntry *options; /* its own; G_OPTION_ARG_FILENAME for texts, which are then taken
                                     as they are; may be NULL */
     bool plain;                  /* without --server and -o */
+    bool has_markdown;           /* takes -o markdown */
     int arguments_min, arguments_max; /* that are not options; -1: no limit */
     bool has_rest;                    /* takes what follows "--" */
+    bool has_goal;                    /* its flag --wait may be --wait=running or =completed */
     /* Set by command_line_parse: */
-    char **arguments; /* NULL-terminated; borrowed from argv */
+    bool until_running, until_completed; /* neither: --wait has no value */
+    char **arguments;                    /* NULL-terminated; borrowed from argv */
     int count;
     char **rest; /* what follows the first "--", NULL-terminated; NULL when there is none */
 };
@@ -81,6 +86,20 @@ int global_options_parse(int argc, char **argv, const char *help, int *exit_code
 int command_fail(enum exit_code exit_code, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* Keeps a copy of the problem document behind the next command_fail. */
+void command_note_problem(const cJSON *problem);
+/* The end of every command. With -o json, one that has failed without any output prints its first
+ * error as a JSON object, so that a pipe to jq is never empty. Returns `exit_code`. */
+int command_finish(int exit_code);
+
+/* Is the output for people, that is, a table? */
+bool output_is_for_people(void);
+
+/* Two lists of options as one, for g_free. */
+GOptionEntry *options_join(const GOptionEntry *first, const GOptionEntry *second);
+
+/* Reads the text of an option that is a whole number; on failure says so. NULL leaves `*number`. */
+bool option_number(const char *option, const char *text, uint64_t *number);
 /* Reads the text of an option that is a duration; on failure says what is wrong and returns false.
  * NULL leaves `*ms`. */
 bool option_duration(const char *option, const char *text, int64_t *ms);

@@ -35,6 +35,26 @@ static const struct {
     {412, EXIT_CONFLICT}, {503, EXIT_NO_SERVER}, {504, EXIT_TIMED_OUT},
 };
 
+const char *exit_code_meaning(enum exit_code code)
+{
+    static const char *const meanings[EXIT_CODES] = {
+        [EXIT_DONE] = "Done",
+        [EXIT_FAILED] = "Failed or refused; of diff: there are differences",
+        [EXIT_USAGE] = "Invalid command line, or a file that cannot be read",
+        [EXIT_NOT_FOUND] = "Not found",
+        [EXIT_CONFLICT] =
+            "Conflict: a name is taken, a limit is reached, or another change came between",
+        [EXIT_NOT_PLACED] = "A child fits on no node",
+        [EXIT_ROLLOUT_FAILED] = "The rollout has failed, is paused or was aborted",
+        [EXIT_TIMED_OUT] = "Timed out; the operation may still complete",
+        [EXIT_NO_SERVER] = "No server was reached, or there is no leader",
+        [EXIT_DENIED] = "Not allowed",
+        [EXIT_ROLLED_BACK] = "The rollout was rolled back",
+        [EXIT_KILLED] = "Done, but a child did not stop in time and was killed",
+    };
+    return meanings[code];
+}
+
 enum exit_code exit_code_of_problem(const char *code, unsigned status)
 {
     if (code != NULL) {

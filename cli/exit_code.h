@@ -15,8 +15,13 @@ enum exit_code {
     EXIT_TIMED_OUT = 7,
     EXIT_NO_SERVER = 8, /* no leader, or no server reached */
     EXIT_DENIED = 9,
+    EXIT_ROLLED_BACK = 10,
     EXIT_KILLED = 11, /* done, but a child did not end in time and was killed */
+    EXIT_CODES
 };
+
+/* What it means, for --help and the man page. Static. */
+const char *exit_code_meaning(enum exit_code code);
 
 /* Of a problem document's code, such as "not_found"; where that is unknown or NULL, of the HTTP
  * status. */

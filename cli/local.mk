@@ -10,6 +10,7 @@ cli_libcli_a_SOURCES = \
 	cli/job.c cli/job.h \
 	cli/log_follower.c cli/log_follower.h \
 	cli/manifest_file.c cli/manifest_file.h \
+	cli/manifest_vars.c cli/manifest_vars.h \
 	cli/pages.c cli/pages.h \
 	cli/show.c cli/show.h \
 	cli/spec_options.c cli/spec_options.h \

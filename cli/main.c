@@ -74,6 +74,9 @@ static char *help_text(void)
                     "  -o, --output FORMAT      table (default), wide, json or name\n"
                     "  -h, --help               Help on a command: brood COMMAND --help\n"
                     "      --version            Print the version\n");
+    g_string_append(text, "\nExit codes ('run --attach' exits with the job's own):\n");
+    for (enum exit_code code = 0; code < EXIT_CODES; code++)
+        g_string_append_printf(text, "  %2u  %s\n", code, exit_code_meaning(code));
     return g_string_free(text, FALSE);
 }
 
@@ -112,7 +115,7 @@ static int run(int argc, char **argv)
     const struct command *command = command_find(argv, &words);
     if (command == NULL) return refuse_unknown(argv[0]);
     argv[words - 1] = (char *)command->name;
-    return command->run(argc - words + 1, argv + words - 1);
+    return command_finish(command->run(argc - words + 1, argv + words - 1));
 }
 
 int main(int argc, char **argv)

@@ -2,6 +2,7 @@
 #include "base/compare.h"
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/manifest_vars.h"
 #include "cli/yaml.h"
 #include "model/json.h"
 #include "model/limits.h"
@@ -47,6 +48,7 @@ static cJSON *unwrap(cJSON *document)
         if (!wrapped || cJSON_HasObjectItem(document, "command")) continue;
         cJSON_DetachItemViaPointer(document, inside);
         cJSON_Delete(document);
+        if (i == 0) manifest_vars_escape(inside); /* it has been filled in already */
         return inside;
     }
     return document;

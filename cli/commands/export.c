@@ -1,5 +1,6 @@
 /* export: what there is, as manifests that apply takes. */
 #include "cli/command.h"
+#include "cli/manifest_vars.h"
 #include "cli/pages.h"
 #include "cli/yaml.h"
 #include "model/limits.h"
@@ -96,6 +97,7 @@ int export_command(int argc, char **argv)
     g_autoptr(cJSON) manifests = cJSON_CreateArray();
     exit_code =
         line.count > 0 ? get_named(api, line.arguments, manifests) : get_all(api, manifests);
+    manifest_vars_escape(manifests);
     if (exit_code == EXIT_DONE) print(manifests);
     return exit_code;
 }

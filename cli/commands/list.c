@@ -14,6 +14,7 @@
 
 static gboolean option_watch;
 static char *option_supervisor, *option_group, *option_node, *option_state, *option_prefix;
+static char **option_meta;
 
 static const GOptionEntry list_options[] = {
     {"watch", 'w', 0, G_OPTION_ARG_NONE, &option_watch, "Print the list again whenever it changes",
@@ -23,6 +24,8 @@ static const GOptionEntry list_options[] = {
     {"node", 'n', 0, G_OPTION_ARG_FILENAME, &option_node, "Filter by node", "NAME"},
     {"state", 0, 0, G_OPTION_ARG_FILENAME, &option_state, "Filter by state", "STATE"},
     {"prefix", 0, 0, G_OPTION_ARG_FILENAME, &option_prefix, "Filter by name prefix", "TEXT"},
+    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_meta,
+     "Filter by a metadata entry (repeatable)", "KEY[=VALUE]"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -57,6 +60,7 @@ static void add_wide(struct table *table, const cJSON *child)
     const cJSON *spec = json_member(child, "spec");
     g_autofree char *ports = pairs_text(json_member(child, "ports"));
     g_autofree char *groups = words_text(json_member(spec, "groups"));
+    g_autofree char *meta = pairs_text(json_member(spec, "meta"));
     g_autofree char *command = words_text(json_member(spec, "command"));
     add_positive(table, child, "epoch");
     add_positive(table, child, "incarnation");
@@ -65,6 +69,7 @@ static void add_wide(struct table *table, const cJSON *child)
     table_add(table, ports);
     table_add(table, json_text(spec, "supervisor"));
     table_add(table, groups);
+    table_add(table, meta);
     table_add(table, command);
 }
 
@@ -72,10 +77,10 @@ static char *children_table(const cJSON *items, bool wide)
 {
     static const char *const narrow_headings[] = {"NAME",     "STATE", "NODE",   "PID",
                                                   "RESTARTS", "SINCE", "REASON", NULL};
-    static const char *const wide_headings[] = {"NAME",       "STATE",   "NODE",   "PID",
-                                                "RESTARTS",   "SINCE",   "EPOCH",  "INCARNATION",
-                                                "GENERATION", "ADDRESS", "PORTS",  "SUPERVISOR",
-                                                "GROUPS",     "COMMAND", "REASON", NULL};
+    static const char *const wide_headings[] = {
+        "NAME",   "STATE",       "NODE",       "PID",     "RESTARTS", "SINCE",
+        "EPOCH",  "INCARNATION", "GENERATION", "ADDRESS", "PORTS",    "SUPERVISOR",
+        "GROUPS", "META",        "COMMAND",    "REASON",  NULL};
     struct table *table = table_new(wide ? wide_headings : narrow_headings);
     g_autoptr(GPtrArray) children = problems_first(items);
     int64_t now_ms = (int64_t)clock_wall_ms();
@@ -97,8 +102,31 @@ static char *children_table(const cJSON *items, bool wide)
     return text;
 }
 
-static void print_children(const struct reply *reply)
+static bool has_wanted_meta(const cJSON *child)
 {
+    for (char **wanted = option_meta; *wanted != NULL; wanted++) {
+        g_auto(GStrv) pair = g_strsplit(*wanted, "=", 2);
+        const char *value = json_text(json_member(child, "meta"), pair[0]);
+        if (value == NULL || (pair[1] != NULL && strcmp(value, pair[1]) != 0)) return false;
+    }
+    return true;
+}
+
+/* The servers keep `meta` packed and have no index of it, so this filter is the client's. */
+static void filter_by_meta(struct reply *reply)
+{
+    cJSON *items = json_member(reply->json, "items");
+    for (cJSON *child = cJSON_GetArrayItem(items, 0), *next = NULL; child != NULL; child = next) {
+        next = child->next;
+        if (!has_wanted_meta(child)) cJSON_Delete(cJSON_DetachItemViaPointer(items, child));
+    }
+    g_free(reply->body);
+    reply->body = cJSON_PrintUnformatted(reply->json);
+}
+
+static void print_children(struct reply *reply)
+{
+    if (option_meta != NULL) filter_by_meta(reply);
     const cJSON *items = pages_items(reply), *item = NULL;
     switch (global_options.output) {
     case OUTPUT_JSON: printf("%s\n", reply->body); break;

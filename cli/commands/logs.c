@@ -7,12 +7,13 @@
 #define RESUME_LIMIT_MS 30000 /* without any server */
 #define RESUME_PAUSE_MS 300
 
-static gboolean option_follow, option_timestamps;
+static gboolean option_follow, option_timestamps, option_previous;
 static char *option_tail, *option_stream, *option_epoch;
 
 static const GOptionEntry logs_options[] = {
     {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow,
-     "Keep printing, across restarts and moves, until the child is removed", NULL},
+     "Keep printing, across restarts and moves, until the child completes, fails or is removed",
+     NULL},
     {"tail", 'n', 0, G_OPTION_ARG_FILENAME, &option_tail,
      "Number of most recent lines to show (default: 100)", "N"},
     {"timestamps", 't', 0, G_OPTION_ARG_NONE, &option_timestamps,
@@ -21,12 +22,24 @@ static const GOptionEntry logs_options[] = {
      "Stream to show: stdout, stderr or both", "STREAM"},
     {"epoch", 0, 0, G_OPTION_ARG_FILENAME, &option_epoch,
      "Show only this epoch, from the node where it ran", "N"},
+    {"previous", 'p', 0, G_OPTION_ARG_NONE, &option_previous,
+     "Show the epoch before the latest, such as a release that was rolled back", NULL},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
 /* ---------------------------------------------------------------- following */
 
-/* Until the child is removed, whatever becomes of servers meanwhile. */
+static void say_why_it_ends(struct api *api, const char *name)
+{
+    g_autofree char *path = api_path("/v1/children/", name, "");
+    reply_autoclear struct reply reply = {0};
+    api_get(api, path, &reply);
+    if (json_is(reply.json, "state", "completed") || json_is(reply.json, "state", "failed"))
+        fprintf(stderr, "brood: '%s' has %s\n", name, json_text(reply.json, "state"));
+    else fprintf(stderr, "brood: '%s' was removed\n", name);
+}
+
+/* Until the child has ended or is removed, whatever becomes of servers meanwhile. */
 static int follow(struct api *api, const char *name, const char *path)
 {
     struct log_follower follower = {.out = stdout};
@@ -48,7 +61,7 @@ static int follow(struct api *api, const char *name, const char *path)
         bool lost =
             behind || (reply.exit_code == EXIT_NO_SERVER && now_ms - heard_ms < RESUME_LIMIT_MS);
         int exit_code = EXIT_DONE;
-        if (removed && option_epoch == NULL) fprintf(stderr, "brood: '%s' was removed\n", name);
+        if (removed && option_epoch == NULL) say_why_it_ends(api, name);
         else if (!removed && !lost) exit_code = reply_fail(&reply);
         if (removed || !lost) return exit_code;
         log_follower_begin_again(&follower);
@@ -73,16 +86,16 @@ static int read_once(struct api *api, const char *path)
     return reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
 }
 
-/* The newest event of an epoch that ran on another node than the latest did, or NULL. */
-static const cJSON *find_earlier_run(const cJSON *events)
+/* The newest event of a run whose `field` differs from that of the latest run, or NULL. */
+static const cJSON *find_earlier_run(const cJSON *events, const char *field)
 {
-    const char *last_node = NULL;
+    const cJSON *latest = NULL;
     for (int i = cJSON_GetArraySize(events) - 1; i >= 0; i--) {
         const cJSON *event = cJSON_GetArrayItem(events, i);
         const char *node = json_text(event, "node");
         if (node == NULL || json_number(event, "incarnation") == 0) continue; /* it did not run */
-        if (last_node == NULL) last_node = node;
-        if (g_strcmp0(node, last_node) != 0) return event;
+        if (latest == NULL) latest = json_member(event, field);
+        if (!cJSON_Compare(json_member(event, field), latest, true)) return event;
     }
     return NULL;
 }
@@ -93,7 +106,7 @@ static void mention_earlier_run(struct api *api, const char *name)
     g_autofree char *path = api_path("/v1/children/", name, "/events");
     reply_autoclear struct reply reply = {0};
     if (api_get(api, path, &reply)) {
-        const cJSON *event = find_earlier_run(json_member(reply.json, "items"));
+        const cJSON *event = find_earlier_run(json_member(reply.json, "items"), "node");
         if (event != NULL) {
             fprintf(stderr, "brood: before this it ran on %s: brood logs %s --epoch %.0f\n",
                     json_text(event, "node"), name, json_number(event, "epoch"));
@@ -101,14 +114,26 @@ static void mention_earlier_run(struct api *api, const char *name)
     }
 }
 
+/* Turns --previous into --epoch. */
+static int find_previous_epoch(struct api *api, const char *name)
+{
+    g_autofree char *path = api_path("/v1/children/", name, "/events");
+    reply_autoclear struct reply reply = {0};
+    if (option_epoch != NULL) return command_fail(EXIT_USAGE, "give --previous or --epoch");
+    if (!api_get(api, path, &reply)) return reply_fail(&reply);
+    const cJSON *event = find_earlier_run(json_member(reply.json, "items"), "epoch");
+    if (event == NULL)
+        return command_fail(EXIT_NOT_FOUND, "the recent events show no earlier epoch of '%s'",
+                            name);
+    option_epoch = g_strdup_printf("%.0f", json_number(event, "epoch"));
+    return EXIT_DONE;
+}
+
 static bool add_number(GString *path, const char *option, const char *text)
 {
     guint64 number = 0;
     if (text == NULL) return true;
-    if (!g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, &number, NULL)) {
-        command_fail(EXIT_USAGE, "--%s: '%s' is not a number", option, text);
-        return false;
-    }
+    if (!option_number(option, text, &number)) return false;
     g_string_append_printf(path, "&%s=%" G_GUINT64_FORMAT, option, number);
     return true;
 }
@@ -122,15 +147,20 @@ int logs_command(int argc, char **argv)
                                 .arguments_min = 1,
                                 .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (global_options.output == OUTPUT_JSON)
+        return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
     g_autofree char *name = encoded(line.arguments[0]);
     g_autofree char *stream = encoded(option_stream == NULL ? "both" : option_stream);
     g_autoptr(GString) path = g_string_new(NULL);
     g_string_printf(path, "/v1/children/%s/logs?stream=%s", name, stream);
     if (!add_number(path, "tail", option_tail == NULL ? "100" : option_tail)) return EXIT_USAGE;
-    if (!add_number(path, "epoch", option_epoch)) return EXIT_USAGE;
+    if (option_follow) g_string_append(path, "&until_end");
     if (option_timestamps) g_string_append(path, "&timestamps");
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
+    if (option_previous) exit_code = find_previous_epoch(api, line.arguments[0]);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (!add_number(path, "epoch", option_epoch)) return EXIT_USAGE;
     if (!option_follow && option_epoch == NULL) mention_earlier_run(api, line.arguments[0]);
     return option_follow ? follow(api, line.arguments[0], path->str) : read_once(api, path->str);
 }

@@ -122,29 +122,15 @@ static void write_help(const char *name, const struct command_line *line)
 
 static void add_exit_codes(void)
 {
-    static const struct {
-        enum exit_code code;
-        const char *meaning;
-    } codes[] = {{EXIT_DONE, "Done"},
-                 {EXIT_FAILED, "Failed"},
-                 {EXIT_USAGE, "Invalid command line"},
-                 {EXIT_NOT_FOUND, "There is no such child, node or group"},
-                 {EXIT_CONFLICT,
-                  "Conflict: the name is taken, the object has changed, or a limit is reached"},
-                 {EXIT_NOT_PLACED, "The child fits on no node"},
-                 {EXIT_ROLLOUT_FAILED, "Applied, but a child has failed"},
-                 {EXIT_TIMED_OUT, "Timed out; the operation may still complete"},
-                 {EXIT_NO_SERVER, "No server was reached, or there is no leader"},
-                 {EXIT_DENIED, "Not allowed"},
-                 {EXIT_KILLED, "Done, but a child did not stop in time and was killed"}};
     g_string_append(page, ".SH EXIT STATUS\n");
-    for (size_t i = 0; i < G_N_ELEMENTS(codes); i++)
-        g_string_append_printf(page, ".TP\n%d\n%s\n", codes[i].code, codes[i].meaning);
+    for (enum exit_code code = 0; code < EXIT_CODES; code++)
+        g_string_append_printf(page, ".TP\n%u\n%s\n", code, exit_code_meaning(code));
     g_string_append(
         page, ".TP\n78\n\\fBbrood server\\fR only: the server was removed from its cluster\n");
     g_string_append(
         page,
-        ".PP\nFor a job, \\fBbrood run \\-\\-wait\\fR exits with the job's exit code, or with 128 "
+        ".PP\nFor a job, \\fBbrood run \\-\\-attach\\fR exits with the job's exit code, or with "
+        "128 "
         "+ N if signal N killed it. If that code is unknown, or is 0 although the job was stopped, "
         "it exits with one of the codes above and prints the reason on stderr.\n");
 }

@@ -18,14 +18,17 @@ static const GOptionEntry own_options[] = {
     {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run,
      "Validate the spec without changing anything", NULL},
     {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait,
-     "Wait until the child is ready (default); for a job, until it exits", NULL},
-    {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow,
-     "Print a job's output until it exits; implies --wait", NULL},
+     "Wait until the child is ready (default); for a job or with --wait=completed, until it exits",
+     NULL},
+    {"attach", 'a', 0, G_OPTION_ARG_NONE, &option_follow,
+     "Run it as a job: print its output, and exit with its exit code", NULL},
+    {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow, "The same as --attach", NULL},
     {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return once the spec is accepted", NULL},
     {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
      "Maximum time to wait (default: 30s, plus the child's stop and startup time; no limit for a "
      "job's exit)",
      "DURATION"},
+    {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
 /* Did this very write change the record? */
@@ -116,8 +119,7 @@ static bool refuse_second_run(const char *name, const struct former *former, str
 
 static bool is_chatty(void)
 {
-    bool table = global_options.output == OUTPUT_TABLE || global_options.output == OUTPUT_WIDE;
-    return table && !option_follow; /* then all that is printed is the job's */
+    return output_is_for_people() && !option_follow; /* then all that is printed is the job's */
 }
 
 /* Writes the spec, and sees to it that this leads to a run. */
@@ -183,10 +185,7 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end, int64_
 
 int run_command(int argc, char **argv)
 {
-    GArray *options = g_array_new(TRUE, TRUE, sizeof(GOptionEntry));
-    g_array_append_vals(options, own_options, G_N_ELEMENTS(own_options));
-    for (const GOptionEntry *option = spec_options; option->long_name != NULL; option++)
-        g_array_append_vals(options, option, 1);
+    g_autofree GOptionEntry *options = options_join(own_options, spec_options);
     int exit_code = EXIT_DONE;
     int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
     struct command_line line = {
@@ -196,25 +195,31 @@ int run_command(int argc, char **argv)
             "is started again. It counts as ready once it has run for a second.\n\n"
             "  brood run web --port http --env MODE=prod -- \\\n"
             "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
-            "A job is a child with --restart transient or temporary. If you pass --wait or\n"
-            "--follow, brood waits for the job to finish and exits with its exit code.",
-        .options = (const GOptionEntry *)(const void *)options->data,
+            "A job is a child with --restart transient or temporary. With --attach or\n"
+            "--wait=completed, brood waits for it to finish and exits with its exit code; both\n"
+            "imply --restart temporary.\n\n"
+            "  brood run migrate --attach --timeout 10m -- /srv/shop/migrate up",
+        .options = options,
+        .has_goal = true,
         .arguments_min = 1,
         .arguments_max = 1,
         .has_rest = true};
-    bool parsed = command_line_parse(&line, argc, argv, &exit_code);
-    g_array_unref(options);
-    if (!parsed) return exit_code;
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (line.rest == NULL || line.rest[0] == NULL)
         return command_fail(EXIT_USAGE, "no command given; usage: brood run %s", line.usage);
     if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
     g_autoptr(cJSON) spec = spec_from_options(line.arguments[0], line.rest);
     if (spec == NULL) return EXIT_USAGE;
-    const char *restart = json_text(spec, "restart");
-    bool is_job = restart != NULL && strcmp(restart, "permanent") != 0;
-    if (option_follow && !is_job)
-        return command_fail(EXIT_USAGE, "--follow is for a job: --restart temporary or transient");
+    bool to_its_end = option_follow || line.until_completed;
+    if (to_its_end && json_text(spec, "restart") == NULL)
+        cJSON_AddStringToObject(spec, "restart", "temporary");
+    bool is_job = json_text(spec, "restart") != NULL && !json_is(spec, "restart", "permanent");
+    if (to_its_end && (!is_job || option_no_wait)) {
+        return command_fail(EXIT_USAGE, "--attach and --wait=completed wait for the end of a job: "
+                                        "leave out --restart permanent and --no-wait");
+    }
+    to_its_end = to_its_end || (is_job && option_wait && !line.until_running);
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    return run_child(api, spec, is_job && (option_wait || option_follow), timeout_ms);
+    return run_child(api, spec, to_its_end, timeout_ms);
 }
