@@ -5,6 +5,7 @@ base_libbase_a_SOURCES = \
 	base/clock.h \
 	base/compare.h \
 	base/deadline.c base/deadline.h \
+	base/delta.c base/delta.h \
 	base/fail_errno.c base/fail_errno.h \
 	base/hash.h \
 	base/little_endian.h \

@@ -8,6 +8,7 @@
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/reconciler.h"
+#include "controlplane/decide/rollout_timers.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 
@@ -25,6 +26,7 @@ struct leader_loop {
     struct membership_loop *membership;
     struct name_leases *names;
     struct rebalance *rebalance;
+    struct rollout_timers *rollouts;
     struct era_watch era;
     Brood__PutCluster *new_cluster; /* all but its id */
     uv_timer_t look;
@@ -34,7 +36,7 @@ struct leader_loop {
     bool refused;            /* the queue takes nothing: no round before the next look */
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
-    unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight;
+    unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight;
     uint64_t wall_ms;       /* at the last look */
     uint64_t held_until_ms; /* moves, as last published */
 };
@@ -214,6 +216,7 @@ static void take_lead(struct leader_loop *loop)
     trace_note(TRACE_LEASE, "all granted, by a new leader");
     name_leases_clear(loop->names);
     rebalance_clear(loop->rebalance);
+    rollout_timers_clear(loop->rollouts);
     if (state_settings(state).cluster_id[0] == '\0') name_cluster(loop);
 }
 
@@ -351,6 +354,14 @@ static void look_at_names_and_balance(struct leader_loop *loop, const struct sta
     }
 }
 
+static void look_at_rollouts(struct leader_loop *loop, const struct state *state)
+{
+    if (loop->rollouts_in_flight > 0) return;
+    GPtrArray *commands = g_ptr_array_new();
+    rollout_timers_look(loop->rollouts, state, clock_boot_ms(), commands);
+    propose_all(loop, commands, &loop->rollouts_in_flight);
+}
+
 static void on_look(uv_timer_t *timer)
 {
     struct leader_loop *loop = timer->data;
@@ -377,6 +388,7 @@ static void on_look(uv_timer_t *timer)
         propose_all(loop, commands, &loop->nodes_in_flight);
     }
     look_at_names_and_balance(loop, state);
+    look_at_rollouts(loop, state);
     uint64_t now_ms = clock_wall_ms();
     /* When the clock was set back, what waits for a time is decided again. */
     if (now_ms + 1000 < loop->wall_ms) loop->rebuild = true;
@@ -403,6 +415,7 @@ struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
     loop->membership = membership_loop_new(propose_membership, loop);
     loop->names = name_leases_new();
     loop->rebalance = rebalance_new();
+    loop->rollouts = rollout_timers_new();
     uv_timer_init(uv, &loop->look);
     loop->look.data = loop;
     return loop;
@@ -441,6 +454,7 @@ void leader_loop_free(struct leader_loop *loop)
     membership_loop_free(loop->membership);
     name_leases_free(loop->names);
     rebalance_free(loop->rebalance);
+    rollout_timers_free(loop->rollouts);
     message_free(loop->new_cluster);
     g_free(loop);
 }

@@ -39,6 +39,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/rebalance.c controlplane/decide/rebalance.h \
 	controlplane/decide/rebalance_moves.c \
 	controlplane/decide/reconciler.c controlplane/decide/reconciler.h \
+	controlplane/decide/rollout_timers.c controlplane/decide/rollout_timers.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
 	controlplane/peers/credential_watch.c controlplane/peers/credential_watch.h \

@@ -20,12 +20,14 @@ http_libhttp_a_SOURCES = \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c \
 	http/api/dashboard.c \
+	http/api/deployments.c http/api/deployments.h \
 	http/api/events.c \
+	http/api/generations.c \
 	http/api/groups.c \
 	http/api/handlers.h \
 	http/api/health.c \
 	http/api/log_places.c http/api/log_places.h \
-	http/api/logs.c \
+	http/api/logs.c http/api/logs.h \
 	http/api/manifests.c \
 	http/api/messages.c \
 	http/api/names.c \

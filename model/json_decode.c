@@ -270,12 +270,13 @@ static bool decode_field(const ProtobufCFieldDescriptor *field, const cJSON *ite
 }
 
 static bool refuse_unknown(const ProtobufCMessageDescriptor *type, const struct json_path *path,
-                           const char *key, const char *besides, struct fault *fault)
+                           const char *key, const char *const *besides, struct fault *fault)
 {
     struct nearest nearest = {.word = key};
     for (unsigned i = 0; i < type->n_fields; i++)
         if (!json_field_hidden(&type->fields[i])) nearest_consider(&nearest, type->fields[i].name);
-    if (besides != NULL) nearest_consider(&nearest, besides);
+    for (; besides != NULL && *besides != NULL; besides++)
+        nearest_consider(&nearest, *besides);
     if (nearest.known == NULL)
         return json_path_refuse_key(path, key, fault, "there is no field '%.64s' here", key);
     return json_path_refuse_key(
@@ -301,15 +302,16 @@ static bool is_of_later_release(const ProtobufCFieldDescriptor *field, const cJS
             cJSON_IsString(item) && find_enum_value(field->descriptor, item->valuestring) == NULL);
 }
 
-static bool decode_fields(const cJSON *object, const struct json_path *path, const char *besides,
-                          ProtobufCMessage *message, struct fault *fault)
+static bool decode_fields(const cJSON *object, const struct json_path *path,
+                          const char *const *besides, ProtobufCMessage *message,
+                          struct fault *fault)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
     uint64_t seen = 0;
     unsigned guess = 0;
     g_assert(type->n_fields <= 64);
     for (const cJSON *item = object->child; item != NULL; item = item->next) {
-        if (besides != NULL && strcmp(item->string, besides) == 0) continue;
+        if (besides != NULL && g_strv_contains(besides, item->string)) continue;
         const ProtobufCFieldDescriptor *field = find_field(type, item->string, guess);
         if (path->tolerant && is_of_later_release(field, item)) continue;
         if (field == NULL) return refuse_unknown(type, path, item->string, besides, fault);
@@ -334,7 +336,7 @@ static bool decode_fields(const cJSON *object, const struct json_path *path, con
 }
 
 ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, const cJSON *object,
-                                      const struct json_path *path, const char *besides,
+                                      const struct json_path *path, const char *const *besides,
                                       struct fault *fault)
 {
     if (!cJSON_IsObject(object)) {

@@ -53,9 +53,10 @@ void json_sort_entries(ProtobufCMessage **entries, size_t count);
 /* RFC 3339 with any offset and any number of decimals, from 1970 to 9999. */
 bool json_parse_time(const char *text, uint64_t *at_ms);
 
-/* json_decode, leaving out a member `besides` (NULL: none) that belongs to the caller. */
+/* json_decode, leaving out the members `besides` (NULL-terminated, or NULL) that belong to the
+ * caller. */
 ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, const cJSON *object,
-                                      const struct json_path *path, const char *besides,
+                                      const struct json_path *path, const char *const *besides,
                                       struct fault *fault);
 
 /* "a string", "an array" …: the item's type, for an error message. */

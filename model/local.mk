@@ -14,10 +14,12 @@ model_libmodel_a_SOURCES = \
 	model/json_time.c \
 	model/limits.h \
 	model/manifest.c model/manifest.h \
+	model/manifest_rollout.c model/manifest_rollout.h \
 	model/message_check.c model/message_check.h \
 	model/nearest.c model/nearest.h \
 	model/signals.c model/signals.h \
 	model/spec.c model/spec.h \
+	model/spec_diff.c model/spec_diff.h \
 	model/spec_checks.c \
 	model/spec_rules.c model/spec_rules.h \
 	model/spec_form.c

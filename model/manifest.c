@@ -2,6 +2,7 @@
 #include "base/message.h"
 #include "model/json_internal.h"
 #include "model/limits.h"
+#include "model/manifest_rollout.h"
 #include "model/nearest.h"
 #include "model/spec.h"
 #include <glib.h>
@@ -12,24 +13,41 @@ struct reading {
     struct manifest *manifest;
     GPtrArray *children; /* Brood__ChildSpec * */
     GHashTable *names;   /* borrowed name → position in the document, plus 1 */
+    GArray *entries;     /* struct manifest_entry */
     struct fault *fault;
 };
 
 static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children", NULL};
 
-/* A manifest also takes every field of its supervisor's spec, except the name. */
-static bool is_setting(const char *key)
+static const char *const entry_keys[] = {"count", "after", "start_first", NULL};
+
+/* A manifest also takes every field of these, except the name. */
+static const ProtobufCMessageDescriptor *const parts[] = {&brood__supervisor_spec__descriptor,
+                                                          &brood__release__descriptor};
+
+static bool is_of(const ProtobufCMessageDescriptor *part, const char *key)
 {
-    return strcmp(key, "name") != 0 && protobuf_c_message_descriptor_get_field_by_name(
-                                           &brood__supervisor_spec__descriptor, key) != NULL;
+    return strcmp(key, "name") != 0 &&
+           protobuf_c_message_descriptor_get_field_by_name(part, key) != NULL;
+}
+
+/* An object for cJSON_Delete that refers to the members of one part. */
+static cJSON *members_of(const ProtobufCMessageDescriptor *part, const cJSON *object)
+{
+    cJSON *members = cJSON_CreateObject();
+    for (cJSON *item = object->child; item != NULL; item = item->next)
+        if (is_of(part, item->string) && !cJSON_IsNull(item))
+            cJSON_AddItemReferenceToObject(members, item->string, item);
+    return members;
 }
 
 static bool refuse_unknown(const char *key, const struct json_path *path, struct fault *fault)
 {
-    const ProtobufCMessageDescriptor *type = &brood__supervisor_spec__descriptor;
     struct nearest nearest = {.word = key};
-    for (unsigned i = 0; i < type->n_fields; i++)
-        if (is_setting(type->fields[i].name)) nearest_consider(&nearest, type->fields[i].name);
+    for (size_t part = 0; part < G_N_ELEMENTS(parts); part++)
+        for (unsigned i = 0; i < parts[part]->n_fields; i++)
+            if (is_of(parts[part], parts[part]->fields[i].name))
+                nearest_consider(&nearest, parts[part]->fields[i].name);
     for (size_t i = 0; own_keys[i] != NULL; i++)
         nearest_consider(&nearest, own_keys[i]);
     if (nearest.known == NULL)
@@ -51,7 +69,8 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
     if (!cJSON_IsObject(object))
         return json_path_refuse(path, fault, "a manifest is an object, not %s", json_kind(object));
     for (const cJSON *item = object->child; item != NULL; item = item->next)
-        if (!g_strv_contains(own_keys, item->string) && !is_setting(item->string))
+        if (!g_strv_contains(own_keys, item->string) && !is_of(parts[0], item->string) &&
+            !is_of(parts[1], item->string))
             return refuse_unknown(item->string, path, fault);
     return true;
 }
@@ -67,10 +86,7 @@ static bool read_supervisor(const cJSON *object, struct manifest *manifest, stru
         if (!name_check(name->valuestring, "/supervisor", fault)) return false;
         manifest->supervisor = g_strdup(name->valuestring);
     }
-    cJSON *spec = cJSON_CreateObject();
-    for (cJSON *item = object->child; item != NULL; item = item->next)
-        if (is_setting(item->string) && !cJSON_IsNull(item))
-            cJSON_AddItemReferenceToObject(spec, item->string, item);
+    cJSON *spec = members_of(&brood__supervisor_spec__descriptor, object);
     bool any = spec->child != NULL;
     ProtobufCMessage *decoded =
         any ? json_decode(&brood__supervisor_spec__descriptor, spec, "", fault) : NULL;
@@ -84,6 +100,15 @@ static bool read_supervisor(const cJSON *object, struct manifest *manifest, stru
     }
     manifest->supervisor_spec->name = g_strdup(manifest->supervisor);
     return supervisor_check(manifest->supervisor_spec, "", fault);
+}
+
+static bool read_release(const cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    cJSON *members = members_of(&brood__release__descriptor, object);
+    manifest->release =
+        (Brood__Release *)json_decode(&brood__release__descriptor, members, "", fault);
+    cJSON_Delete(members);
+    return manifest->release != NULL && release_check(manifest->release, fault);
 }
 
 static bool read_flag(const cJSON *object, const char *key, bool *flag, struct fault *fault)
@@ -104,10 +129,10 @@ static bool read_flags(const cJSON *object, struct manifest *manifest, struct fa
         !read_flag(object, "adopt", &manifest->adopt, fault)) {
         return false;
     }
-    if (manifest->prune && manifest->supervisor == NULL) {
+    if (manifest->prune && manifest->supervisor == NULL && manifest->release->owner == NULL) {
         return fault_set(fault, FAULT_INVALID, "/prune",
                          "prune removes the supervisor's children that the manifest leaves out: "
-                         "name the supervisor");
+                         "name the supervisor, or an owner");
     }
     return true;
 }
@@ -144,6 +169,14 @@ static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
     if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
     spec->supervisor = g_strdup(manifest->supervisor);
     return true;
+}
+
+static bool join_owner(Brood__ChildSpec *spec, const char *owner, const struct json_path *path,
+                       struct fault *fault)
+{
+    if (spec->owner == NULL) spec->owner = g_strdup(owner);
+    if (owner == NULL || strcmp(spec->owner, owner) == 0) return true;
+    return json_path_refuse_key(path, "owner", fault, "the owner of the manifest is '%s'", owner);
 }
 
 /* Takes over `spec`, also when it is refused. */
@@ -191,7 +224,7 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, position);
     message_autofree Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
-        &brood__child_spec__descriptor, object, &path, "count", fault);
+        &brood__child_spec__descriptor, object, &path, entry_keys, fault);
     if (spec == NULL) return false;
     char at[32];
     json_path_format(&path, at, sizeof at);
@@ -199,12 +232,20 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     size_t count;
     if (!read_count(object, &path, &counted, &count, fault) ||
         !join_supervisor(spec, object, reading->manifest, &path, fault) ||
+        !join_owner(spec, reading->manifest->release->owner, &path, fault) ||
         !spec_check(spec, at, fault)) {
         return false;
     }
     spec_canonicalise(spec);
-    if (counted) return expand(reading, spec, count, position, &path);
-    return add_child(reading, g_steal_pointer(&spec), position, &path);
+    if (!(counted ? expand(reading, spec, count, position, &path)
+                  : add_child(reading, g_steal_pointer(&spec), position, &path)))
+        return false;
+    struct manifest_entry entry = {.object = object, .replicas = BROOD__REPLICAS__INIT};
+    entry.replicas.name = member(object, "name")->valuestring;
+    if (counted) MESSAGE_SET(&entry.replicas, count, (uint32_t)count);
+    if (count > 0) entry.spec = reading->children->pdata[reading->children->len - 1];
+    g_array_append_val(reading->entries, entry);
+    return true;
 }
 
 static bool read_children(struct reading *reading, const cJSON *object)
@@ -221,7 +262,13 @@ static bool read_children(struct reading *reading, const cJSON *object)
     size_t position = 0;
     for (const cJSON *child = children->child; child != NULL; child = child->next)
         if (!read_child(reading, child, position++)) return false;
-    return true;
+    if (position == 0 && reading->manifest->prune && !reading->manifest->release->allow_empty) {
+        return fault_set(
+            reading->fault, FAULT_INVALID, "/children",
+            "prune with no children would delete them all: set allow_empty if that is meant");
+    }
+    return manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,
+                               reading->fault);
 }
 
 bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault)
@@ -231,10 +278,13 @@ bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, s
     struct reading reading = {.manifest = &made,
                               .children = g_ptr_array_new(),
                               .names = g_hash_table_new(g_str_hash, g_str_equal),
+                              .entries = g_array_new(FALSE, FALSE, sizeof(struct manifest_entry)),
                               .fault = fault};
     bool ok = check_keys(object, &path, fault) && read_supervisor(object, &made, fault) &&
-              read_flags(object, &made, fault) && read_children(&reading, object);
+              read_release(object, &made, fault) && read_flags(object, &made, fault) &&
+              read_children(&reading, object);
     g_hash_table_destroy(reading.names);
+    g_array_unref(reading.entries);
     made.count = reading.children->len;
     made.children = (Brood__ChildSpec **)g_ptr_array_free(reading.children, FALSE);
     if (ok) *manifest = made;
@@ -242,11 +292,28 @@ bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, s
     return ok;
 }
 
+void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *command)
+{
+    command->supervisor = manifest->supervisor;
+    command->supervisor_spec = manifest->supervisor_spec;
+    command->children = manifest->children;
+    command->n_children = manifest->count;
+    command->release = manifest->release;
+    command->rules = manifest->rules;
+    command->n_rules = manifest->rule_count;
+    MESSAGE_SET(command, prune, manifest->prune);
+    MESSAGE_SET(command, adopt, manifest->adopt);
+}
+
 void manifest_clear(struct manifest *manifest)
 {
     for (size_t i = 0; i < manifest->count; i++)
         message_free(manifest->children[i]);
     g_free(manifest->children);
+    for (size_t i = 0; i < manifest->rule_count; i++)
+        message_free(manifest->rules[i]);
+    g_free(manifest->rules);
+    message_free(manifest->release);
     g_free(manifest->supervisor);
     message_free(manifest->supervisor_spec);
     *manifest = (struct manifest){.supervisor = NULL};

@@ -394,6 +394,20 @@ static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at
     return true;
 }
 
+bool owner_check(const char *owner, const char *at, struct fault *fault)
+{
+    struct json_path path = json_path_start(at);
+    if (owner == NULL) return true;
+    size_t size = 0;
+    while (g_ascii_isgraph(owner[size]))
+        size += 1;
+    if (size > 0 && size <= LIMIT_ADDRESS_BYTES && owner[size] == '\0') return true;
+    return json_path_refuse_key(
+        &path, "owner", fault,
+        "an owner has 1 to %d ASCII characters without spaces, such as 'git:shop'",
+        LIMIT_ADDRESS_BYTES);
+}
+
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault)
 {
     struct json_path path = json_path_start(at);
@@ -402,8 +416,8 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
     if (!check_name(spec->name, &name, fault) ||
         !check_name(spec->supervisor, &supervisor, fault) ||
         !check_size(spec->description, LIMIT_TEXT_BYTES, "description", &path, fault) ||
-        !check_process(spec, &path, fault) || !check_life(spec, &path, fault) ||
-        !check_place(spec, &path, fault)) {
+        !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
+        !check_life(spec, &path, fault) || !check_place(spec, &path, fault)) {
         return false;
     }
     size_t size = brood__child_spec__get_packed_size(spec);
@@ -421,8 +435,8 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 static const char *const fixed_at_start[] = {"command", "env",    "cwd",       "user",    "umask",
                                              "ports",   "limits", "partition", "channel", NULL};
 /* The fields that have no effect on how a child runs. */
-static const char *const descriptive[] = {"description", "groups", "meta",
-                                          "retain_ms",   "logs",   NULL};
+static const char *const descriptive[] = {"description", "owner", "groups", "meta",
+                                          "retain_ms",   "logs",  NULL};
 
 bool spec_ends_with_lease(const Brood__ChildSpec *spec)
 {

@@ -13,6 +13,8 @@
 bool name_is_valid(const char *name);
 /* The same with a fault that names `field`. */
 bool name_check(const char *name, const char *field, struct fault *fault);
+/* The member "owner" of the object at `at`. Accepts NULL. */
+bool owner_check(const char *owner, const char *at, struct fault *fault);
 
 /* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);

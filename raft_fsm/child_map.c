@@ -109,6 +109,12 @@ static struct place find(const struct child_map *map, const char *name)
     return place;
 }
 
+const struct child_record *child_map_get(const struct child_map *map, const char *name)
+{
+    struct place place = find(map, name);
+    return place.found ? chunk_at(map, place.chunk)->items[place.item] : NULL;
+}
+
 void child_map_each(const struct child_map *map, const char *after, child_visitor visit, void *data)
 {
     struct place place = {.chunk = 0};

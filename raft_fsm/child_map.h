@@ -16,6 +16,8 @@ void child_map_free(struct child_map *map);
 struct child_map *child_map_copy(const struct child_map *map);
 
 size_t child_map_count(const struct child_map *map);
+/* Borrowed; NULL if there is none. */
+const struct child_record *child_map_get(const struct child_map *map, const char *name);
 /* Takes ownership of the reference, and replaces a child of the same name. */
 void child_map_put(struct child_map *map, struct child_record *child);
 /* Does nothing if there is no such child. */

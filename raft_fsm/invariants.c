@@ -1,5 +1,6 @@
 /* invariants.c — the invariants of the state as a whole. */
 #include "model/limits.h"
+#include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
@@ -186,5 +187,5 @@ const char *state_check_invariants(const struct state *state)
         return "the order of refreshes holds more or fewer names than the state";
     if (state->era.index > state->revision) return "its era is newer than the state";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
-    return NULL;
+    return deployments_check_invariants(state);
 }

@@ -2,12 +2,16 @@
 noinst_LIBRARIES += raft_fsm/libraft_fsm.a
 raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child_map.c raft_fsm/child_map.h \
+	raft_fsm/deployment_snapshot.c \
+	raft_fsm/deployments.c raft_fsm/deployments.h \
+	raft_fsm/deployments_internal.h \
 	raft_fsm/era.c raft_fsm/era.h \
 	raft_fsm/events.c raft_fsm/events.h \
 	raft_fsm/external_names.c \
 	raft_fsm/format.h \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/groups.c \
+	raft_fsm/history.c raft_fsm/history.h \
 	raft_fsm/invariants.c \
 	raft_fsm/penalties.c raft_fsm/penalties.h \
 	raft_fsm/records.c raft_fsm/records.h \
@@ -23,6 +27,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/children.c \
 	raft_fsm/commands/cluster.c \
+	raft_fsm/commands/deploy.c \
+	raft_fsm/commands/deployment_requests.c \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handoff.c \
@@ -33,6 +39,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/overlap.c \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/restarts.c \
+	raft_fsm/commands/rollout.c raft_fsm/commands/rollout.h \
+	raft_fsm/commands/rollout_gate.c \
 	raft_fsm/commands/sibling_restart.c \
 	raft_fsm/commands/spec_change.c \
 	raft_fsm/commands/start_elsewhere.c \

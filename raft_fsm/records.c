@@ -4,6 +4,7 @@
 #include "model/arena.h"
 #include "model/limits.h"
 #include "model/spec.h"
+#include "raft_fsm/history.h"
 #include <string.h>
 
 void string_set(char **string, const char *value)
@@ -44,6 +45,7 @@ static struct spec *spec_alloc(size_t size)
 static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
 {
     spec->supervisor = g_strdup(message->supervisor);
+    spec->owner = g_strdup(message->owner);
     spec->restart = message->restart;
     spec->partition = message->partition;
     spec->retain_ms = message->retain_ms;
@@ -106,6 +108,7 @@ void spec_unref(struct spec *spec)
         g_free(spec->groups[i]);
     g_free(spec->groups);
     g_free(spec->supervisor);
+    g_free(spec->owner);
     g_free(spec);
 }
 
@@ -144,6 +147,7 @@ struct child_record *child_copy(const struct child_record *child)
     copy->name = g_strdup(child->name);
     copy->spec = spec_ref(child->spec);
     copy->reason = g_strdup(child->reason);
+    history_ref(copy->lineage.history);
     copy->node = g_strdup(child->node);
     copy->signal = g_strdup(child->signal);
     copy->exit_signal = g_strdup(child->exit_signal);
@@ -196,6 +200,7 @@ void child_unref(struct child_record *child)
     spec_unref(child->spec);
     g_free(child->name);
     g_free(child->reason);
+    history_unref(child->lineage.history);
     g_free(child->node);
     g_free(child->signal);
     g_free(child->exit_signal);

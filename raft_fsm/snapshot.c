@@ -1,6 +1,8 @@
 #include "raft_fsm/snapshot.h"
 #include "base/little_endian.h"
 #include "base/message.h"
+#include "raft_fsm/deployments_internal.h"
+#include "raft_fsm/history.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
@@ -21,6 +23,7 @@ struct snapshot {
     Brood__SnapshotEra era;                 /* only after a recovery */
     GPtrArray *strays;                      /* Brood__Stray *, of the era */
     struct child_map *children;
+    GPtrArray *deployments;
     GPtrArray *servers, *supervisors, *events;
     GArray *nodes; /* kept_node */
     GArray *proposers;
@@ -33,6 +36,12 @@ struct snapshot {
 static bool keep_supervisor(const struct supervisor_record *supervisor, void *data)
 {
     g_ptr_array_add(((struct snapshot *)data)->supervisors, supervisor_ref(supervisor));
+    return true;
+}
+
+static bool keep_deployment(const struct deployment *deployment, void *data)
+{
+    g_ptr_array_add(data, deployment_ref(deployment));
     return true;
 }
 
@@ -51,6 +60,7 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
         copy->name = g_strdup(record->name);
         MESSAGE_SET(copy, at_ms, record->at_ms);
         MESSAGE_SET(copy, digest, record->digest);
+        if (record->deployment != 0) MESSAGE_SET(copy, deployment, record->deployment);
         MESSAGE_SET(copy, created, record->created);
         MESSAGE_SET(copy, revision, record->revision);
         g_ptr_array_add(snapshot->idempotency, copy);
@@ -133,6 +143,8 @@ struct snapshot *snapshot_take(const struct state *state)
     snapshot->supervisors = g_ptr_array_new_with_free_func((GDestroyNotify)supervisor_unref);
     snapshot->nodes = g_array_new(FALSE, FALSE, sizeof(struct kept_node));
     snapshot->children = child_map_copy(state->children);
+    snapshot->deployments = g_ptr_array_new_with_free_func((GDestroyNotify)deployment_unref);
+    state_each_deployment(state, UINT64_MAX, keep_deployment, snapshot->deployments);
     snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     snapshot->proposers = g_array_new(FALSE, FALSE, sizeof(struct proposer));
     snapshot->idempotency = g_ptr_array_new_with_free_func(message_free);
@@ -175,6 +187,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_array_unref(snapshot->names);
     g_ptr_array_unref(snapshot->supervisors);
     child_map_free(snapshot->children);
+    g_ptr_array_unref(snapshot->deployments);
     g_ptr_array_unref(snapshot->events);
     g_ptr_array_unref(snapshot->idempotency);
     g_ptr_array_unref(snapshot->servers);
@@ -338,9 +351,25 @@ static void fill_supervision(const struct child_record *child, Brood__SnapshotSu
     if (child->place != 0) MESSAGE_SET(message, place, child->place);
 }
 
+/* Returns `message`, or NULL if there is nothing to say. */
+static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
+                                            Brood__SnapshotLineage *message)
+{
+    brood__snapshot_lineage__init(message);
+    if (lineage->at_ms != 0) MESSAGE_SET(message, at_ms, lineage->at_ms);
+    if (lineage->deployment != 0) MESSAGE_SET(message, deployment, lineage->deployment);
+    if (lineage->unproven != 0) MESSAGE_SET(message, unproven, lineage->unproven);
+    if (lineage->history != NULL) {
+        ProtobufCBinaryData bytes = {lineage->history->size, lineage->history->packed};
+        MESSAGE_SET(message, history, bytes);
+    }
+    return brood__snapshot_lineage__get_packed_size(message) > 0 ? message : NULL;
+}
+
 static void append_child(GByteArray *bytes, const struct child_record *child)
 {
     Brood__SnapshotSupervision supervision;
+    Brood__SnapshotLineage lineage;
     Brood__SnapshotChild message = BROOD__SNAPSHOT_CHILD__INIT;
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
@@ -369,6 +398,7 @@ static void append_child(GByteArray *bytes, const struct child_record *child)
     fill_child(child, &message);
     fill_supervision(child, &supervision);
     message.supervision = &supervision;
+    message.lineage = fill_lineage(&child->lineage, &lineage);
     message.status = &status;
     append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_CHILD, &message);
 }
@@ -392,6 +422,7 @@ enum part {
     PART_SUPERVISORS,
     PART_NODES,
     PART_CHILDREN,
+    PART_DEPLOYMENTS,
     PART_NAMES,
     PART_EVENTS,
     PART_PROPOSERS,
@@ -406,6 +437,7 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
     case PART_SUPERVISORS: return snapshot->supervisors->len;
     case PART_NODES: return snapshot->nodes->len;
     case PART_CHILDREN: return child_map_count(snapshot->children);
+    case PART_DEPLOYMENTS: return snapshot->deployments->len;
     case PART_NAMES: return snapshot->names->len;
     case PART_EVENTS: return snapshot->events->len;
     case PART_PROPOSERS: return snapshot->proposers->len;
@@ -463,6 +495,9 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
     case PART_CHILDREN:
         child_map_each(snapshot->children, run->place->child, visit_child, run);
         return; /* it has counted them */
+    case PART_DEPLOYMENTS:
+        deployment_append(run->bytes, snapshot->deployments->pdata[at], snapshot->children);
+        break;
     case PART_NAMES: append_name(run->bytes, snapshot->names, at); break;
     case PART_EVENTS: append_event(run->bytes, g_ptr_array_index(snapshot->events, at)); break;
     case PART_PROPOSERS:

@@ -2,7 +2,9 @@
 #include "base/little_endian.h"
 #include "base/message.h"
 #include "model/arena.h"
+#include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/format.h"
+#include "raft_fsm/history.h"
 #include "raft_fsm/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
@@ -111,6 +113,13 @@ static void restore_supervision(struct child_record *child,
     child->place = message->place;
 }
 
+static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineage *message)
+{
+    if (message == NULL) return;
+    *lineage = (struct lineage){history_new(message->history.data, message->history.len),
+                                message->at_ms, message->deployment, message->unproven};
+}
+
 static void restore_fields(struct child_record *child, const Brood__SnapshotChild *message)
 {
     child->generation = message->generation;
@@ -128,6 +137,7 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
     for (size_t i = 0; i < message->n_joined; i++)
         child_join(child, message->joined[i]);
     restore_supervision(child, message->supervision);
+    restore_lineage(&child->lineage, message->lineage);
     child->wanted_index = message->wanted_index;
     child->stop_within_ms = message->stop_within_ms;
     child->restarts = message->restarts;
@@ -211,6 +221,7 @@ static const char *restore_idempotency(struct state *state,
     record->revision = message->revision;
     record->at_ms = message->at_ms;
     record->digest = message->digest;
+    record->deployment = message->deployment;
     record->created = message->created;
     state_remember_key(state, record);
     return NULL;
@@ -235,6 +246,8 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
         return restore_supervisor(state, record->supervisor);
     case BROOD__SNAPSHOT_RECORD__KIND_NODE: return restore_node(state, record->node);
     case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);
+    case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:
+        return deployment_restore(state, record->deployment);
     case BROOD__SNAPSHOT_RECORD__KIND_EVENT:
         events_add(state->events, event_from_message(record->event));
         return NULL;

@@ -3,6 +3,7 @@
 #include "base/message.h"
 #include "model/constraint.h"
 #include "model/limits.h"
+#include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 #include <glib.h>
 #include <string.h>
@@ -32,6 +33,13 @@ static void idempotency_free(struct idempotency *record)
     g_free(record);
 }
 
+static int compare_owned(const void *a, const void *b)
+{
+    const struct child_record *left = a, *right = b;
+    int order = strcmp(left->spec->owner, right->spec->owner);
+    return order != 0 ? order : strcmp(left->name, right->name);
+}
+
 struct state *state_new(void)
 {
     struct state *state = g_new0(struct state, 1);
@@ -51,6 +59,8 @@ struct state *state_new(void)
     state->restarting = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
+    state->deployments = deployments_new();
+    state->owned = g_tree_new(compare_owned);
     state->external = external_names_new();
     state->era.number = 1;
     state->strays = strays_new();
@@ -69,6 +79,8 @@ void state_free(struct state *state)
     g_tree_unref(state->nodes);
     g_tree_unref(state->supervisors);
     groups_free(state->groups);
+    deployments_free(state->deployments);
+    g_tree_unref(state->owned);
     external_names_free(state->external);
     g_hash_table_unref(state->names);
     child_map_free(state->children);
@@ -146,6 +158,17 @@ static void each_child(GTree *tree, const void *after, child_visitor visit, void
 void state_each_child(const struct state *state, const char *after, child_visitor visit, void *data)
 {
     child_map_each(state->children, after, visit, data);
+}
+
+void state_each_owned(const struct state *state, const char *owner, child_visitor visit, void *data)
+{
+    struct spec spec = {.owner = (char *)owner};
+    const struct child_record before = {.name = (char *)"", .spec = &spec};
+    for (GTreeNode *at = g_tree_upper_bound(state->owned, &before); at != NULL;
+         at = g_tree_node_next(at)) {
+        const struct child_record *child = g_tree_node_key(at);
+        if (strcmp(child->spec->owner, owner) != 0 || !visit(child, data)) return;
+    }
 }
 
 void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,

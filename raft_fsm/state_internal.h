@@ -133,6 +133,9 @@ struct state {
 
 struct node_slot *state_node_slot(const struct state *state, const char *name);
 struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name);
+/* The children of an owner, by name. */
+void state_each_owned(const struct state *state, const char *owner, child_visitor visit,
+                      void *data);
 
 /* What changed on a node, as far as placement cares. A later value includes the earlier ones. */
 enum place_change {

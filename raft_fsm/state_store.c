@@ -1,6 +1,7 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
 #include "base/compare.h"
 #include "base/message.h"
+#include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 
 #include <string.h>
@@ -34,13 +35,16 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
     else g_tree_insert(supervisor->by_node, g_strdup(node), GSIZE_TO_POINTER(count));
 }
 
-/* Updates the counters for one child, and marks a restart of siblings as able to advance. */
+/* Updates the counters and the index of owners for one child, and marks a restart of siblings as
+ * able to advance. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
                         const struct child_record *child, bool one_more)
 {
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     supervisor->by_state[child->state] += step;
     if (child->turn != TURN_NONE) supervisor->waiting += step;
+    if (child->spec->owner != NULL && one_more) g_tree_insert(state->owned, (void *)child, NULL);
+    else if (child->spec->owner != NULL) g_tree_remove(state->owned, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
     if (child->overlap_count > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
@@ -200,6 +204,7 @@ void state_store_child(struct state *state, struct child_record *next, const cha
         state->specs_index = state->revision;
     if (type != NULL) events_add(state->events, child_event(state, type, old, next));
     touch_places(state, old, next);
+    deployments_note_child(state, old, next);
     state_load_child(state, next);
 }
 
@@ -211,6 +216,7 @@ void state_remove_child(struct state *state, const char *name)
     state->children_index = state->revision;
     state->specs_index = state->revision;
     events_add(state->events, child_event(state, "removed", old, NULL));
+    deployments_note_child(state, old, NULL);
     unindex_child(state, g_hash_table_lookup(state->names, old->name));
     g_hash_table_remove(state->names, old->name);
     child_map_remove(state->children, old->name);

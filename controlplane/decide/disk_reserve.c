@@ -37,7 +37,9 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_ASSIGN:
     case BROOD__COMMAND__KIND_REPORT:
     case BROOD__COMMAND__KIND_FORGET:
-    case BROOD__COMMAND__KIND_PUT_NAME: /* refreshes of registered names */
+    case BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT:
+    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST: /* a rollout that goes on can be stopped */
+    case BROOD__COMMAND__KIND_PUT_NAME:           /* refreshes of registered names */
     case BROOD__COMMAND__KIND_DELETE_NAME:
     case BROOD__COMMAND__KIND_EXPIRE_NAMES: return level != DISK_SCARCE;
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:

@@ -127,7 +127,7 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
 
 static bool parse_topics(const char *text, unsigned *topics, struct fault *fault)
 {
-    /* In the order of Event.Topic. No event has the topic "deployment" yet. */
+    /* In the order of Event.Topic. */
     static const char *const names[] = {"child",      "node",       "cluster",
                                         "supervisor", "deployment", "name"};
 

@@ -24,6 +24,12 @@ route_handler names_get, names_check, names_put, names_delete;
 route_handler names_send, names_call, groups_send, groups_call;
 /* manifests.c */
 route_handler manifests_apply;
+/* generations.c */
+route_handler generations_get;
+/* deployments.c */
+route_handler deployments_list, deployments_get, deployments_pause, deployments_resume,
+    deployments_abort, deployments_rollback;
+route_interest deployments_interest, deployment_interest;
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_drain, nodes_undrain,
     nodes_confirm_dead, nodes_rebalance;

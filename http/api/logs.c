@@ -2,6 +2,7 @@
  *
  * ?follow goes with the child from node to node. An agent ends its answer when an epoch is over and
  * all of its output is sent; the server then asks the next epoch's node, from the first line on. */
+#include "http/api/logs.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/log_places.h"
@@ -195,32 +196,35 @@ static void log_done(const struct client_answer *answer, void *data)
     request_resume(request);
 }
 
-/* An agent that was started again may listen elsewhere. False: its node is not known any more. */
-static bool ask_agent(struct request *request, const struct log_stream *log)
+bool logs_ask_agent(struct request *request, const char *node_name, const char *path,
+                    struct client_request call)
 {
     static const char *const headers[] = {"Accept: text/plain", NULL};
     const struct node_record *node =
-        state_node(shared_state_read(request->thread->plane->state), log->node);
+        state_node(shared_state_read(request->thread->plane->state), node_name);
     g_autofree char *url =
         has_agent(node) ? g_strdup_printf("%s://%s%s", client_scheme(request->thread->client),
-                                          node->registration->http, log->path)
+                                          node->registration->http, path)
                         : NULL;
     g_autofree char *key = url != NULL ? g_strdup(node->registration->http_key) : NULL;
 
     shared_state_done(request->thread->plane->state);
     if (url == NULL) return false;
-    request->call = client_send(request->thread->client, &(struct client_request){
-                                                             .method = "GET",
-                                                             .url = url,
-                                                             .pinned_key = key,
-                                                             .headers = headers,
-                                                             .connect_timeout_ms = CONNECT_MS,
-                                                             .data = request,
-                                                             .on_header = on_header,
-                                                             .on_body = on_body,
-                                                             .done = log_done,
-                                                         });
+    call.method = "GET";
+    call.url = url;
+    call.pinned_key = key;
+    call.headers = headers;
+    call.connect_timeout_ms = CONNECT_MS;
+    call.data = request;
+    request->call = client_send(request->thread->client, &call);
     return true;
+}
+
+/* An agent that was started again may listen elsewhere. False: its node is not known any more. */
+static bool ask_agent(struct request *request, const struct log_stream *log)
+{
+    struct client_request call = {.on_header = on_header, .on_body = on_body, .done = log_done};
+    return logs_ask_agent(request, log->node, log->path, call);
 }
 
 /* ------------------------------------------------------------------ from epoch to epoch */

@@ -6,6 +6,7 @@
 #include "model/limits.h"
 #include "model/message_check.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/rollout.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
@@ -25,6 +26,12 @@ static void apply_kind(struct state *state, const Brood__Command *command,
         return;
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
         apply_apply_manifest(state, command->apply_manifest, result);
+        return;
+    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+        apply_deployment_request(state, command->deployment_request, result);
+        return;
+    case BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT:
+        apply_deployment_timeout(state, command->deployment_timeout, result);
         return;
     case BROOD__COMMAND__KIND_REGISTER_NODE:
         apply_register_node(state, command->register_node, result);
@@ -110,6 +117,7 @@ static bool answer_again(struct state *state, const Brood__Command *command, uin
         record->name != NULL ? state_child(state, record->name) : NULL;
     result->child = child != NULL ? child_ref(child) : NULL;
     result->created = record->created;
+    result->deployment = record->deployment;
     result->changed = true;
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
         /* What is left to do, child by child: nothing, unless somebody has changed them since. */
@@ -132,6 +140,7 @@ static void remember(struct state *state, const Brood__Command *command, uint64_
     record->key = g_strdup(command->idempotency_key);
     record->name = g_strdup(result->child != NULL ? result->child->name : NULL);
     record->created = result->created;
+    record->deployment = result->deployment;
     record->digest = digest;
     record->revision = state->revision;
     record->at_ms = state->steady_ms;
@@ -165,6 +174,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     apply_kind(state, command, result);
     state->caller = NULL;
     sibling_restarts_advance(state);
+    deployments_advance(state);
     places_review(state);
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);
@@ -188,6 +198,9 @@ void state_try(const struct state *state, const Brood__Command *command,
         return;
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
         check_apply_manifest(state, command->apply_manifest, result);
+        return;
+    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+        check_deployment_request(state, command->deployment_request, result);
         return;
     case BROOD__COMMAND__KIND_REGISTER_NODE:
         check_register_node(state, command->register_node, result);

@@ -5,6 +5,8 @@
 #include "model/limits.h"
 #include "model/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/deployments_internal.h"
+#include "raft_fsm/history.h"
 #include <string.h>
 
 /* ------------------------------------------------------------ shared steps */
@@ -136,10 +138,23 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     return true;
 }
 
+/* A spec from a deployment has yet to prove itself. One that is put by hand is taken on trust. */
+static void begin_generation(const struct state *state, struct child_record *next,
+                             struct history *history)
+{
+    uint64_t deployment = state->deployments->acting;
+    history_unref(next->lineage.history);
+    next->generation += 1;
+    next->lineage = (struct lineage){.history = history,
+                                     .at_ms = state->at_ms,
+                                     .deployment = deployment,
+                                     .unproven = deployment != 0 ? next->lineage.unproven + 1 : 0};
+}
+
 static void child_create(struct state *state, const Brood__ChildSpec *message, struct spec *spec)
 {
     struct child_record *next = child_record_new(message->name, spec);
-    next->generation = 1;
+    begin_generation(state, next, NULL);
     next->create_index = state->revision;
     next->state = BROOD__CHILD_STATE__PENDING;
     next->place = state->made++;
@@ -192,7 +207,7 @@ static void child_update(struct state *state, const struct child_record *old,
     bool changes_life = spec_changes_life(before, message);
     spec_unref(next->spec);
     next->spec = spec;
-    next->generation += 1;
+    begin_generation(state, next, history_extend(old, spec));
     if (strcmp(old->spec->supervisor, spec->supervisor) != 0) {
         next->turn = TURN_NONE; /* it has no part in what its former siblings do */
         next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));

@@ -2,6 +2,7 @@
  * era.h. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/rollout.h"
 #include <string.h>
 
 static void note_era(struct state *state, const char *type, const char *reason)
@@ -61,6 +62,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
         g_ptr_array_add(nodes, node_ref(at.node));
     for (guint i = 0; i < nodes->len; i++)
         await_node(state, g_ptr_array_index(nodes, i));
+    deployments_pause_all(state);
     result->changed = true;
 }
 

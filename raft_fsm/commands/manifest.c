@@ -1,39 +1,64 @@
-/* manifest.c — applies a manifest atomically: its supervisor, its children, their order. */
+/* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its children, their
+ * order. */
+#include "model/manifest.h"
+#include "base/hash.h"
+#include "base/little_endian.h"
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/spec.h"
-#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/rollout.h"
 #include <stdlib.h>
 #include <string.h>
 
-/* The supervisor's children that the manifest omits: deleted with `prune`, otherwise reported. */
+static const char *owner_of(const Brood__ApplyManifest *command)
+{
+    return command->release != NULL ? command->release->owner : NULL;
+}
+
+static bool is_stand_in(const struct state *state, const char *name)
+{
+    const struct step *step = state_step(state, name);
+    return step != NULL && strcmp(step->name, name) != 0;
+}
+
+/* The children that the manifest omits: deleted with `prune`, otherwise reported. */
 struct prune {
+    const struct state *state;
+    const Brood__ApplyManifest *command;
     GHashTable *wanted;
     struct apply_result *result;
-    bool deletes;
-    size_t count;
+    size_t count; /* deleted from the manifest's own supervisor */
 };
+
+/* A temporary child is a job: it ends, and then its record expires. */
+static bool may_prune(const struct prune *prune, const struct child_record *child)
+{
+    const Brood__Release *release = prune->command->release;
+    if (release == NULL) return true;
+    if (g_strcmp0(child->spec->owner, release->owner) != 0 ||
+        child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
+        is_stand_in(prune->state, child->name))
+        return false;
+    if (g_strcmp0(child->spec->supervisor, prune->command->supervisor) == 0) return true;
+    for (size_t i = 0; i < release->n_keep_supervisors; i++)
+        if (strcmp(release->keep_supervisors[i], child->spec->supervisor) == 0) return false;
+    return true;
+}
 
 static bool visit_prune(const struct child_record *child, void *data)
 {
     struct prune *prune = data;
-    if (g_hash_table_contains(prune->wanted, child->name) || child->removing) return true;
-    if (prune->deletes) {
+    if (g_hash_table_contains(prune->wanted, child->name) || child->removing ||
+        !may_prune(prune, child))
+        return true;
+    if (prune->command->prune) {
         g_ptr_array_add(prune->result->plan, plan_step_new(child->name, "delete"));
-        prune->count += 1;
+        g_hash_table_add(prune->wanted, child->name); /* once */
+        prune->count += g_strcmp0(child->spec->supervisor, prune->command->supervisor) == 0;
         return true;
     }
     g_ptr_array_add(prune->result->left_over, g_strdup(child->name));
     return prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN;
-}
-
-/* For "web-2", returns "web-" and sets `number` to 2. NULL if there is no number. For g_free. */
-static char *stem_of(const char *name, uint64_t *number)
-{
-    const char *dash = strrchr(name, '-');
-    if (dash == NULL || !g_ascii_string_to_unsigned(dash + 1, 10, 0, LIMIT_CHILDREN, number, NULL))
-        return NULL;
-    return g_strndup(name, (gsize)(dash + 1 - name));
 }
 
 /* A manifest without a supervisor owns no other children. But a lower `count` leaves the higher
@@ -43,7 +68,7 @@ static void find_higher_numbers(const struct state *state, const Brood__ApplyMan
 {
     for (size_t i = 0; i < command->n_children; i++) {
         uint64_t number = 0;
-        g_autofree char *stem = stem_of(command->children[i]->name, &number);
+        g_autofree char *stem = replica_stem(command->children[i]->name, &number);
         while (stem != NULL && prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN) {
             g_autofree char *next = g_strdup_printf("%s%" G_GUINT64_FORMAT, stem, ++number);
             const struct child_record *child = state_child(state, next);
@@ -60,12 +85,19 @@ static void find_higher_numbers(const struct state *state, const Brood__ApplyMan
 static bool check_owner(const struct child_record *old, const Brood__ChildSpec *spec, bool adopt,
                         struct apply_result *result)
 {
-    const char *owner = old->spec->supervisor;
-    if (adopt || strcmp(owner, spec->supervisor) == 0) return true;
+    const char *owner = old->spec->owner;
+    if (adopt || (owner != NULL && g_strcmp0(owner, spec->owner) == 0)) return true;
+    if (owner != NULL) {
+        return fault_set(
+            &result->fault, FAULT_CONFLICT, "/children",
+            "the child '%s' has the owner '%s': name that owner, or set adopt to take it over",
+            old->name, owner);
+    }
+    if (strcmp(old->spec->supervisor, spec->supervisor) == 0) return true;
     return fault_set(&result->fault, FAULT_CONFLICT, "/children",
                      "the child '%s' belongs to the supervisor '%s', not to '%s': choose another "
                      "name, or set adopt to take it over",
-                     old->name, owner, spec->supervisor);
+                     old->name, old->spec->supervisor, spec->supervisor);
 }
 
 static bool check_children(const struct state *state, const Brood__ApplyManifest *command,
@@ -74,6 +106,9 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
     for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
         const struct child_record *old = state_child(state, spec->name);
+        if (is_stand_in(state, spec->name))
+            return fault_set(&result->fault, FAULT_CONFLICT, "/children",
+                             "'%s' is the stand-in of a rollout", spec->name);
         if (old != NULL && !check_not_removing(old, "/children", &result->fault)) return false;
         if (old == NULL && !check_name_free(state, spec->name, "/children", result)) return false;
         if (old != NULL && !check_owner(old, spec, command->adopt, result)) return false;
@@ -198,8 +233,16 @@ static bool changes_order(const struct state *state, const Brood__ApplyManifest 
     return changes;
 }
 
-static void set_order(struct state *state, const Brood__ApplyManifest *command)
+/* Of the children that are there: those that a rollout creates later come last. */
+static void set_order(struct state *state, const Brood__ApplyManifest *whole)
 {
+    g_autoptr(GPtrArray) ordered = g_ptr_array_new();
+    for (size_t i = 0; i < whole->n_children; i++) {
+        const struct child_record *child = state_child(state, whole->children[i]->name);
+        if (child != NULL && child->ordered) g_ptr_array_add(ordered, whole->children[i]);
+    }
+    const Brood__ApplyManifest *command = &(Brood__ApplyManifest){
+        .children = (Brood__ChildSpec **)ordered->pdata, .n_children = ordered->len};
     g_autofree struct rank *had = NULL, *given = NULL;
     g_autoptr(GPtrArray) changed = g_ptr_array_new();
     share_places(state, command, &had, &given);
@@ -230,6 +273,34 @@ static bool check_count(const struct state *state, struct apply_result *result)
                      LIMIT_CHILDREN);
 }
 
+/* Sets `changed` and `plan_id`. The id covers nothing but the plan's own children, so another
+ * team's release does not void it. */
+static bool check_plan(const struct state *state, const Brood__ApplyManifest *command,
+                       struct apply_result *result)
+{
+    bool changes = strcmp(result->supervisor_action, "none") != 0;
+    uint64_t id = hash_string(HASH_INIT, result->supervisor_action);
+    for (guint i = 0; i < result->plan->len; i++) {
+        const Brood__PlanStep *step = result->plan->pdata[i];
+        const struct child_record *child = state_child(state, step->name);
+        const struct step *pending = state_step(state, step->name);
+        uint8_t version[24] = {0};
+        if (child != NULL) little_endian_put(version, child->create_index, 8);
+        if (child != NULL) little_endian_put(version + 8, child->generation, 8);
+        if (pending != NULL && pending->state == STEP(WAITING))
+            little_endian_put(version + 16, pending->deployment->head->create_index, 8);
+        id = hash_bytes(hash_string(hash_string(id, step->name), step->action), version,
+                        sizeof version);
+        changes = changes || strcmp(step->action, "none") != 0;
+    }
+    if (command->has_if_plan && command->if_plan != id)
+        return fault_set(&result->fault, FAULT_PRECONDITION, "/if_plan",
+                         "children of this manifest have changed since that plan was made");
+    result->plan_id = id;
+    result->changed = changes;
+    return true;
+}
+
 bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {
@@ -245,11 +316,13 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
     if (!check_children(state, command, result, joining) || !check_count(state, result))
         return false;
-    struct prune prune = {.wanted = wanted, .result = result, .deletes = command->prune};
+    struct prune prune = {.state = state, .command = command, .wanted = wanted, .result = result};
     result->left_over = g_ptr_array_new_with_free_func(g_free);
     for (size_t i = 0; i < command->n_children; i++)
-        g_hash_table_add(wanted, command->children[i]->name);
-    if (command->supervisor != NULL)
+        if (!g_hash_table_add(wanted, command->children[i]->name))
+            return fault_set(&result->fault, FAULT_INVALID, "/children", "a name comes twice");
+    if (owner_of(command) != NULL) state_each_owned(state, owner_of(command), visit_prune, &prune);
+    else if (command->supervisor != NULL)
         state_each_supervised(state, command->supervisor, visit_prune, &prune);
     else find_higher_numbers(state, command, &prune);
     /* In the order of the children, not of the hash, so that every server finds the same fault
@@ -262,36 +335,41 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     }
     if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
         result->supervisor_action = "update";
-    return true;
+    return check_deployment_room(state, command, &result->fault) &&
+           check_plan(state, command, result);
 }
 
-static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *command,
-                               struct apply_result *result)
+static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *command)
 {
     Brood__SupervisorSpec plain;
     Brood__PutSupervisor put = supervisor_to_put(state, command, &plain);
     struct apply_result inner = {0};
     if (put.spec == NULL) return;
     apply_put_supervisor(state, &put, &inner);
-    result->changed = inner.changed;
     apply_result_clear(&inner);
+}
+
+static void change_all(struct state *state, const Brood__ApplyManifest *command,
+                       const struct apply_result *result)
+{
+    state->deployments->acting = result->deployment;
+    for (guint i = 0; i < result->plan->len; i++) {
+        const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
+        struct apply_result inner = {0};
+        if (i >= command->n_children) child_remove(state, state_child(state, step->name));
+        else if (strcmp(step->action, "none") != 0)
+            child_put_spec(state, command->children[i], step, &inner);
+    }
+    state->deployments->acting = 0;
 }
 
 void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {
     if (!check_apply_manifest(state, command, result)) return;
-    put_its_supervisor(state, command, result);
-    for (guint i = 0; i < result->plan->len; i++) {
-        const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
-        if (strcmp(step->action, "delete") == 0) {
-            child_remove(state, state_child(state, step->name));
-            result->changed = true;
-        } else if (i < command->n_children) {
-            struct apply_result inner = {0};
-            child_put_spec(state, command->children[i], step, &inner);
-            result->changed = result->changed || inner.changed;
-        }
-    }
+    if (command->release != NULL) deployment_of_manifest(state, command, result);
+    put_its_supervisor(state, command);
+    if (manifest_is_gradual(command)) deployments_advance(state);
+    else change_all(state, command, result);
     set_order(state, command);
 }

@@ -161,6 +161,13 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         MESSAGE_SET(step, generation, 1);
         return step;
     }
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&put->spec->base, &size);
+    if (size == old->spec->size && memcmp(packed, old->spec->packed, size) == 0) {
+        Brood__PlanStep *step = plan_step_new(put->spec->name, "none");
+        MESSAGE_SET(step, generation, old->generation);
+        return step;
+    }
     message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
     char **changes = spec_changes(before, put->spec);
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
@@ -168,6 +175,10 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     step->changes = changes; /* freed with the step, string by string */
     MESSAGE_SET(step, generation, old->generation + (step->n_changes > 0 ? 1 : 0));
     if (step->n_changes > 0) {
+        step->has_before = step->has_after = true;
+        step->before =
+            (ProtobufCBinaryData){old->spec->size, g_memdup2(old->spec->packed, old->spec->size)};
+        step->after = (ProtobufCBinaryData){size, g_steal_pointer(&packed)};
         step->restarts = runs_again(old, before, put->spec);
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
         if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);

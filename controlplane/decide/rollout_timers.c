@@ -1,0 +1,121 @@
+#include "controlplane/decide/rollout_timers.h"
+#include "base/message.h"
+#include "controlplane/decide/commands.h"
+#include "raft_fsm/deployments.h"
+
+/* A longer gap between two looks does not count: a report of a crash may be waiting unread. */
+#define GAP_MAX_MS 500
+
+/* When this leader first saw a revision. */
+struct mark {
+    uint64_t index, seen_ms;
+};
+
+struct timer {
+    uint64_t number, modify_index; /* of the deployment */
+    struct mark progress;
+    GArray *watched; /* struct mark, oldest first: steps became ready up to these revisions */
+};
+
+struct rollout_timers {
+    GHashTable *timers; /* number → struct timer */
+    uint64_t looked_ms;
+    uint64_t counted_ms; /* the time, without the gaps */
+};
+
+static void timer_free(void *data)
+{
+    struct timer *timer = data;
+    g_array_unref(timer->watched);
+    g_free(timer);
+}
+
+struct rollout_timers *rollout_timers_new(void)
+{
+    struct rollout_timers *timers = g_new0(struct rollout_timers, 1);
+    timers->timers = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, timer_free);
+    return timers;
+}
+
+void rollout_timers_free(struct rollout_timers *timers)
+{
+    g_hash_table_unref(timers->timers);
+    g_free(timers);
+}
+
+void rollout_timers_clear(struct rollout_timers *timers)
+{
+    g_hash_table_remove_all(timers->timers);
+}
+
+static struct timer *timer_of(struct rollout_timers *timers, uint64_t number)
+{
+    struct timer *timer = g_hash_table_lookup(timers->timers, &number);
+    if (timer != NULL) return timer;
+    timer = g_new0(struct timer, 1);
+    timer->number = number;
+    timer->watched = g_array_new(FALSE, FALSE, sizeof(struct mark));
+    g_hash_table_insert(timers->timers, &timer->number, timer);
+    return timer;
+}
+
+static void note_watched(struct timer *timer, const struct deployment *deployment, uint64_t now_ms)
+{
+    uint64_t oldest = UINT64_MAX;
+    struct mark newest = {.seen_ms = now_ms};
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        if (deployment->steps[i].state != STEP(WATCHING)) continue;
+        oldest = MIN(oldest, deployment->steps[i].since_index);
+        newest.index = MAX(newest.index, deployment->steps[i].since_index);
+    }
+    while (timer->watched->len > 0 && g_array_index(timer->watched, struct mark, 0).index < oldest)
+        g_array_remove_index(timer->watched, 0);
+    if (newest.index > timer->modify_index) g_array_append_val(timer->watched, newest);
+    timer->modify_index = deployment->head->modify_index;
+}
+
+struct look {
+    struct rollout_timers *timers;
+    GPtrArray *commands;
+};
+
+static bool look_at(const struct deployment *deployment, void *data)
+{
+    const struct look *look = data;
+    const Brood__Deployment *head = deployment->head;
+    struct timer *timer = timer_of(look->timers, head->create_index);
+    uint64_t now_ms = look->timers->counted_ms, stable_index = 0;
+    if (timer->modify_index != head->modify_index) note_watched(timer, deployment, now_ms);
+    if (timer->progress.index != deployment->progress_index)
+        timer->progress = (struct mark){deployment->progress_index, now_ms};
+    for (guint i = 0; i < timer->watched->len; i++) {
+        struct mark mark = g_array_index(timer->watched, struct mark, i);
+        if (now_ms - mark.seen_ms < (uint64_t)head->update->stable_ms) break;
+        stable_index = mark.index;
+    }
+    bool late = head->state == DEPLOYMENT(RUNNING) &&
+                now_ms - timer->progress.seen_ms >= (uint64_t)head->update->deadline_ms;
+    if (stable_index == 0 && !late) return true;
+    Brood__DeploymentTimeout *timeout =
+        commands_add(look->commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
+    timeout->deployment = timer->number;
+    MESSAGE_SET(timeout, stable_index, stable_index);
+    if (late) MESSAGE_SET(timeout, deadline_index, timer->progress.index);
+    return true;
+}
+
+static gboolean has_ended(void *number, void *timer, void *state)
+{
+    const struct deployment *deployment = state_deployment(state, *(uint64_t *)number);
+    (void)timer;
+    return deployment == NULL || !deployment_is_active(deployment);
+}
+
+void rollout_timers_look(struct rollout_timers *timers, const struct state *state, uint64_t now_ms,
+                         GPtrArray *commands)
+{
+    timers->counted_ms += MIN(now_ms - timers->looked_ms, GAP_MAX_MS);
+    timers->looked_ms = now_ms;
+    g_hash_table_foreach_remove(timers->timers, has_ended, (void *)state);
+    state_each_active_deployment(state, look_at, &(struct look){timers, commands});
+}

@@ -1,0 +1,274 @@
+/* deployments.c — /v1/deployments: list, read, pause, resume, abort, roll back. */
+#include "http/api/deployments.h"
+#include "base/message.h"
+#include "http/api/handlers.h"
+#include "http/api/logs.h"
+#include "http/http_thread.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "model/json.h"
+#include "model/limits.h"
+#include "raft_fsm/deployments.h"
+
+#include <string.h>
+
+#define TAIL_LINES 20
+#define TAIL_BYTES 4096
+#define TAILS_MS 2000 /* for all of one answer: a dead node must not hold it up */
+
+/* ------------------------------------------------------------------ rendering */
+
+static Brood__Deployment *summary_of(const struct deployment *deployment)
+{
+    Brood__Deployment *message = message_copy(&deployment->head->base);
+    message->has_done = message->has_total = true;
+    bool returns = message->rolling_back || message->rollback_of != NULL;
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        message->done += deployment->steps[i].state == STEP(DONE);
+        message->total += !returns || deployment->steps[i].state != STEP(SKIPPED);
+    }
+    return message;
+}
+
+/* For g_free. */
+static char *reason_of(const struct state *state, const struct step *step)
+{
+    const Brood__Deployment *head = step->deployment->head;
+    g_autofree char *name = step_subject(step);
+    const struct child_record *child = state_child(state, name);
+    for (size_t i = head->n_failing; i > 0 && step->state == STEP(FAILED); i--)
+        if (strcmp(head->failing[i - 1]->name, name) == 0)
+            return g_strdup(head->failing[i - 1]->reason);
+    bool is_live = step->state == STEP(STARTING) && deployment_is_active(step->deployment);
+    return is_live && child != NULL ? child_condition(child) : g_strdup("");
+}
+
+static Brood__Deployment *message_of(const struct state *state, const struct deployment *deployment)
+{
+    Brood__Deployment *message = summary_of(deployment);
+    message->n_children = deployment->step_count;
+    message->children = g_new(Brood__DeploymentStep *, deployment->step_count);
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        Brood__DeploymentStep *shown = message->children[i] =
+            message_new(&brood__deployment_step__descriptor);
+        shown->name = g_strdup(step->name);
+        shown->reason = reason_of(state, step);
+        MESSAGE_SET(shown, action, step->action);
+        MESSAGE_SET(shown, state, step->state);
+        if (step->generation != 0) MESSAGE_SET(shown, generation, step->generation);
+    }
+    return message;
+}
+
+/* ------------------------------------------------------------------ one deployment */
+
+struct showing {
+    char *id, *prefix;
+    deployment_shown shown;
+    Brood__Deployment *message;
+    size_t asked;      /* of its failing children */
+    uint64_t until_ms; /* of the wait, and then of the reading of output */
+};
+
+static void showing_free(void *data)
+{
+    struct showing *showing = data;
+    message_free(showing->message);
+    g_free(showing->id);
+    g_free(showing->prefix);
+    g_free(showing);
+}
+
+static void read_next_tail(struct request *request);
+
+static void on_tail(const struct client_answer *answer, void *data)
+{
+    struct request *request = data;
+    if (g_steal_pointer(&request->call) == NULL) return; /* cancelled */
+    const struct showing *showing = request->data;
+    size_t size = MIN(answer->size, TAIL_BYTES);
+    if (answer->outcome == CLIENT_ANSWERED && answer->status == MHD_HTTP_OK) {
+        showing->message->failing[showing->asked - 1]->log_tail =
+            g_utf8_make_valid(answer->body + answer->size - size, (gssize)size);
+    }
+    read_next_tail(request);
+}
+
+static void read_next_tail(struct request *request)
+{
+    struct showing *showing = request->data;
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    while (showing->asked < showing->message->n_failing && now_ms < showing->until_ms) {
+        const Brood__FailingChild *failing = showing->message->failing[showing->asked++];
+        g_autofree char *path =
+            g_strdup_printf("/v1/children/%s/logs?stream=both&tail=%d&epoch=%" G_GUINT64_FORMAT,
+                            failing->name, TAIL_LINES, failing->epoch);
+        struct client_request call = {.timeout_ms = showing->until_ms - now_ms,
+                                      .body_size_max = LIMIT_OUTPUT_CHILD_BYTES,
+                                      .done = on_tail};
+        if (failing->node != NULL && logs_ask_agent(request, failing->node, path, call)) return;
+    }
+    showing->shown(request, showing->message, showing->prefix);
+}
+
+static struct waiter_interest interest_in(const char *id)
+{
+    return (struct waiter_interest){.kind = WAITER_EVENTS,
+                                    .name = id,
+                                    .state = -1,
+                                    .topics = 1u << BROOD__EVENT__TOPIC__DEPLOYMENT};
+}
+
+static bool answer_none(struct request *request, const char *id)
+{
+    return response_problem(request, FAULT_NOT_FOUND, "", "there is no deployment '%s'", id);
+}
+
+static void look(struct request *request, enum wake_reason reason)
+{
+    struct showing *showing = request->data;
+    const struct state *state = request_read_lock(request);
+    const struct deployment *deployment = state_deployment(state, deployment_number(showing->id));
+    bool waits =
+        deployment != NULL && deployment->head->state == DEPLOYMENT(RUNNING) && reason != WAKE_TIME;
+    if (deployment != NULL && !waits) showing->message = message_of(state, deployment);
+    request_read_unlock(request);
+    if (waits) {
+        request->waiter.interest = interest_in(showing->id);
+        request->waiter.after = request->shown_index;
+        request->waiter.deadline_ms = showing->until_ms;
+        request_wait(request, look);
+    } else if (showing->message == NULL) {
+        answer_none(request, showing->id);
+    } else {
+        showing->until_ms = http_thread_now_ms(request->thread) + TAILS_MS;
+        read_next_tail(request);
+    }
+}
+
+void deployment_show(struct request *request, uint64_t number, uint64_t wait_ms,
+                     deployment_shown shown, char *prefix)
+{
+    struct showing showing = {.id = deployment_id(number),
+                              .prefix = prefix,
+                              .shown = shown,
+                              .until_ms = http_thread_now_ms(request->thread) + wait_ms};
+    request_set_data(request, g_memdup2(&showing, sizeof showing), showing_free);
+    look(request, wait_ms > 0 ? WAKE_EVENT : WAKE_TIME);
+}
+
+static void answer(struct request *request, const Brood__Deployment *deployment, const char *prefix)
+{
+    (void)prefix;
+    response_message(request, MHD_HTTP_OK, &deployment->base);
+}
+
+static bool read_number(struct request *request, uint64_t *number)
+{
+    *number = deployment_number(request->arguments[0]);
+    return *number != 0 || answer_none(request, request->arguments[0]);
+}
+
+bool deployment_interest(struct request *request, struct waiter_interest *interest)
+{
+    *interest = interest_in(request->arguments[0]);
+    return true;
+}
+
+void deployments_get(struct request *request)
+{
+    uint64_t number;
+    if (read_number(request, &number)) deployment_show(request, number, 0, answer, NULL);
+}
+
+/* ------------------------------------------------------------------ the list */
+
+bool deployments_interest(struct request *request, struct waiter_interest *interest)
+{
+    (void)request;
+    *interest = interest_in(NULL);
+    return true;
+}
+
+static const char *state_text(int state)
+{
+    return json_enum_name(&brood__deployment__state__descriptor, state);
+}
+
+static bool passes(const struct request *request, const char *filter, const char *value)
+{
+    const char *wanted = request_parameter(request, filter);
+    return wanted == NULL || g_strcmp0(wanted, value) == 0;
+}
+
+static bool list_one(const struct deployment *deployment, void *data)
+{
+    struct list *list = data;
+    const Brood__Deployment *head = deployment->head;
+    if (!passes(list->request, "owner", head->owner) ||
+        !passes(list->request, "supervisor", head->supervisor) ||
+        !passes(list->request, "state", state_text((int)head->state)))
+        return true;
+    if (!list_has_room(list)) return false;
+    size_t size;
+    message_autofree Brood__Deployment *message = summary_of(deployment);
+    g_autofree char *text = json_encode_text(&message->base, &size);
+    list_add(list, head->id, text, size);
+    return true;
+}
+
+static bool check_state_filter(struct request *request)
+{
+    for (int state = 0; state_text(state) != NULL; state++)
+        if (passes(request, "state", state_text(state))) return true;
+    return response_problem(request, FAULT_INVALID, "/state",
+                            "query parameter 'state' takes running, paused, succeeded, failed, "
+                            "rolled_back or aborted");
+}
+
+void deployments_list(struct request *request)
+{
+    struct list list;
+    if (!check_state_filter(request) || !list_open(&list, request)) return;
+    state_each_deployment(request_read_lock(request),
+                          list.after != NULL ? deployment_number(list.after) : UINT64_MAX, list_one,
+                          &list);
+    request_read_unlock(request);
+    list_answer(&list);
+}
+
+/* ------------------------------------------------------------------ requests */
+
+static void request_done(struct request *request, struct apply_result *result)
+{
+    deployment_show(request, result->deployment, 0, answer, NULL);
+}
+
+static void ask(struct request *request, Brood__DeploymentRequest__Kind kind)
+{
+    Brood__DeploymentRequest asked = BROOD__DEPLOYMENT_REQUEST__INIT;
+    if (!request_check_empty(request) || !read_number(request, &asked.deployment)) return;
+    asked.kind = kind;
+    request_write(request, COMMAND(DEPLOYMENT_REQUEST, .deployment_request = &asked), request_done);
+}
+
+void deployments_pause(struct request *request)
+{
+    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE);
+}
+
+void deployments_resume(struct request *request)
+{
+    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME);
+}
+
+void deployments_abort(struct request *request)
+{
+    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT);
+}
+
+void deployments_rollback(struct request *request)
+{
+    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
+}

@@ -1,0 +1,57 @@
+/* generations.c — GET /v1/children/{name}/generations: the specs that a child has had. */
+#include "base/message.h"
+#include "http/api/children.h"
+#include "http/api/handlers.h"
+#include "http/response.h"
+#include "model/json.h"
+#include "model/spec.h"
+#include "raft_fsm/deployments.h"
+#include "raft_fsm/history.h"
+
+static GString *append_generation(GString *text, const GArray *all, guint position)
+{
+    const struct generation *generation = &g_array_index(all, struct generation, position);
+    message_autofree Brood__Generation *message = message_new(&brood__generation__descriptor);
+    MESSAGE_SET(message, generation, generation->number);
+    if (generation->at_ms != 0) MESSAGE_SET(message, at, generation->at_ms);
+    if (generation->deployment != 0) message->deployment = deployment_id(generation->deployment);
+    message->spec = spec_unpack(generation->spec);
+    spec_fill_defaults(message->spec);
+    size_t size;
+    g_autofree char *json = json_encode_text(&message->base, &size);
+    return g_string_append_len(text, json, (gssize)size);
+}
+
+static void answer(struct request *request, const struct child_record *child, uint64_t number)
+{
+    g_autoptr(GArray) all = child_generations(child);
+    uint64_t oldest = child->generation + 1 - all->len;
+    if (number == 0) {
+        GString *text = g_string_new("{\"items\":[");
+        for (guint i = 0; i < all->len; i++)
+            append_generation(g_string_append(text, i > 0 ? "," : ""), all, i);
+        response_string(request, MHD_HTTP_OK, g_string_append(text, "],\"next_cursor\":null}"));
+    } else if (number >= oldest && number <= child->generation) {
+        response_string(
+            request, MHD_HTTP_OK,
+            append_generation(g_string_new(NULL), all, (guint)(child->generation - number)));
+    } else {
+        response_problem(request, FAULT_NOT_FOUND, "/generation",
+                         "of '%s' the generations %" G_GUINT64_FORMAT " to %" G_GUINT64_FORMAT
+                         " are kept",
+                         child->name, oldest, child->generation);
+    }
+}
+
+void generations_get(struct request *request)
+{
+    uint64_t number = 0;
+    if (!request_number(request, "generation", 1, UINT64_MAX, &number)) return;
+    const struct child_record *found =
+        state_child(request_read_lock(request), request->arguments[0]);
+    struct child_record *child = found != NULL ? child_ref(found) : NULL;
+    request_read_unlock(request);
+    if (child == NULL) children_answer_none(request, request->arguments[0]);
+    else answer(request, child, number);
+    child_unref(child);
+}

@@ -1,0 +1,247 @@
+/* deploy.c — makes the deployment of a manifest, or finds that it has one already. */
+#include "base/hash.h"
+#include "base/message.h"
+#include "model/limits.h"
+#include "model/manifest.h"
+#include "model/spec.h"
+#include "raft_fsm/commands/rollout.h"
+#include "raft_fsm/history.h"
+#include <string.h>
+
+/* How a manifest without `update` is watched. Its children start together, and one may crash until
+ * another is there. */
+#define PLAIN_STABLE_MS 2000
+#define PLAIN_MAX_FAILURES 3
+/* A process that has lived so long runs well, although its deployment did not succeed. */
+#define PROVEN_MS 600000
+
+bool manifest_is_gradual(const Brood__ApplyManifest *command)
+{
+    return command->release != NULL && (command->release->update != NULL || command->n_rules > 0);
+}
+
+bool check_deployment_room(const struct state *state, const Brood__ApplyManifest *command,
+                           struct fault *fault)
+{
+    if (!manifest_is_gradual(command) || state->deployments->gradual < LIMIT_ROLLOUTS) return true;
+    for (size_t i = 0; i < command->n_children; i++) {
+        const struct step *step = state_step(state, command->children[i]->name);
+        if (step != NULL && step->deployment->gradual) return true; /* it takes that one's place */
+    }
+    return fault_set(fault, FAULT_LIMIT, "/update",
+                     "%d rollouts are running or paused, and no more are allowed", LIMIT_ROLLOUTS);
+}
+
+bool change_disrupts(const struct spec *from, const struct spec *to)
+{
+    message_autofree Brood__ChildSpec *a = spec_unpack(from), *b = spec_unpack(to);
+    return spec_changes_life(a, b);
+}
+
+/* -------------------------------------------------------------------- steps */
+
+static bool is_proven(const struct state *state, const struct child_record *child)
+{
+    if (child->lineage.unproven == 0 || child->state == BROOD__CHILD_STATE__COMPLETED) return true;
+    return child_is_up(child) && state_step(state, child->name) == NULL &&
+           MAX(child->started_at_ms, child->lineage.at_ms) + PROVEN_MS < state->at_ms;
+}
+
+/* The last generation that ran well; the current one if none that is kept did. A reference. */
+static struct spec *last_good_spec(const struct state *state, const struct child_record *child)
+{
+    if (is_proven(state, child)) return spec_ref(child->spec);
+    const struct step *step = state_step(state, child->name);
+    if (step != NULL && step->before != NULL && strcmp(step->name, child->name) == 0)
+        return spec_ref(step->before);
+    g_autoptr(GArray) generations = child_generations(child);
+    guint back = child->lineage.unproven < generations->len ? child->lineage.unproven : 0;
+    return spec_ref(g_array_index(generations, struct generation, back).spec);
+}
+
+/* Applying a broken release again must not succeed. But a rollout is not failed by a child that
+ * it leaves alone and that once worked. */
+static bool needs_watching(const struct state *state, const struct child_record *child,
+                           bool rolls_others)
+{
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
+        child->state == BROOD__CHILD_STATE__COMPLETED)
+        return false;
+    return !is_proven(state, child) || (!rolls_others && !child_is_up(child));
+}
+
+/* `spec` is NULL for a deletion. */
+static struct step *add_step(const struct state *state, struct deployment *deployment,
+                             const Brood__PlanStep *planned, const Brood__ChildSpec *spec)
+{
+    const struct child_record *child = state_child(state, planned->name);
+    struct step *step =
+        deployment_add_step(deployment, &(struct step){.name = planned->name, .touched = true});
+    step->state = deployment->gradual ? STEP(WAITING) : STEP(STARTING);
+    step->action = spec == NULL             ? STEP_ACTION(DELETE)
+                   : child == NULL          ? STEP_ACTION(CREATE)
+                   : planned->n_changes > 0 ? STEP_ACTION(UPDATE)
+                                            : STEP_ACTION(NONE);
+    if (spec != NULL) step->target = spec_new(spec);
+    if (child != NULL) step->before = last_good_spec(state, child);
+    if (step->action == STEP_ACTION(UPDATE))
+        step->disrupts = planned->restarts || change_disrupts(child->spec, step->target);
+    /* It was being replaced when its deployment was superseded, and keeps its turn. */
+    if (step->action == STEP_ACTION(NONE))
+        step->disrupts = change_disrupts(step->before, step->target);
+    return step;
+}
+
+static void add_steps(const struct state *state, struct deployment *deployment,
+                      const Brood__ApplyManifest *command, const struct apply_result *result)
+{
+    g_autoptr(GHashTable) rules = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    for (guint i = 0; i < command->n_rules; i++)
+        for (size_t j = 0; j < replicas_count(command->rules[i]->of); j++)
+            g_hash_table_insert(rules, replicas_name(command->rules[i]->of, j),
+                                GUINT_TO_POINTER(i + 1));
+    for (guint i = 0; i < result->plan->len; i++) {
+        const Brood__PlanStep *planned = result->plan->pdata[i];
+        if (strcmp(planned->action, "none") == 0 &&
+            !needs_watching(state, state_child(state, planned->name),
+                            deployment->gradual && result->changed))
+            continue;
+        struct step *step = add_step(state, deployment, planned,
+                                     i < command->n_children ? command->children[i] : NULL);
+        step->rule = GPOINTER_TO_UINT(g_hash_table_lookup(rules, step->name));
+    }
+}
+
+/* ----------------------------------------------------------------- the head */
+
+Brood__Deployment *deployment_head_new(const struct state *state, const Brood__UpdatePolicy *update)
+{
+    Brood__Deployment *head = message_new(&brood__deployment__descriptor);
+    head->id = deployment_id(state->revision);
+    head->reason = g_strdup("");
+    head->update = message_copy(&update->base);
+    head->created_at = state->at_ms;
+    head->create_index = state->revision;
+    return head;
+}
+
+static Brood__Deployment *head_of(const struct state *state, const Brood__ApplyManifest *command)
+{
+    const Brood__Release *release = command->release;
+    Brood__UpdatePolicy plain = BROOD__UPDATE_POLICY__INIT;
+    MESSAGE_SET(&plain, max_parallel, 0);
+    MESSAGE_SET(&plain, stable_ms, PLAIN_STABLE_MS);
+    MESSAGE_SET(&plain, max_failures, PLAIN_MAX_FAILURES);
+    MESSAGE_SET(&plain, on_failure, BROOD__UPDATE_POLICY__ON_FAILURE__CONTINUE);
+    Brood__Deployment *head =
+        deployment_head_new(state, release->update != NULL ? release->update : &plain);
+    if (command->has_stable_ms) MESSAGE_SET(head->update, stable_ms, command->stable_ms);
+    head->supervisor = g_strdup(command->supervisor);
+    head->owner = g_strdup(release->owner);
+    head->message = g_strdup(release->message);
+    head->git_sha = g_strdup(release->git_sha);
+    head->by = g_strdup(release->by);
+    return head;
+}
+
+/* -------------------------------------------------- the same manifest again */
+
+/* Of what the manifest asks for, whoever asks and why. */
+static uint64_t digest_of(const Brood__ApplyManifest *command)
+{
+    Brood__ApplyManifest bare = *command;
+    Brood__Release release = *command->release;
+    release.message = release.git_sha = release.by = NULL;
+    bare.release = &release;
+    bare.has_if_index = bare.has_if_plan = false;
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&bare.base, &size);
+    return hash_bytes(HASH_INIT, packed, size);
+}
+
+struct search {
+    uint64_t digest;
+    const struct deployment *found;
+};
+
+static bool find_digest(const struct deployment *deployment, void *data)
+{
+    struct search *search = data;
+    if (deployment->digest == search->digest) search->found = deployment;
+    return search->found == NULL;
+}
+
+/* Will `earlier`, of the same manifest, do all that `wanted` would, or has it? */
+static bool covers(const struct state *state, const struct deployment *earlier,
+                   const struct deployment *wanted)
+{
+    const Brood__Deployment *head = earlier->head;
+    if (!deployment_is_active(earlier)) {
+        return head->state == DEPLOYMENT(SUCCEEDED) && wanted->step_count == 0 &&
+               wanted->supervisor_before == NULL &&
+               g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
+               g_strcmp0(head->message, wanted->head->message) == 0;
+    }
+    if (head->rolling_back || head->n_failing > 0) return false;
+    for (size_t i = 0; i < wanted->step_count; i++) {
+        const struct step *step = state_step(state, wanted->steps[i].name);
+        bool pending = step != NULL && step->deployment == earlier && step->state != STEP(DONE);
+        if (wanted->steps[i].action != STEP_ACTION(NONE) && !pending) return false;
+    }
+    return true;
+}
+
+/* -------------------------------------------------------------- superseding */
+
+static void supersede(struct state *state, const struct deployment *older, const char *id)
+{
+    struct deployment *own = deployment_edit(state, older);
+    g_autofree char *reason = g_strdup_printf("it was superseded by %s", id);
+    string_set(&own->head->superseded_by, id);
+    rollout_end(state, own, DEPLOYMENT(ABORTED), reason);
+}
+
+static void take_name(struct state *state, const char *name, Brood__Deployment *head)
+{
+    const struct step *step = state_step(state, name);
+    if (step == NULL) return;
+    string_set(&head->supersedes, step->deployment->head->id);
+    supersede(state, step->deployment, head->id);
+}
+
+void deployment_begin(struct state *state, struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->step_count; i++)
+        take_name(state, deployment->steps[i].name, deployment->head);
+    deployment->progress_index = state->revision;
+    state_load_deployment(state, deployment);
+    deployment_announce(state, deployment_edit(state, deployment), "created");
+}
+
+void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
+                            struct apply_result *result)
+{
+    struct deployment *deployment = deployment_new(head_of(state, command), command->rules,
+                                                   command->n_rules, result->plan->len);
+    const struct supervisor_record *supervisor =
+        command->supervisor != NULL ? state_supervisor(state, command->supervisor) : NULL;
+    if (supervisor != NULL && strcmp(result->supervisor_action, "update") == 0)
+        deployment->supervisor_before = message_copy(&supervisor->spec->base);
+    deployment->gradual = manifest_is_gradual(command);
+    deployment->digest = digest_of(command);
+    add_steps(state, deployment, command, result);
+
+    struct search search = {.digest = deployment->digest};
+    state_each_deployment(state, UINT64_MAX, find_digest, &search);
+    if (search.found != NULL && covers(state, search.found, deployment)) {
+        result->deployment = search.found->head->create_index;
+        deployment_unref(deployment);
+        return;
+    }
+    /* Also the names that it leaves as they are: an older one may be about to change them. */
+    for (size_t i = 0; i < command->n_children; i++)
+        take_name(state, command->children[i]->name, deployment->head);
+    result->deployment = state->revision;
+    if (result->changed) state->specs_index = state->revision;
+    deployment_begin(state, deployment);
+}

@@ -1,0 +1,411 @@
+/* rollout.c — takes a deployment's steps from waiting to done, or back.
+ *
+ *     waiting → starting ⇄ watching → done        and from each of them → failed
+ *
+ * A deployment advances after each command that changes one of its children, so a step is decided
+ * on the very state that it changes, and a new leader has nothing to work out. The leader adds only
+ * what needs a clock: that stable_ms or deadline_ms has passed. */
+#include "raft_fsm/commands/rollout.h"
+#include "base/message.h"
+#include "model/limits.h"
+#include "model/manifest.h"
+#include "model/spec.h"
+#include <string.h>
+
+#define ON_FAILURE(what) BROOD__UPDATE_POLICY__ON_FAILURE__##what
+
+void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
+{
+    step->state = next;
+    step->since_index = state->revision;
+    step->touched = true;
+    deployment_edit(state, step->deployment)->changed = true;
+}
+
+bool step_is_job(const struct step *step)
+{
+    return (step->target != NULL && step->target->restart == BROOD__RESTART_POLICY__TEMPORARY) ||
+           (step->rule != 0 && step->deployment->rules[step->rule - 1]->job);
+}
+
+static const struct child_record *subject_of(const struct state *state, const struct step *step)
+{
+    g_autofree char *name = step_subject(step);
+    return state_child(state, name);
+}
+
+static void remove_stand_in(struct state *state, struct step *step)
+{
+    if (step->stand_in == STAND_IN_NONE) return;
+    g_autofree char *name = g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
+    step->stand_in = STAND_IN_NONE;
+    if (state_child(state, name) != NULL) child_remove(state, state_child(state, name));
+}
+
+static void step_skip(struct state *state, struct step *step)
+{
+    remove_stand_in(state, step);
+    step_enter(state, step, STEP(SKIPPED));
+}
+
+/* `child` is the one whose output may say more, or NULL. */
+static void step_fail(struct state *state, struct step *step, const struct child_record *child,
+                      const char *reason)
+{
+    Brood__Deployment *head = step->deployment->head;
+    Brood__FailingChild *failing = message_new(&brood__failing_child__descriptor);
+    failing->name = step_subject(step);
+    failing->reason = g_strdup(reason);
+    if (child != NULL && child->assigned_generation == child->generation) {
+        failing->node = g_strdup(child->node != NULL ? child->node : child->previous_node);
+        MESSAGE_SET(failing, epoch, child->epoch);
+    }
+    if (child != NULL && child->state == BROOD__CHILD_STATE__PENDING && step->failures == 0)
+        MESSAGE_SET(failing, unplaced, true);
+    if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
+    head->failing = g_renew(Brood__FailingChild *, head->failing, head->n_failing + 1);
+    head->failing[head->n_failing++] = failing;
+    if (step->stand_in == STAND_IN_STARTS) remove_stand_in(state, step);
+    step->deployment->progress_index = state->revision;
+    step_enter(state, step, STEP(FAILED));
+}
+
+static void step_pass(struct state *state, struct step *step)
+{
+    step->deployment->progress_index = state->revision;
+    if (step->stand_in == STAND_IN_STARTS) {
+        step->stand_in = STAND_IN_SERVES;
+        step_enter(state, step, STEP(WAITING));
+        return;
+    }
+    remove_stand_in(state, step);
+    step_enter(state, step, STEP(DONE));
+}
+
+/* ------------------------------------------------------------------ judging */
+
+/* A child that was restarted at once has no reason any more. For g_free. */
+static char *failure_of(const struct child_record *child)
+{
+    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
+        child->state == BROOD__CHILD_STATE__FAILED)
+        return g_strdup(child->reason);
+    g_autofree char *end = child->exit_oom ? g_strdup("out of memory")
+                           : child->exit_signal != NULL
+                               ? g_strconcat("killed by ", child->exit_signal, NULL)
+                               : g_strdup_printf("exit code %d", child->exit_code);
+    return g_strconcat(end, child->reason[0] != '\0' ? "; now " : "", child->reason, NULL);
+}
+
+static void judge_starting(struct state *state, struct step *step, const struct child_record *child)
+{
+    const struct deployment *deployment = step->deployment;
+    if (child->state == BROOD__CHILD_STATE__COMPLETED ||
+        child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
+        step_pass(state, step);
+    } else if (child_is_up(child) && !(deployment->gradual && step_is_job(step))) {
+        bool known_to_work = step->action == STEP_ACTION(UPDATE) && !step->disrupts &&
+                             child->lineage.unproven <= 1 && step->failures == 0;
+        if (known_to_work || deployment->head->update->stable_ms == 0) step_pass(state, step);
+        else step_enter(state, step, STEP(WATCHING));
+    }
+}
+
+/* A child that has passed can still fail, until the whole deployment has ended. */
+static void judge(struct state *state, struct step *step)
+{
+    if (step->state != STEP(STARTING) && step->state != STEP(WATCHING) && step->state != STEP(DONE))
+        return;
+    const struct child_record *child = subject_of(state, step);
+    if (child == NULL || step->target == NULL) {
+        if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
+        return;
+    }
+    if (step->stand_in != STAND_IN_STARTS && spec_equal(child->spec, step->target)) {
+        step->generation = child->generation;
+        spec_unref(step->target);
+        step->target = spec_ref(child->spec); /* one copy for both */
+    }
+    bool given_up = child->state == BROOD__CHILD_STATE__FAILED &&
+                    child->desired == BROOD__DESIRED__DESIRED_RUNNING;
+    if (given_up || step->failures >= step->deployment->head->update->max_failures) {
+        g_autofree char *reason = failure_of(child);
+        step_fail(state, step, child, reason);
+    } else if (step->state == STEP(STARTING)) {
+        judge_starting(state, step, child);
+    }
+}
+
+/* ---------------------------------------------------------------- beginning */
+
+/* Time has passed since the manifest was checked. max_children is not checked again: stand-ins and
+ * the children that are deleted last may exceed it for a while. */
+static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
+                    struct apply_result *result)
+{
+    struct room_request room = {.supervisor = spec->supervisor, .field = ""};
+    if (!check_supervisor_room(state, &room, &result->fault)) return false;
+    if (state_child(state, spec->name) != NULL) return true;
+    if (state_child_count(state) >= LIMIT_CHILDREN)
+        return fault_set(&result->fault, FAULT_LIMIT, "",
+                         "the cluster has no room for more children");
+    return check_name_free(state, spec->name, "", result);
+}
+
+/* A child that has failed with this very spec gets another try. */
+static void retry(struct state *state, const struct step *step)
+{
+    const struct child_record *child = subject_of(state, step);
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
+        (child->state != BROOD__CHILD_STATE__FAILED && child->state != BROOD__CHILD_STATE__BACKOFF))
+        return;
+    Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
+    struct apply_result result = {0};
+    request.name = step->name;
+    request.kind = BROOD__CHILD_REQUEST__KIND__START;
+    apply_child_request(state, &request, &result);
+    apply_result_clear(&result);
+}
+
+static void step_begin(struct state *state, struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    step->failures = 0;
+    step_enter(state, step, STEP(STARTING));
+    if (step->target == NULL) {
+        if (child != NULL) child_remove(state, child);
+        return;
+    }
+    if (step_needs_stand_in(step, child)) step->stand_in = STAND_IN_STARTS;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(step->target);
+    g_free(spec->name);
+    spec->name = step_subject(step);
+    struct apply_result result = {.plan = g_ptr_array_new_with_free_func(message_free)};
+    if (may_put(state, spec, &result)) {
+        plan_puts(state, &spec, 1, result.plan);
+        child_put_spec(state, spec, result.plan->pdata[0], &result);
+        retry(state, step);
+    } else {
+        step_fail(state, step, NULL, result.fault.detail);
+    }
+    apply_result_clear(&result);
+}
+
+static void note_block(struct state *state, struct deployment *deployment, const char *reason)
+{
+    Brood__Deployment *head = deployment->head;
+    if (reason == NULL ? !deployment->blocked : strcmp(head->reason, reason) == 0) return;
+    deployment_set_blocked(state, deployment, reason != NULL);
+    string_set(&head->reason, reason != NULL ? reason : "");
+    deployment->changed = true;
+}
+
+/* Children that are down go first: replacing them costs nothing, and the others wait for them. */
+static void begin_steps(struct state *state, struct deployment *deployment)
+{
+    struct gate gate;
+    gate_open(&gate, state, deployment);
+    for (int up = 0; up <= 1; up++) {
+        for (size_t i = 0; i < deployment->step_count; i++) {
+            struct step *step = &deployment->steps[i];
+            if (step->state != STEP(WAITING) || child_is_up(state_child(state, step->name)) != up)
+                continue;
+            enum gate_answer answer = gate_ask(&gate, step);
+            if (answer == GATE_GO) step_begin(state, step);
+            else if (answer == GATE_NEVER) step_skip(state, step);
+        }
+    }
+    note_block(state, deployment, gate.reason);
+    gate_close(&gate);
+}
+
+/* ------------------------------------------------------- ending, turning back */
+
+/* No answer shows it, so the child's modify_index stays. */
+static void mark_proven(struct state *state, const struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    if (child == NULL || child->lineage.unproven == 0 ||
+        child->desired != BROOD__DESIRED__DESIRED_RUNNING)
+        return;
+    struct child_record *next = child_copy(child);
+    next->lineage.unproven = 0;
+    state_load_child(state, next);
+}
+
+void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
+                 const char *reason)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        remove_stand_in(state, step);
+        if (step->state == STEP(WAITING)) step->state = STEP(SKIPPED);
+        /* A release is good as a whole, or a later rollback would leave a mix of two. */
+        if (step->state == STEP(DONE) &&
+            (end == DEPLOYMENT(SUCCEEDED) || end == DEPLOYMENT(ROLLED_BACK)))
+            mark_proven(state, step);
+    }
+    deployment_enter(state, deployment, end, reason);
+}
+
+static void reverse_step(struct state *state, struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    bool exists = child != NULL && !child->removing;
+    bool is_back = step->before == NULL ? !exists : exists && spec_equal(child->spec, step->before);
+    if (is_back || step_is_job(step) || (exists && child->state == BROOD__CHILD_STATE__COMPLETED)) {
+        step_skip(state, step);
+        return;
+    }
+    if (step->stand_in == STAND_IN_STARTS || child_is_up(child)) remove_stand_in(state, step);
+    spec_unref(step->target);
+    step->target = step->before != NULL ? spec_ref(step->before) : NULL;
+    step->action = step->target == NULL ? STEP_ACTION(DELETE)
+                   : exists             ? STEP_ACTION(UPDATE)
+                                        : STEP_ACTION(CREATE);
+    step->disrupts =
+        step->action == STEP_ACTION(UPDATE) && change_disrupts(child->spec, step->target);
+    step->generation = 0;
+    step_enter(state, step, STEP(WAITING));
+}
+
+void rollout_reverse(struct state *state, struct deployment *deployment,
+                     Brood__SupervisorSpec *settings)
+{
+    for (size_t i = 0; i < deployment->step_count; i++)
+        reverse_step(state, &deployment->steps[i]);
+    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    put.spec = settings;
+    if (put.spec == NULL || state_supervisor(state, put.spec->name) == NULL) return;
+    struct apply_result result = {0};
+    MESSAGE_SET(&put, by_manifest, true);
+    apply_put_supervisor(state, &put, &result);
+    apply_result_clear(&result);
+}
+
+void rollout_turn_back(struct state *state, struct deployment *deployment, const char *reason)
+{
+    deployment->head->rolling_back = true;
+    rollout_reverse(state, deployment, deployment->supervisor_before);
+    deployment_enter(state, deployment, DEPLOYMENT(RUNNING), reason);
+}
+
+/* For g_free. */
+static char *last_failure(const Brood__Deployment *head, const char *prefix)
+{
+    if (head->n_failing == 0) return g_strdup(REASON_ROLLBACK);
+    const Brood__FailingChild *last = head->failing[head->n_failing - 1];
+    return g_strdup_printf("%s'%s' has failed: %s", prefix, last->name, last->reason);
+}
+
+static void succeed(struct state *state, struct deployment *deployment)
+{
+    const Brood__Deployment *head = deployment->head;
+    if (head->rolling_back) {
+        g_autofree char *reason = last_failure(head, "");
+        rollout_end(state, deployment, DEPLOYMENT(ROLLED_BACK), reason);
+        return;
+    }
+    rollout_end(state, deployment, DEPLOYMENT(SUCCEEDED), "");
+    const struct deployment *undone =
+        head->rollback_of != NULL ? state_deployment(state, deployment_number(head->rollback_of))
+                                  : NULL;
+    if (undone == NULL) return;
+    g_autofree char *reason = g_strdup_printf("%s has taken it back", head->id);
+    deployment_enter(state, deployment_edit(state, undone), DEPLOYMENT(ROLLED_BACK), reason);
+}
+
+/* A rollback that fails stops where it is: going on would take down what still works. */
+static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
+{
+    const Brood__Deployment *head = deployment->head;
+    bool returns = head->rolling_back || head->rollback_of != NULL;
+    g_autofree char *reason =
+        last_failure(head, returns ? "the rollback has stopped, because " : "");
+    if (returns || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps))
+        rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
+    else if (head->update->on_failure == ON_FAILURE(ROLLBACK))
+        rollout_turn_back(state, deployment, reason);
+    else if (head->update->on_failure == ON_FAILURE(PAUSE))
+        deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
+    else begin_steps(state, deployment);
+}
+
+static void advance(struct state *state, struct deployment *deployment)
+{
+    size_t counts[STEP(SKIPPED) + 1] = {0};
+    if (deployment->head->superseded_by != NULL) {
+        rollout_end(state, deployment, DEPLOYMENT(ABORTED), deployment->head->reason);
+        return;
+    }
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->touched) judge(state, step);
+        step->touched = false;
+        counts[step->state] += 1;
+    }
+    if (deployment->head->state == DEPLOYMENT(PAUSED)) return;
+    bool has_open_steps =
+        counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
+    if (counts[STEP(FAILED)] > 0) handle_failure(state, deployment, has_open_steps);
+    else if (!has_open_steps) succeed(state, deployment);
+    else if (counts[STEP(WAITING)] > 0) begin_steps(state, deployment);
+}
+
+void deployments_advance(struct state *state)
+{
+    struct deployments *store = state->deployments;
+    while (g_tree_nnodes(store->touched) > 0) {
+        struct deployment *deployment = g_tree_node_key(g_tree_node_first(store->touched));
+        store->acting = deployment->head->create_index;
+        while (g_tree_remove(store->touched, deployment)) {
+            advance(state, deployment);
+            sibling_restarts_advance(state);
+        }
+        store->acting = 0;
+        if (deployment->changed) deployment_announce(state, deployment, "progress");
+    }
+    deployments_trim(state);
+}
+
+/* --------------------------------------------------------------------- time */
+
+/* Fails the steps that are not ready; if none has begun, those that wait. A step that is being
+ * watched is about to make progress. */
+static void miss_deadline(struct state *state, struct deployment *deployment)
+{
+    Brood__DeploymentStep__State late = STEP(WAITING);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        if (deployment->steps[i].state == STEP(STARTING) ||
+            deployment->steps[i].state == STEP(WATCHING))
+            late = STEP(STARTING);
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->state != late) continue;
+        const struct child_record *child = late == STEP(STARTING) ? subject_of(state, step) : NULL;
+        g_autofree char *why =
+            child != NULL ? child_condition(child) : g_strdup(deployment->head->reason);
+        g_autofree char *reason =
+            g_strdup_printf("the deadline of %" G_GINT64_FORMAT " ms has passed; %s",
+                            deployment->head->update->deadline_ms, why);
+        step_fail(state, step, child, reason);
+    }
+    deployment->progress_index = state->revision;
+}
+
+void apply_deployment_timeout(struct state *state, const Brood__DeploymentTimeout *command,
+                              struct apply_result *result)
+{
+    const struct deployment *found = state_deployment(state, command->deployment);
+    if (found == NULL || !deployment_is_active(found)) return;
+    struct deployment *deployment = deployment_edit(state, found);
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->state == STEP(WATCHING) && step->since_index <= command->stable_index)
+            step_pass(state, step);
+    }
+    if (deployment->head->state == DEPLOYMENT(RUNNING) &&
+        deployment->progress_index <= command->deadline_index)
+        miss_deadline(state, deployment);
+    result->changed = deployment->changed;
+}

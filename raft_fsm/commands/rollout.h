@@ -1,0 +1,71 @@
+/* rollout.h — what the files on deployments share. A `struct deployment` or `struct step` that is
+ * not const comes from deployment_edit. */
+#ifndef BROOD_RAFT_FSM_COMMANDS_ROLLOUT_H
+#define BROOD_RAFT_FSM_COMMANDS_ROLLOUT_H
+
+#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/deployments_internal.h"
+
+#define REASON_ROLLBACK "a rollback was requested"
+
+/* ---- deploy.c: from a manifest to a deployment */
+/* Does it leave its children to the deployment, instead of changing all of them at once? */
+bool manifest_is_gradual(const Brood__ApplyManifest *command);
+bool check_deployment_room(const struct state *state, const Brood__ApplyManifest *command,
+                           struct fault *fault);
+/* Before any child is changed: sets result->deployment to the one that carries out result->plan.
+ * That is a new one, unless the same manifest is being deployed or has been. */
+void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
+                            struct apply_result *result);
+/* Can going from one spec to the other take the child out of service? */
+bool change_disrupts(const struct spec *from, const struct spec *to);
+/* The head of a deployment that the command under way makes. */
+Brood__Deployment *deployment_head_new(const struct state *state,
+                                       const Brood__UpdatePolicy *update);
+/* Takes ownership of a new deployment, and aborts those that have one of its children. */
+void deployment_begin(struct state *state, struct deployment *deployment);
+
+/* ---- deployment_requests.c */
+bool check_deployment_request(const struct state *state, const Brood__DeploymentRequest *command,
+                              struct apply_result *result);
+void apply_deployment_request(struct state *state, const Brood__DeploymentRequest *command,
+                              struct apply_result *result);
+/* After a recovery: what the older copy was rolling out may have been taken back since. */
+void deployments_pause_all(struct state *state);
+
+/* ---- rollout.c: the steps */
+/* After each command: takes each deployment that it has touched as far as it can go. */
+void deployments_advance(struct state *state);
+void apply_deployment_timeout(struct state *state, const Brood__DeploymentTimeout *command,
+                              struct apply_result *result);
+void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next);
+/* Removes its stand-ins, and leaves all other children as they are. */
+void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
+                 const char *reason);
+/* Makes the steps lead back to `before`, and restores the supervisor's `settings` (or NULL). */
+void rollout_reverse(struct state *state, struct deployment *deployment,
+                     Brood__SupervisorSpec *settings);
+/* The same for an active deployment, which will then end as rolled_back. */
+void rollout_turn_back(struct state *state, struct deployment *deployment, const char *reason);
+/* A job is there to complete. It is never rolled back, which would run the former one again. */
+bool step_is_job(const struct step *step);
+
+/* ---- rollout_gate.c: whether a waiting step may begin */
+struct gate {
+    const struct state *state;
+    const struct deployment *deployment;
+    size_t busy;        /* steps that count for max_parallel */
+    size_t open;        /* steps that have not ended, other than deletions */
+    bool failed;        /* some step has */
+    GHashTable *missed; /* group or stem → its members that are missed; a cache */
+    char *reason;       /* why the first blocked step waits; NULL: none is blocked */
+};
+enum gate_answer { GATE_GO, GATE_WAIT, GATE_NEVER };
+void gate_open(struct gate *gate, const struct state *state, const struct deployment *deployment);
+/* After GATE_GO the caller must begin the step. */
+enum gate_answer gate_ask(struct gate *gate, const struct step *step);
+void gate_close(struct gate *gate);
+/* Must a stand-in pass before this step may touch its child? */
+bool step_needs_stand_in(const struct step *step, const struct child_record *child);
+
+#endif

@@ -1,0 +1,90 @@
+#include "raft_fsm/history.h"
+#include "base/delta.h"
+#include "base/message.h"
+#include "model/arena.h"
+#include "model/limits.h"
+#include "raft_fsm/records.h"
+#include <string.h>
+
+struct history *history_new(const uint8_t *packed, size_t size)
+{
+    if (size == 0) return NULL;
+    struct history *history = g_malloc(sizeof *history + size);
+    g_atomic_ref_count_init(&history->references);
+    history->size = (uint32_t)size;
+    memcpy(history->packed, packed, size);
+    return history;
+}
+
+struct history *history_ref(struct history *history)
+{
+    if (history != NULL) g_atomic_int_inc(&history->references);
+    return history;
+}
+
+void history_unref(struct history *history)
+{
+    if (history != NULL && g_atomic_int_dec_and_test(&history->references)) g_free(history);
+}
+
+/* A damaged history counts as empty. */
+static Brood__History unpack(const struct history *history, struct arena *arena)
+{
+    const Brood__History *message =
+        history != NULL ? brood__history__unpack(&arena->allocator, history->size, history->packed)
+                        : NULL;
+    return message != NULL ? *message : (Brood__History)BROOD__HISTORY__INIT;
+}
+
+struct history *history_extend(const struct child_record *child, const struct spec *next)
+{
+    g_autoptr(GByteArray) delta =
+        delta_make(next->packed, next->size, child->spec->packed, child->spec->size);
+    Brood__History__Item newest = BROOD__HISTORY__ITEM__INIT, *items[LIMIT_GENERATIONS] = {&newest};
+    newest.delta = (ProtobufCBinaryData){.len = delta->len, .data = delta->data};
+    MESSAGE_SET(&newest, at_ms, child->lineage.at_ms);
+    if (child->lineage.deployment != 0) MESSAGE_SET(&newest, deployment, child->lineage.deployment);
+
+    struct arena arena;
+    arena_begin(&arena);
+    Brood__History older = unpack(child->lineage.history, &arena), all = BROOD__HISTORY__INIT;
+    all.items = items;
+    all.n_items = MIN(older.n_items + 1, LIMIT_GENERATIONS);
+    for (size_t i = 1; i < all.n_items; i++)
+        items[i] = older.items[i - 1];
+    while (brood__history__get_packed_size(&all) > LIMIT_HISTORY_BYTES)
+        all.n_items -= 1;
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&all.base, &size);
+    arena_end(&arena);
+    return history_new(packed, size);
+}
+
+static void generation_clear(void *data)
+{
+    spec_unref(((struct generation *)data)->spec);
+}
+
+GArray *child_generations(const struct child_record *child)
+{
+    GArray *all = g_array_new(FALSE, FALSE, sizeof(struct generation));
+    struct generation last = {child->generation, child->lineage.at_ms, child->lineage.deployment,
+                              spec_ref(child->spec)};
+    g_array_set_clear_func(all, generation_clear);
+    g_array_append_val(all, last);
+    struct arena arena;
+    arena_begin(&arena);
+    Brood__History history = unpack(child->lineage.history, &arena);
+    for (size_t i = 0; i < MIN(history.n_items, LIMIT_GENERATIONS); i++) {
+        const Brood__History__Item *item = history.items[i];
+        g_autoptr(GByteArray) packed =
+            delta_apply(last.spec->packed, last.spec->size, item->delta.data, item->delta.len,
+                        LIMIT_COMMAND_BYTES);
+        struct spec *spec = packed != NULL ? spec_from_packed(packed->data, packed->len) : NULL;
+        if (spec == NULL) break;
+        last = (struct generation){last.number - 1, item->at_ms, item->deployment, spec};
+        g_array_append_val(all, last);
+    }
+    arena_end(&arena);
+    return all;
+}

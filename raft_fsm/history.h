@@ -1,0 +1,30 @@
+/* history.h — the earlier generations of a child's spec: at most LIMIT_GENERATIONS, in at most
+ * LIMIT_HISTORY_BYTES. They go with the child. Pure; any thread. */
+#ifndef BROOD_RAFT_FSM_HISTORY_H
+#define BROOD_RAFT_FSM_HISTORY_H
+
+#include "raft_fsm/state.h"
+
+/* A packed Brood__History. Immutable, and meaningful only with the spec that it leads back from. */
+struct history {
+    gatomicrefcount references;
+    uint32_t size;
+    uint8_t packed[];
+};
+/* Copies the bytes. NULL is the empty history, which all of these accept. */
+struct history *history_new(const uint8_t *packed, size_t size);
+struct history *history_ref(struct history *history);
+void history_unref(struct history *history);
+/* The history that `child` has once `next` is its spec. */
+struct history *history_extend(const struct child_record *child, const struct spec *next);
+
+struct generation {
+    uint64_t number;
+    uint64_t at_ms, deployment; /* as in struct lineage */
+    struct spec *spec;
+};
+/* struct generation: the current one, then those that are kept, newest first. The caller unrefs the
+ * array, which owns the specs. */
+GArray *child_generations(const struct child_record *child);
+
+#endif
