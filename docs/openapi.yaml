@@ -767,6 +767,29 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/generations:
+    get:
+      operationId: listGenerations
+      tags: ["children"]
+      summary: "List the specs that a child has had"
+      description: "The current one and up to 20 earlier ones, as far as their differences fit in 16 KiB."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"name": "generation", "in": "query", "description": "Answer with this one alone", "schema": {"type": "integer", "minimum": 1}}
+      responses:
+        "200":
+          description: "Newest first"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/GenerationList"}, {"$ref": "#/components/schemas/Generation"}]}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/events:
     get:
       tags: ["children"]
@@ -988,12 +1011,16 @@ paths:
     post:
       tags: ["apply"]
       summary: "Apply a manifest: many children, all or nothing"
-      description: "The manifest is applied as one log entry. `count` creates NAME-0, NAME-1 and so on. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the supervisor’s children that the manifest omits. A child of another supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has nothing to do unless a child has been changed since."
+      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/rollouts.md). `count` creates NAME-0, NAME-1 and so on. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if a child of that plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
+        - {"name": "wait", "in": "query", "description": "Answer when the deployment is no longer running. Unless it has succeeded, the answer is 409 with the member `deployment`; also after timeout_ms", "schema": {"type": "string", "enum": ["running"]}}
+        - {"name": "timeout_ms", "in": "query", "description": "Timeout for `wait` (default 300000)", "schema": {"type": "integer", "minimum": 0, "maximum": 600000}}
+        - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "minimum": 0, "maximum": 86400000}}
         - name: if_index
           in: query
           description: "Reject the request if specs have changed after this index"
@@ -1017,6 +1044,133 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "413": {"$ref": "#/components/responses/TooLarge"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments:
+    get:
+      operationId: listDeployments
+      tags: ["apply"]
+      summary: "List deployments"
+      description: "`children` and `log_tail` are empty in a list."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+        - {"name": "owner", "in": "query", "description": "Only those of this owner", "schema": {"type": "string"}}
+        - {"name": "supervisor", "in": "query", "description": "Only those of this supervisor", "schema": {"type": "string"}}
+        - {"name": "state", "in": "query", "description": "Only those in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
+      responses:
+        "200":
+          description: "Newest first"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/DeploymentList"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}:
+    get:
+      operationId: getDeployment
+      tags: ["apply"]
+      summary: "Get a deployment"
+      description: "To follow it, repeat with `index` until its state is not `running`."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The deployment"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}/pause:
+    post:
+      operationId: pauseDeployment
+      tags: ["apply"]
+      summary: "Pause a deployment"
+      description: "No further child is changed, and the deadline does not count."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The deployment to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}/resume:
+    post:
+      operationId: resumeDeployment
+      tags: ["apply"]
+      summary: "Resume a paused deployment"
+      description: "Children that have failed get another try."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The deployment to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}/abort:
+    post:
+      operationId: abortDeployment
+      tags: ["apply"]
+      summary: "Abort a deployment"
+      description: "Every child keeps the spec that it has now."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The deployment to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}/rollback:
+    post:
+      operationId: rollbackDeployment
+      tags: ["apply"]
+      summary: "Take a deployment back"
+      description: "One that is running or paused turns back, and ends as `rolled_back`. One that has ended is taken back by a new deployment, which is the answer; that is refused if one of its children has been changed since."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The deployment to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes:
     get:
@@ -1585,6 +1739,7 @@ components:
       properties:
         name: {"type": "string", "pattern": "[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?"}
         supervisor: {"type": "string", "default": "default"}
+        owner: {"type": "string", "description": "Whose manifest it belongs to", "nullable": true}
         description: {"type": "string"}
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
@@ -1823,7 +1978,7 @@ components:
       properties:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
-        topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "name"]}
+        topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "deployment", "name"]}
         type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
@@ -1873,15 +2028,80 @@ components:
         max_seconds: {"type": "integer"}
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
         prune: {"type": "boolean"}
-        adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor"}
-        children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"type": "integer", "description": "Creates NAME-0, NAME-1 …"}}}]}}
+        adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor or owner"}
+        owner: {"type": "string", "description": "Set in each child. `prune` then covers this owner’s children in all supervisors", "example": "git:shop"}
+        keep_supervisors: {"type": "array", "description": "The supervisors of the owner’s other manifests: nothing is pruned there", "items": {"type": "string"}}
+        allow_empty: {"type": "boolean", "description": "Allows `prune` with no children"}
+        update: {"$ref": "#/components/schemas/UpdatePolicy"}
+        message: {"type": "string", "maxLength": 1024}
+        git_sha: {"type": "string", "maxLength": 1024}
+        by: {"type": "string", "description": "Who deploys", "maxLength": 1024}
+        children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"type": "integer", "description": "Creates NAME-0, NAME-1 …"}, "after": {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}, "start_first": {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}}}]}}
     Plan:
       type: object
       properties:
-        plan: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["create", "update", "delete", "none"]}, "restarts": {"type": "boolean"}, "changes": {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}, "generation": {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}, "moves": {"type": "boolean", "description": "The child moves because its placement excludes its current node"}, "reason": {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}}}}
+        deployment: {"type": "string", "description": "null in a dry run. The same manifest again gets the same id", "nullable": true, "example": "d-17"}
+        changed: {"type": "boolean", "description": "Whether there is something to do"}
+        plan_id: {"type": "string", "description": "For if_plan"}
+        result: {"$ref": "#/components/schemas/Deployment"}
+        plan: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "diff": {"type": "array", "items": {"type": "object", "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}, "action": {"type": "string", "enum": ["create", "update", "delete", "none"]}, "restarts": {"type": "boolean"}, "changes": {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}, "generation": {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}, "moves": {"type": "boolean", "description": "The child moves because its placement excludes its current node"}, "reason": {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}}}}
         left_over: {"type": "array", "description": "Children that remain although the manifest omits them: the supervisor’s other children without `prune`, or those numbered beyond a reduced `count`", "items": {"type": "string"}}
         supervisor_action: {"type": "string", "description": "What happens to the supervisor's own settings", "enum": ["create", "update", "none"]}
         index: {"type": "integer"}
+    UpdatePolicy:
+      type: object
+      additionalProperties: false
+      properties:
+        max_parallel: {"type": "integer", "description": "Children replaced at a time; 0: all", "default": 1, "minimum": 0, "maximum": 1000}
+        stable_ms: {"type": "integer", "description": "How long a new process must stay ready", "default": 5000, "minimum": 0, "maximum": 86400000}
+        deadline_ms: {"type": "integer", "description": "The longest time in which no child passes", "default": 300000, "minimum": 1, "maximum": 86400000}
+        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "default": "rollback"}
+        max_failures: {"type": "integer", "description": "Crashes and failed checks with which a child has failed", "default": 1, "minimum": 1, "maximum": 1000}
+        start_first: {"type": "boolean", "description": "For the children that do not say it themselves", "default": false}
+    Deployment:
+      type: object
+      properties:
+        id: {"type": "string", "example": "d-17"}
+        state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
+        reason: {"type": "string", "description": "Why it waits, is paused or has ended so"}
+        rolling_back: {"type": "boolean"}
+        done: {"type": "integer"}
+        total: {"type": "integer"}
+        supervisor: {"type": "string", "nullable": true}
+        owner: {"type": "string", "nullable": true}
+        message: {"type": "string", "nullable": true}
+        git_sha: {"type": "string", "nullable": true}
+        by: {"type": "string", "description": "As the manifest says", "nullable": true}
+        caller: {"type": "string", "description": "As the server knows", "nullable": true}
+        superseded_by: {"type": "string", "description": "With `aborted`: a deployment, or `request` for a write to one of its children", "nullable": true}
+        supersedes: {"type": "string", "nullable": true}
+        rollback_of: {"type": "string", "nullable": true}
+        update: {"$ref": "#/components/schemas/UpdatePolicy"}
+        created_at: {"type": "string", "format": "date-time"}
+        ended_at: {"type": "string", "nullable": true, "format": "date-time"}
+        create_index: {"type": "integer"}
+        modify_index: {"type": "integer"}
+        failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits it"}, "log_tail": {"type": "string", "description": "Its last 20 lines, up to 4 KiB; empty if its node does not answer"}}}}
+        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}}}}
+    DeploymentList:
+      type: object
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Deployment"}}
+        next_cursor: {"type": "string", "nullable": true}
+    Generation:
+      type: object
+      required: ["generation", "spec"]
+      properties:
+        generation: {"type": "integer"}
+        at: {"type": "string", "nullable": true, "format": "date-time"}
+        deployment: {"type": "string", "nullable": true}
+        spec: {"$ref": "#/components/schemas/ChildSpec"}
+    GenerationList:
+      type: object
+      required: ["items"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Generation"}}
+        next_cursor: {"type": "string", "nullable": true}
     Index:
       type: object
       properties:

@@ -71,7 +71,7 @@ def a_thousand_children_in_one_apply(cluster):
     expect_equal(len({child["pid"] for child in children}), 1000, "distinct pids")
     again = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
     expect(all(step["action"] == "none" for step in again["plan"]), "the second apply changes something")
-    emptied = cluster.ask("POST", "/v1/apply", {"supervisor": "default", "prune": True, "children": []})
+    emptied = cluster.ask("POST", "/v1/apply", {"supervisor": "default", "prune": True, "allow_empty": True, "children": []})
     expect_equal(sum(step["action"] == "delete" for step in emptied["plan"]), 1000, "steps that delete")
     wait_until("all are gone", lambda: not cluster.children(), 60 * cluster.slow, 0.2)
 

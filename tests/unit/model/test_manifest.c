@@ -64,66 +64,82 @@ START_TEST(without_a_supervisor_each_child_keeps_its_own)
     ck_assert_str_eq(manifest.children[0]->supervisor, "x");
     ck_assert_str_eq(manifest.children[1]->supervisor, "default");
     manifest_clear(&manifest);
-    manifest = good_manifest("{'supervisor':'default','prune':true,'children':[]}");
+    manifest =
+        good_manifest("{'supervisor':'default','prune':true,'allow_empty':true,'children':[]}");
     ck_assert_uint_eq(manifest.count, 0);
     manifest_clear(&manifest);
     manifest_clear(&manifest); /* twice is no harm */
 }
 END_TEST
 
+static const struct refusal refusals[] = {
+    {"[]", "", "a manifest is an object, not an array"},
+    {"{}", "/children", "'children' is missing"},
+    {"{'children':null}", "/children", "'children' is missing"},
+    {"{'children':{}}", "/children", "an array is expected here, not an object"},
+    {"{'childern':[]}", "/childern", "did you mean 'children'?"},
+    {"{'canaries':{},'children':[]}", "/canaries", "there is no field 'canaries' in a manifest"},
+    {"{'supervisor':7,'children':[]}", "/supervisor", "a string is expected"},
+    {"{'supervisor':'A','children':[]}", "/supervisor", "'A' is not a name"},
+    {"{'strategy':'one_for_one','children':[]}", "/supervisor", "name it"},
+    {"{'supervisor':'a','strategy':'any_for_one','children':[]}", "/strategy",
+     "allowed: one_for_one, one_for_all, rest_for_one"},
+    {"{'supervisor':'a','on_limit':'restart','children':[]}", "/on_limit",
+     "allowed: stop_child, stop_all"},
+    {"{'supervisor':'a','max_seconds':5,'children':[]}", "/max_seconds", "max_restarts"},
+    {"{'supervisor':'a','max_restarts':9999,'children':[]}", "/max_restarts", "between"},
+    {"{'max_restarts':3,'children':[]}", "/supervisor", "name it"},
+    {"{'supervisor':'a','max_children':-1,'children':[]}", "/max_children", "whole number"},
+    {"{'supervisor':'a','max_children':4000000000,'children':[]}", "/max_children", "between"},
+    {"{'prune':1,'children':[]}", "/prune", "true or false"},
+    {"{'prune':true,'children':[]}", "/prune", "name the supervisor"},
+    {"{'owner':'git:shop','prune':true,'children':[]}", "/children", "allow_empty"},
+    {"{'owner':'','children':[]}", "/owner", "an owner has"},
+    {"{'updte':{},'children':[]}", "/updte", "did you mean 'update'"},
+    {"{'update':{'deadline_ms':-5},'children':[]}", "/update/deadline_ms", "between 1 and"},
+    {"{'children':[{'name':'a','command':['a'],'after':['b']}]}", "/children/0/after",
+     "an object such as"},
+    {"{'children':[{'name':'a','command':['a'],'after':{'b':'ready'}}]}", "/children/0/after/b",
+     "no child 'b'"},
+    {"{'children':[{'name':'a','command':['a'],'after':{'b':'ready'}},"
+     "{'name':'b','command':['a'],'after':{'a':'ready'}}]}",
+     "/children/1/after/a", "itself"},
+    {"{'children':[{'name':'a','command':['a'],'after':{'b':'completed'}},"
+     "{'name':'b','command':['a']}]}",
+     "/children/0/after/b", "never completes"},
+    {"{'children':[{'name':'a','command':['a'],'ports':{'p':80},'start_first':true}]}",
+     "/children/0/start_first", "fixed port"},
+    {"{'children':[7]}", "/children/0", "an object is expected"},
+    {"{'children':[{'name':'a','command':['x']},{'name':'b','command':['x'],"
+     "'backoff':{'max_ms':-1}}]}",
+     "/children/1/backoff/max_ms", "-1"},
+    {"{'children':[{'name':'a','comand':['x']}]}", "/children/0/comand", "did you mean 'command'?"},
+    {"{'children':[{'name':'a','command':['x'],'cuont':2}]}", "/children/0/cuont",
+     "did you mean 'count'?"},
+    {"{'children':[{'name':'a','command':['x'],'replicas':3}]}", "/children/0/replicas",
+     "did you mean 'count'?"},
+    {"{'services':[]}", "/services", "did you mean 'children'?"},
+    {"{'children':[{'name':'a','command':['x'],'count':1.5}]}", "/children/0/count",
+     "a whole number between 0 and 1000"},
+    {"{'children':[{'name':'a','command':['x'],'count':-1}]}", "/children/0/count", "between"},
+    {"{'children':[{'name':'a','command':['x'],'count':1001}]}", "/children/0/count", "between"},
+    {"{'children':[{'name':'a','command':['x'],'count':'2'}]}", "/children/0/count", "between"},
+    {"{'children':[{'name':'a','command':['x']},{'name':'a','command':['x']}]}", "/children/1/name",
+     "'a' is also that of /children/0"},
+    {"{'children':[{'name':'a-1','command':['x']},{'name':'a','command':['x'],'count':2}]}",
+     "/children/1/name", "'a-1' is also that of /children/0"},
+    {"{'supervisor':'s','children':[{'name':'a','command':['x'],'supervisor':'t'}]}",
+     "/children/0/supervisor", "the manifest is for the supervisor 's'"},
+    {"{'children':[{'name':'abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrstuvwxyz',"
+     "'command':['x'],'count':11}]}",
+     "/children/0/name", "too long"},
+    {"{'children':[{'name':'a','command':['x'],'count':600},"
+     "{'name':'b','command':['x'],'count':600}]}",
+     "/children", "1000 children"},
+};
+
 START_TEST(bad_manifests_are_refused)
 {
-    static const struct refusal refusals[] = {
-        {"[]", "", "a manifest is an object, not an array"},
-        {"{}", "/children", "'children' is missing"},
-        {"{'children':null}", "/children", "'children' is missing"},
-        {"{'children':{}}", "/children", "an array is expected here, not an object"},
-        {"{'childern':[]}", "/childern", "did you mean 'children'?"},
-        {"{'update':{},'children':[]}", "/update", "there is no field 'update' in a manifest"},
-        {"{'supervisor':7,'children':[]}", "/supervisor", "a string is expected"},
-        {"{'supervisor':'A','children':[]}", "/supervisor", "'A' is not a name"},
-        {"{'strategy':'one_for_one','children':[]}", "/supervisor", "name it"},
-        {"{'supervisor':'a','strategy':'any_for_one','children':[]}", "/strategy",
-         "allowed: one_for_one, one_for_all, rest_for_one"},
-        {"{'supervisor':'a','on_limit':'restart','children':[]}", "/on_limit",
-         "allowed: stop_child, stop_all"},
-        {"{'supervisor':'a','max_seconds':5,'children':[]}", "/max_seconds", "max_restarts"},
-        {"{'supervisor':'a','max_restarts':9999,'children':[]}", "/max_restarts", "between"},
-        {"{'max_restarts':3,'children':[]}", "/supervisor", "name it"},
-        {"{'supervisor':'a','max_children':-1,'children':[]}", "/max_children", "whole number"},
-        {"{'supervisor':'a','max_children':4000000000,'children':[]}", "/max_children", "between"},
-        {"{'prune':1,'children':[]}", "/prune", "true or false"},
-        {"{'prune':true,'children':[]}", "/prune", "name the supervisor"},
-        {"{'children':[7]}", "/children/0", "an object is expected"},
-        {"{'children':[{'name':'a','command':['x']},{'name':'b','command':['x'],"
-         "'backoff':{'max_ms':-1}}]}",
-         "/children/1/backoff/max_ms", "-1"},
-        {"{'children':[{'name':'a','comand':['x']}]}", "/children/0/comand",
-         "did you mean 'command'?"},
-        {"{'children':[{'name':'a','command':['x'],'cuont':2}]}", "/children/0/cuont",
-         "did you mean 'count'?"},
-        {"{'children':[{'name':'a','command':['x'],'replicas':3}]}", "/children/0/replicas",
-         "did you mean 'count'?"},
-        {"{'services':[]}", "/services", "did you mean 'children'?"},
-        {"{'children':[{'name':'a','command':['x'],'count':1.5}]}", "/children/0/count",
-         "a whole number between 0 and 1000"},
-        {"{'children':[{'name':'a','command':['x'],'count':-1}]}", "/children/0/count", "between"},
-        {"{'children':[{'name':'a','command':['x'],'count':1001}]}", "/children/0/count",
-         "between"},
-        {"{'children':[{'name':'a','command':['x'],'count':'2'}]}", "/children/0/count", "between"},
-        {"{'children':[{'name':'a','command':['x']},{'name':'a','command':['x']}]}",
-         "/children/1/name", "'a' is also that of /children/0"},
-        {"{'children':[{'name':'a-1','command':['x']},{'name':'a','command':['x'],'count':2}]}",
-         "/children/1/name", "'a-1' is also that of /children/0"},
-        {"{'supervisor':'s','children':[{'name':'a','command':['x'],'supervisor':'t'}]}",
-         "/children/0/supervisor", "the manifest is for the supervisor 's'"},
-        {"{'children':[{'name':'abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrstuvwxyz',"
-         "'command':['x'],'count':11}]}",
-         "/children/0/name", "too long"},
-        {"{'children':[{'name':'a','command':['x'],'count':600},"
-         "{'name':'b','command':['x'],'count':600}]}",
-         "/children", "1000 children"},
-    };
     for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++) {
         struct manifest manifest;
         struct fault fault;

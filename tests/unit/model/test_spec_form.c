@@ -99,6 +99,7 @@ static const struct decision {
 } decisions[] = {
     {"supervisor", "", "'supervisor':'shop'", false},
     {"description", "", "'description':'x'", false},
+    {"owner", "", "'owner':'git:shop'", false},
     {"command", "'command':['/bin/true']", "'command':['/bin/true','x']", true},
     {"env", "", "'env':{'A':''}", true},
     {"cwd", "", "'cwd':'/srv'", true},
