@@ -1,5 +1,6 @@
 #include "agent/agent_internal.h"
 #include "agent/log.h"
+#include "agent/runner_order.h"
 #include "agent/stop_signal.h"
 #include "base/clock.h"
 #include "base/message.h"
@@ -420,6 +421,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->supervisor = supervisor_new();
     agent->reports = reports_new();
     agent->launch = launch_new(options->name, options->data_dir);
+    if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = account_lookups_open(&agent->loop);
     agent->channels = channels_open(&agent->loop);
     agent_handoff_open(agent);

@@ -48,6 +48,7 @@ struct agent {
     struct lease lease;
     char *pid_file;
     bool weak;                       /* the warden has no cgroups */
+    uint32_t warden_protocol;        /* the warden may be older than this agent */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
     bool ready;                      /* the warden has listed its processes */
     bool leaving, telling;           /* a clean leave; its last report is under way */

@@ -3,9 +3,11 @@
 #include "agent/agent_internal.h"
 #include "agent/decide/assignment_events.h"
 #include "agent/log.h"
+#include "agent/runner_order.h"
 #include "base/clock.h"
 #include "base/trace.h"
 #include "model/json.h"
+#include "model/spec.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -81,6 +83,9 @@ static bool try_start(struct agent *agent, const struct supervisor_effect *effec
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
+    if (status->runner != NULL &&
+        start_failure_of_node(assignment->spec, agent->warden_protocol, agent->weak, failure))
+        return false;
     size_t port_count = 0;
     Brood__PortEntry **ports =
         launch_choose_ports(agent->launch, assignment->spec, status, &port_count, failure);
@@ -97,6 +102,7 @@ static bool try_start(struct agent *agent, const struct supervisor_effect *effec
         return false;
     }
     if (!launch_prepare(agent->launch, assignment, status, account, &order, failure)) return false;
+    if (status->runner != NULL) runner_order_of_child(&order, assignment->spec, agent->weak);
     bool started = warden_link_start(agent->link, &order, &error);
     if (!started) *failure = start_failure_of(other, false, "%s", error->message);
     launch_order_clear(&order);
@@ -205,6 +211,16 @@ static bool agent_give_up_start(struct agent *agent, const struct supervisor_eff
 
 /* ---------------------------------------------------------------- carrying out */
 
+/* An agent that leaves waits for this stop, and for hooks.after_stop. */
+static void await_stop(struct agent *agent, const struct supervisor_effect *effect)
+{
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
+    bool cleans =
+        effect->kill_after_ms > 0 && assignment != NULL && spec_needs_runner(assignment->spec);
+    agent_leave_await(agent,
+                      effect->kill_after_ms + (cleans ? runner_cleanup_ms(assignment->spec) : 0));
+}
+
 static void carry_out_stop(struct agent *agent, const struct supervisor_effect *effect)
 {
     g_autoptr(GError) error = NULL;
@@ -214,7 +230,7 @@ static void carry_out_stop(struct agent *agent, const struct supervisor_effect *
     if (agent_give_up_start(agent, effect)) return;
     if (!warden_link_stop(agent->link, &identity, effect->signal, effect->kill_after_ms, &error))
         log_warning("stop name=%s: %s", effect->name, error->message);
-    agent_leave_await(agent, effect->kill_after_ms);
+    await_stop(agent, effect);
 }
 
 static void carry_out_extend(struct agent *agent, const struct supervisor_effect *effect)
@@ -224,7 +240,7 @@ static void carry_out_extend(struct agent *agent, const struct supervisor_effect
     log_info("more time to stop name=%s ms=%" PRId64, effect->name, effect->kill_after_ms);
     if (!warden_link_extend(agent->link, &identity, effect->kill_after_ms, &error))
         log_warning("extend name=%s: %s", effect->name, error->message);
-    agent_leave_await(agent, effect->kill_after_ms);
+    await_stop(agent, effect);
 }
 
 static void carry_out_signal(struct agent *agent, const struct supervisor_effect *effect)
@@ -234,6 +250,14 @@ static void carry_out_signal(struct agent *agent, const struct supervisor_effect
     log_info("signal name=%s signal=%d", effect->name, effect->signal);
     if (!warden_link_signal(agent->link, &identity, effect->signal, &error))
         log_warning("signal name=%s: %s", effect->name, error->message);
+}
+
+static void carry_out_ask_runner(struct agent *agent, const struct supervisor_effect *effect)
+{
+    g_autoptr(GError) error = NULL;
+    struct warden_identity identity = identity_of(effect);
+    if (!warden_link_ask_runner(agent->link, &identity, effect->request, effect->value, &error))
+        log_warning("ask the runner name=%s: %s", effect->name, error->message);
 }
 
 static void note_unsaved(struct agent *agent, const char *name, const char *why)
@@ -298,6 +322,9 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (g_hash_table_contains(agent->not_started, status->name) ||
         g_hash_table_contains(agent->awaited, status->name))
         told.incarnation -= 1;
+    /* People want the program's pid; the agent itself needs the runner's. */
+    if (told.has_pid && told.runner != NULL && told.runner->main_pid > 0)
+        told.pid = told.runner->main_pid;
     reports_put(agent->reports, &told);
 }
 
@@ -340,6 +367,7 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
+    case EFFECT_ASK_RUNNER: carry_out_ask_runner(agent, effect); break;
     case EFFECT_HANDOFF_ASK: agent_handoff_ask(agent, effect); break;
     case EFFECT_CONFLICT_ASK: agent_conflict_ask(agent, effect); break;
     case EFFECT_HANDOFF_GIVE: agent_handoff_give(agent, effect); break;

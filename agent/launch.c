@@ -177,7 +177,7 @@ static bool make_directory(const char *path, const struct warden_start *start,
 }
 
 /* An abstract socket needs no clean-up. The name is random so that nobody can bind it first. */
-static char *name_notify_socket(void)
+char *launch_name_notify_socket(void)
 {
     return g_strdup_printf("@brood-notify/%08x%08x%08x%08x", g_random_int(), g_random_int(),
                            g_random_int(), g_random_int());
@@ -249,7 +249,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     if (account == NULL) account = own_account(launch, failure);
     if (account == NULL) return false;
     g_autofree char *data_dir = g_build_filename(launch->data_dir, "data", spec->name, NULL);
-    g_autofree char *notify_socket = spec_uses_notify(spec) ? name_notify_socket() : NULL;
+    g_autofree char *notify_socket = spec_uses_notify(spec) ? launch_name_notify_socket() : NULL;
     struct environment_facts facts = {
         .node = launch->node,
         .data_dir = data_dir,

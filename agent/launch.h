@@ -37,5 +37,7 @@ void launch_look_up_own(struct launch *launch);
 /* Waits for nothing. */
 bool launch_knows_own(struct launch *launch);
 void launch_order_clear(struct launch_order *order);
+/* A new value for NOTIFY_SOCKET, for g_free. Any thread. */
+char *launch_name_notify_socket(void);
 
 #endif

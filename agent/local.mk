@@ -21,6 +21,7 @@ agent_libagent_a_SOURCES = \
 	agent/process_owner.c agent/process_owner.h \
 	agent/record_file.c agent/record_file.h \
 	agent/renewer.c agent/renewer.h \
+	agent/runner_order.c agent/runner_order.h \
 	agent/session.c agent/session.h \
 	agent/stop_signal.c agent/stop_signal.h \
 	agent/store.c agent/store.h \
@@ -54,6 +55,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/supervisor_internal.h \
 	agent/decide/supervisor_life.c agent/decide/supervisor_life.h \
 	agent/decide/supervisor_questions.c \
+	agent/decide/supervisor_runner.c \
 	agent/logs/log_file.c agent/logs/log_file.h \
 	agent/logs/log_reader.c agent/logs/log_reader.h \
 	agent/logs/log_request.c agent/logs/log_request.h \
@@ -64,3 +66,4 @@ agent_libagent_a_SOURCES += agent/warden/become.c
 AGENT_LIBS = agent/libagent.a $(MODEL_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)
 
 include $(top_srcdir)/agent/warden/local.mk
+include $(top_srcdir)/agent/runner/local.mk

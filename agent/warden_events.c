@@ -4,6 +4,7 @@
 #include "agent/log.h"
 #include "agent/start_diagnosis.h"
 #include "base/clock.h"
+#include "model/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -24,6 +25,7 @@ static void on_hello(const struct warden_hello *message, void *data)
     struct store_lease kept = {.end_ms = 0};
     g_autoptr(GError) error = NULL;
     agent->weak = message->weak != 0;
+    agent->warden_protocol = message->protocol;
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
     child_checks_set_cgroup(agent->checks, agent->weak ? NULL : agent->cgroup);
     bool is_kept = store_read_lease(agent->store, &kept);
@@ -127,6 +129,11 @@ static void feed_not_started(struct agent *agent, const struct warden_not_starte
     event.failure = start_failure_from_warden(spec, message->step, message->error);
     if (missing != NULL && spec->n_command > 0)
         event.failure = start_failure_of_missing(spec, missing);
+    if (message->step == WARDEN_STEP_EXEC && spec_needs_runner(spec))
+        event.failure = start_failure_of(
+            BROOD__CHILD_STATUS__FAILURE__START_FAILED, event.failure.retry,
+            "brood-runner, which belongs beside brood-warden, cannot be executed: %s",
+            g_strerror(message->error));
     if (message->step == WARDEN_STEP_LIMITS) {
         g_autofree char *refused = refused_limit(spec->limits);
         if (refused != NULL)
@@ -201,6 +208,7 @@ static void on_exited(const struct warden_exited *message, void *data)
     struct agent *agent = data;
     struct supervisor_event event = event_about(EVENT_EXITED, &message->identity);
     event.exit = exit_of(message);
+    child_checks_drain(agent->checks, &message->identity);
     channels_end(agent->channels, message->identity.name, message->identity.epoch,
                  message->identity.incarnation);
     agent_feed(agent, &event);

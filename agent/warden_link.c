@@ -278,6 +278,9 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     message.argument_count = append_strings(bytes, order->arguments);
     message.variable_count = append_strings(bytes, order->variables);
     g_byte_array_append(bytes, (const guint8 *)directory, (guint)strlen(directory) + 1);
+    bool is_runner = order->cleanup_ms > 0;
+    if (is_runner)
+        g_byte_array_append(bytes, (const guint8 *)&order->cleanup_ms, sizeof order->cleanup_ms);
     if (bytes->len > WARDEN_MESSAGE_SIZE_MAX || message.argument_count > LIMIT_EXEC_STRINGS ||
         message.variable_count > LIMIT_EXEC_STRINGS) {
         g_set_error(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_TOO_LARGE,
@@ -285,7 +288,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
                     bytes->len, message.argument_count, message.variable_count);
         return false;
     }
-    message.header = warden_header(WARDEN_START, bytes->len);
+    message.header = warden_header(is_runner ? WARDEN_START_RUNNER : WARDEN_START, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
     return send_message(link, bytes->data, bytes->len, false, error);
 }
@@ -296,6 +299,16 @@ bool warden_link_signal(struct warden_link *link, const struct warden_identity *
     struct warden_signal message = {.header = warden_header(WARDEN_SIGNAL, sizeof message),
                                     .identity = *identity,
                                     .signal = signal};
+    return send_message(link, &message, sizeof message, false, error);
+}
+
+bool warden_link_ask_runner(struct warden_link *link, const struct warden_identity *identity,
+                            enum runner_request request, int32_t value, GError **error)
+{
+    struct warden_ask_runner message = {.header = warden_header(WARDEN_ASK_RUNNER, sizeof message),
+                                        .identity = *identity,
+                                        .request = request,
+                                        .value = value};
     return send_message(link, &message, sizeof message, false, error);
 }
 

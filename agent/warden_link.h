@@ -51,6 +51,7 @@ struct launch_order {
                             * it has no slash */
     char **variables;      /* "NAME=value", NULL-terminated; nothing is added */
     const char *directory; /* NULL: "/" */
+    uint32_t cleanup_ms;   /* not 0: it starts a runner; see WARDEN_START_RUNNER */
 };
 /* While the socket is full these queue, in order. A lease goes first, so that a warden that is busy
  * with starts does not fence. False with an error if the message is too large or the warden is
@@ -58,6 +59,8 @@ struct launch_order {
 bool warden_link_start(struct warden_link *link, const struct launch_order *order, GError **error);
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error);
+bool warden_link_ask_runner(struct warden_link *link, const struct warden_identity *identity,
+                            enum runner_request request, int32_t value, GError **error);
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
                       int64_t kill_after_ms, GError **error);
 /* Postpones the kill of a stopping process until at least `kill_after_ms` from now. */

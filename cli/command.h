@@ -25,7 +25,7 @@ command_function server_command, server_check_command, server_recover_command;
 command_function agent_command, agent_worker_command, dev_command;
 command_function run_command, apply_command, list_command, show_command, logs_command;
 command_function start_command, stop_command, restart_command, move_command, remove_command;
-command_function signal_command, whereis_command, call_command, send_command;
+command_function signal_command, reload_command, whereis_command, call_command, send_command;
 command_function register_command, unregister_command, rebalance_command;
 command_function status_command, export_command;
 command_function nodes_command, nodes_remove_command, drain_command, undrain_command;

@@ -21,6 +21,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/api.c \
 	cli/commands/apply.c \
 	cli/commands/children.c \
+	cli/commands/reload.c \
 	cli/commands/cluster.c \
 	cli/commands/events.c \
 	cli/commands/export.c \

@@ -17,6 +17,7 @@ const struct command commands[] = {
     {"start", start_command, "Start stopped children"},
     {"stop", stop_command, "Stop children"},
     {"restart", restart_command, "Restart children"},
+    {"reload", reload_command, "Make a child read its configuration again"},
     {"move", move_command, "Move a child to another node"},
     {"rm", remove_command, "Stop and remove children"},
     {"signal", signal_command, "Send a signal to a child"},

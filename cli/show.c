@@ -205,9 +205,30 @@ static void check_field(const char *label, const cJSON *check)
           *command != '\0' ? ", " : "", command);
 }
 
+static void hooks_field(const char *label, const cJSON *hooks)
+{
+    const cJSON *hook = NULL;
+    cJSON_ArrayForEach(hook, hooks)
+    {
+        words_field(label, json_member(hook, "command"));
+    }
+}
+
+static void show_hooks(const cJSON *hooks, const cJSON *reload)
+{
+    hooks_field("before start", json_member(hooks, "before_start"));
+    hooks_field("after start", json_member(hooks, "after_start"));
+    hooks_field("reloads by", json_member(reload, "commands"));
+    field("reloads by", "%s", text_or(reload, "signal", ""));
+    hooks_field("stops by", json_member(hooks, "stop"));
+    hooks_field("after stop", json_member(hooks, "after_stop"));
+}
+
 static void show_spec(const cJSON *spec)
 {
     words_field("command", json_member(spec, "command"));
+    show_hooks(json_member(spec, "hooks"), json_member(spec, "reload"));
+    words_field("env files", json_member(spec, "env_files"));
     pairs_field("env", json_member(spec, "env"));
     field("cwd", "%s", text_or(spec, "cwd", ""));
     field("user", "%s", text_or(spec, "user", ""));
@@ -232,6 +253,9 @@ void show_child(const cJSON *child)
     field("name", "%s", text_or(spec, "name", ""));
     field("state", "%s", sentence);
     field("says", "%s", text_or(child, "status_text", ""));
+    const cJSON *reload = json_member(child, "reload");
+    field("last reload", "%s",
+          text_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
     field("desired", "%s", text_or(child, "desired", ""));
     if (*age != '\0') field("started", "%s ago", age);
     field("address", "%s", text_or(child, "address", ""));

@@ -10,6 +10,12 @@ static char *given_partition, *given_shutdown, *given_stop_signal, *given_descri
 static gboolean given_channel;
 static char *given_retain, *given_nofile, *given_restart_limit, *given_backoff, *given_log_size;
 static char *given_memory, *given_cpu, *given_pids;
+static char **given_env_file, **given_directory, **given_before_start, **given_after_start,
+    **given_stop_command, **given_after_stop, **given_reload_command, **given_supplementary_group,
+    **given_capability, **given_rlimit, **given_read_only, **given_writable;
+static char *given_reload_signal, *given_stop_mode, *given_pid_file;
+static gboolean given_expand_variables, given_forking, given_no_new_privileges, given_private_tmp;
+static int given_nice, given_oom_score_adjust;
 
 const GOptionEntry spec_options[] = {
     {"env", 'e', 0, G_OPTION_ARG_FILENAME_ARRAY, &given_env,
@@ -63,6 +69,49 @@ const GOptionEntry spec_options[] = {
     {"nofile", 0, 0, G_OPTION_ARG_FILENAME, &given_nofile, "Maximum number of open files", "N"},
     {"log-size", 0, 0, G_OPTION_ARG_FILENAME, &given_log_size,
      "Rotate the log at this size (default: 10MiB)", "SIZE"},
+    {"env-file", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_env_file,
+     "Read variables from this file on the node; -FILE may be missing (repeatable)", "FILE"},
+    {"expand-variables", 0, 0, G_OPTION_ARG_NONE, &given_expand_variables,
+     "Replace $X and ${X} in commands on the node, as systemd does", NULL},
+    {"directory", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_directory,
+     "Make a runtime, state, cache, logs or configuration directory, such as runtime=redis "
+     "(repeatable)",
+     "TYPE=PATH"},
+    {"before-start", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_before_start,
+     "Run this command before each start (repeatable)", "COMMAND"},
+    {"after-start", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_after_start,
+     "Run this command once the program is ready (repeatable)", "COMMAND"},
+    {"stop-command", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_stop_command,
+     "Run this command before the stop signal (repeatable)", "COMMAND"},
+    {"after-stop", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_after_stop,
+     "Run this command after each end (repeatable)", "COMMAND"},
+    {"reload-command", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_reload_command,
+     "Run this command for a reload (repeatable)", "COMMAND"},
+    {"reload-signal", 0, 0, G_OPTION_ARG_FILENAME, &given_reload_signal,
+     "Send this signal for a reload", "SIGNAL"},
+    {"stop-mode", 0, 0, G_OPTION_ARG_FILENAME, &given_stop_mode,
+     "Who gets the stop signal first: main (default) or all", "MODE"},
+    {"forking", 0, 0, G_OPTION_ARG_NONE, &given_forking, "The command exits and leaves a daemon",
+     NULL},
+    {"pid-file", 0, 0, G_OPTION_ARG_FILENAME, &given_pid_file,
+     "File that names the daemon, with --forking", "FILE"},
+    {"supplementary-group", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_supplementary_group,
+     "Additional Unix group (repeatable)", "GROUP"},
+    {"capability", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_capability,
+     "Ambient capability, such as CAP_NET_BIND_SERVICE (repeatable)", "NAME"},
+    {"nice", 0, 0, G_OPTION_ARG_INT, &given_nice, "Nice value, from -20 to 19", "N"},
+    {"oom-score-adjust", 0, 0, G_OPTION_ARG_INT, &given_oom_score_adjust,
+     "OOM score adjustment, from -1000 to 1000", "N"},
+    {"rlimit", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_rlimit,
+     "Resource limit, such as core=0:infinity (repeatable)", "NAME=SOFT[:HARD]"},
+    {"no-new-privileges", 0, 0, G_OPTION_ARG_NONE, &given_no_new_privileges,
+     "Ignore set-user-ID bits and file capabilities", NULL},
+    {"private-tmp", 0, 0, G_OPTION_ARG_NONE, &given_private_tmp,
+     "Give the child its own /tmp and /var/tmp", NULL},
+    {"read-only", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_read_only,
+     "Make this path read-only for the child (repeatable)", "PATH"},
+    {"writable", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_writable,
+     "Exception to --read-only (repeatable)", "PATH"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
 
@@ -211,6 +260,81 @@ static bool add_policies(cJSON *spec)
            add_log_size(spec);
 }
 
+/* Split into words as by a shell, with systemd's prefixes "-" and "+". */
+static bool add_hooks(cJSON *object, const char *field, char **texts, const char *option)
+{
+    if (texts == NULL) return true;
+    cJSON *hooks = cJSON_AddArrayToObject(object, field);
+    for (; *texts != NULL; texts++) {
+        size_t prefix = strspn(*texts, "-+");
+        g_auto(GStrv) words = NULL;
+        if (!g_shell_parse_argv(*texts + prefix, NULL, &words, NULL)) {
+            command_fail(EXIT_USAGE, "--%s: '%s' is empty or has an open quote", option, *texts);
+            return false;
+        }
+        cJSON *hook = cJSON_CreateObject();
+        cJSON_AddItemToArray(hooks, hook);
+        add_texts(hook, "command", words);
+        if (memchr(*texts, '-', prefix) != NULL) cJSON_AddTrueToObject(hook, "ignore_failure");
+        if (memchr(*texts, '+', prefix) != NULL) add_text(hook, "privileges", "full");
+    }
+    return true;
+}
+
+static bool add_directories(cJSON *spec)
+{
+    if (given_directory == NULL) return true;
+    cJSON *directories = cJSON_AddArrayToObject(spec, "directories");
+    for (char **text = given_directory; *text != NULL; text++) {
+        g_auto(GStrv) parts = g_strsplit(*text, "=", 2);
+        if (g_strv_length(parts) != 2) {
+            command_fail(EXIT_USAGE, "--directory: '%s' is not of the form TYPE=PATH", *text);
+            return false;
+        }
+        cJSON *directory = cJSON_CreateObject();
+        cJSON_AddItemToArray(directories, directory);
+        add_text(directory, "type", parts[0]);
+        add_text(directory, "path", parts[1]);
+    }
+    return true;
+}
+
+/* The fields of docs/daemons.md. */
+static bool add_daemon(cJSON *spec)
+{
+    cJSON *process = cJSON_AddObjectToObject(spec, "process");
+    cJSON *sandbox = cJSON_AddObjectToObject(spec, "sandbox");
+    cJSON *hooks = cJSON_AddObjectToObject(spec, "hooks");
+    cJSON *reload = cJSON_AddObjectToObject(spec, "reload");
+    add_texts(spec, "env_files", given_env_file);
+    add_text(spec, "stop_mode", given_stop_mode);
+    if (given_expand_variables) cJSON_AddTrueToObject(process, "expand_variables");
+    if (given_forking) cJSON_AddTrueToObject(process, "forking");
+    add_text(process, "pid_file", given_pid_file);
+    add_texts(process, "supplementary_groups", given_supplementary_group);
+    add_texts(process, "ambient_capabilities", given_capability);
+    if (given_nice != 0) cJSON_AddNumberToObject(process, "nice", given_nice);
+    if (given_oom_score_adjust != 0)
+        cJSON_AddNumberToObject(process, "oom_score_adjust", given_oom_score_adjust);
+    if (given_no_new_privileges) cJSON_AddTrueToObject(sandbox, "no_new_privileges");
+    if (given_private_tmp) cJSON_AddTrueToObject(sandbox, "private_tmp");
+    add_texts(sandbox, "read_only", given_read_only);
+    add_texts(sandbox, "writable", given_writable);
+    add_text(reload, "signal", given_reload_signal);
+    bool good = add_directories(spec) &&
+                add_each(process, "rlimits", given_rlimit, "rlimit", spec_add_pair, "NAME=LIMIT") &&
+                add_hooks(hooks, "before_start", given_before_start, "before-start") &&
+                add_hooks(hooks, "after_start", given_after_start, "after-start") &&
+                add_hooks(hooks, "stop", given_stop_command, "stop-command") &&
+                add_hooks(hooks, "after_stop", given_after_stop, "after-stop") &&
+                add_hooks(reload, "commands", given_reload_command, "reload-command");
+    /* An older server would refuse even the empty ones. */
+    cJSON *const parts[] = {process, sandbox, hooks, reload};
+    for (size_t i = 0; i < G_N_ELEMENTS(parts); i++)
+        if (parts[i]->child == NULL) cJSON_Delete(cJSON_DetachItemViaPointer(spec, parts[i]));
+    return good;
+}
+
 cJSON *spec_from_options(const char *name, char **command)
 {
     cJSON *spec = cJSON_CreateObject();
@@ -235,7 +359,7 @@ cJSON *spec_from_options(const char *name, char **command)
     bool good = add_each(spec, "env", given_env, "env", spec_add_pair, "KEY=VALUE") &&
                 add_each(spec, "meta", given_meta, "meta", spec_add_pair, "KEY=VALUE") &&
                 add_each(spec, "ports", given_ports, "port", spec_add_port, "LABEL=NUMBER") &&
-                add_policies(spec);
+                add_policies(spec) && add_daemon(spec);
     if (good) return spec;
     cJSON_Delete(spec);
     return NULL;

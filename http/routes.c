@@ -53,6 +53,7 @@ const struct route routes[] = {
     ROUTE(POST, CHILD "/move", OPERATE, CHILD, .where = ON_LEADER, .handle = children_move,
           .parameters = {WAIT}),
     ROUTE(POST, CHILD "/signal", OPERATE, CHILD, .where = ON_LEADER, .handle = children_signal),
+    ROUTE(POST, CHILD "/reload", OPERATE, CHILD, .where = ON_LEADER, .handle = children_reload),
     ROUTE(GET, CHILD "/logs", READ, CHILD, .where = HERE, .handle = logs_get,
           .parameters = {"stream", "tail", "follow", "epoch", "timestamps", "positions",
                          "until_end", "from"}),

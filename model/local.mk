@@ -2,6 +2,7 @@
 noinst_LIBRARIES += model/libmodel.a
 model_libmodel_a_SOURCES = \
 	model/arena.c model/arena.h \
+	model/attributes.c model/attributes.h \
 	model/constraint.c model/constraint.h \
 	model/fault.c model/fault.h \
 	model/json.h \
@@ -21,7 +22,9 @@ model_libmodel_a_SOURCES = \
 	model/spec.c model/spec.h \
 	model/spec_diff.c model/spec_diff.h \
 	model/spec_checks.c \
+	model/spec_daemon.c \
 	model/spec_rules.c model/spec_rules.h \
+	model/variables.c model/variables.h \
 	model/spec_form.c
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
 MODEL_LIBS = model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) -lm

@@ -1,6 +1,7 @@
 /* spec.c — the rules for each field of a spec: which values are valid, and what a change does.
  * Every refusal names its field and says what is allowed. */
 #include "model/spec.h"
+#include "base/message.h"
 #include "model/constraint.h"
 #include "model/json_path.h"
 #include "model/limits.h"
@@ -417,7 +418,8 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
         !check_name(spec->supervisor, &supervisor, fault) ||
         !check_size(spec->description, LIMIT_TEXT_BYTES, "description", &path, fault) ||
         !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
-        !check_life(spec, &path, fault) || !check_place(spec, &path, fault)) {
+        !check_life(spec, &path, fault) || !check_daemon(spec, &path, fault) ||
+        !check_place(spec, &path, fault)) {
         return false;
     }
     size_t size = brood__child_spec__get_packed_size(spec);
@@ -432,8 +434,9 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 
 /* The fields that a process gets at its start and cannot get again. The servers or the agent apply
  * a change of any other field while the process runs. */
-static const char *const fixed_at_start[] = {"command", "env",    "cwd",       "user",    "umask",
-                                             "ports",   "limits", "partition", "channel", NULL};
+static const char *const fixed_at_start[] = {
+    "command", "env",       "cwd",         "user",    "umask",   "ports", "limits",    "partition",
+    "channel", "env_files", "directories", "process", "sandbox", "hooks", "stop_mode", NULL};
 /* The fields that have no effect on how a child runs. */
 static const char *const descriptive[] = {"description", "owner", "groups", "meta",
                                           "retain_ms",   "logs",  NULL};
@@ -457,11 +460,21 @@ static int64_t watchdog_ms(const Brood__ChildSpec *spec)
     return health->interval_ms * (int64_t)health->failures;
 }
 
+/* The runner has the commands from its start. The agent sends the signal. */
+static bool same_reload_commands(const Brood__Reload *a, const Brood__Reload *b)
+{
+    if (a->n_commands != b->n_commands) return false;
+    for (size_t i = 0; i < a->n_commands; i++)
+        if (!message_equal(&a->commands[i]->base, &b->commands[i]->base)) return false;
+    return true;
+}
+
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     g_auto(GStrv) changes = spec_changes(a, b);
     for (char **field = changes; *field != NULL; field++)
         if (g_strv_contains(fixed_at_start, *field)) return true;
+    if (!same_reload_commands(spec_reload(a), spec_reload(b))) return true;
     /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
     return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
 }

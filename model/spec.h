@@ -43,6 +43,18 @@ bool spec_uses_notify(const Brood__ChildSpec *spec);
 /* Is the child killed when its node's lease ends (partition policy `fence`)? */
 bool spec_ends_with_lease(const Brood__ChildSpec *spec);
 
+/* These parts of a spec, or their defaults; never NULL. */
+const Brood__Process *spec_process(const Brood__ChildSpec *spec);
+const Brood__Sandbox *spec_sandbox(const Brood__ChildSpec *spec);
+const Brood__Hooks *spec_hooks(const Brood__ChildSpec *spec);
+const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
+
+/* Whether a canonical spec has a field that only a runner (agent/runner/) can carry out. */
+bool spec_needs_runner(const Brood__ChildSpec *spec);
+bool spec_can_reload(const Brood__ChildSpec *spec);
+/* Whether a process that goes on running is reloaded when its spec changes from `a` to `b`. */
+bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
+
 /* The names of the top-level fields in which two canonical specs differ, in the schema's order: a
  * NULL-terminated vector for g_strfreev. */
 char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b);

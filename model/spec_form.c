@@ -18,6 +18,8 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
         size_t count = JSON_MEMBER(size_t, message, field->quantifier_offset);
         if (json_field_is_map(field)) json_sort_entries(*(ProtobufCMessage ***)member, count);
+        for (size_t i = 0; i < count && field->type == PROTOBUF_C_TYPE_MESSAGE; i++)
+            canonicalise((*(ProtobufCMessage ***)member)[i]);
         return count > 0;
     }
     if (field->label == PROTOBUF_C_LABEL_REQUIRED) return true;

@@ -152,6 +152,7 @@ struct child_record *child_copy(const struct child_record *child)
     copy->signal = g_strdup(child->signal);
     copy->exit_signal = g_strdup(child->exit_signal);
     copy->status_text = g_strdup(child->status_text);
+    copy->reload_trouble = g_strdup(child->reload_trouble);
     copy->reported_reason = g_strdup(child->reported_reason);
     copy->previous_node = g_strdup(child->previous_node);
     copy->move_to = g_strdup(child->move_to);
@@ -205,6 +206,7 @@ void child_unref(struct child_record *child)
     g_free(child->signal);
     g_free(child->exit_signal);
     g_free(child->status_text);
+    g_free(child->reload_trouble);
     g_free(child->reported_reason);
     g_free(child->previous_node);
     g_free(child->move_to);
@@ -316,6 +318,8 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
     child->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
     child->ready = status->ready;
     string_set(&child->status_text, status->status_text);
+    child->reloaded_index = status->reloaded_index;
+    string_set(&child->reload_trouble, status->reload_trouble);
     child->unkillable = status->unkillable;
     child->failure = status->failure;
     strings_set(&child->limits_in_force, status->limits_in_force, status->n_limits_in_force);

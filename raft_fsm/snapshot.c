@@ -268,6 +268,8 @@ static void fill_status(const struct child_record *child, Brood__ChildStatus *st
     MESSAGE_SET(status, pid, child->pid);
     MESSAGE_SET(status, ready, child->ready);
     status->status_text = child->status_text;
+    if (child->reloaded_index != 0) MESSAGE_SET(status, reloaded_index, child->reloaded_index);
+    status->reload_trouble = child->reload_trouble;
     if (child->unkillable) MESSAGE_SET(status, unkillable, child->unkillable);
     MESSAGE_SET(status, failure, child->failure);
     MESSAGE_SET(status, started_at, child->started_at_ms);
@@ -334,6 +336,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     MESSAGE_SET(message, has_run, child->has_run);
     message->signal = child->signal;
     MESSAGE_SET(message, signal_index, child->signal_index);
+    if (child->reload_index != 0) MESSAGE_SET(message, reload_index, child->reload_index);
     fill_handoff(child, message);
 }
 

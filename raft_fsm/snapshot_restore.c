@@ -151,6 +151,7 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
     child->ended_at_ms = message->ended_at_ms;
     string_set(&child->signal, message->signal);
     child->signal_index = message->signal_index;
+    child->reload_index = message->reload_index;
     if (message->has_handoff_index) {
         child->handoff_index = message->handoff_index;
         child->handoff_leaves = message->handoff_leaves;

@@ -1,5 +1,6 @@
 #include "agent/checks/check_order.h"
 #include "agent/decide/supervisor_child.h"
+#include "agent/runner_order.h"
 #include "base/message.h"
 
 struct check_order {
@@ -32,6 +33,8 @@ static void prepare(uv_work_t *work)
     const struct account *account = order->account.name != NULL ? &order->account : NULL;
     order->is_good = launch_prepare(order->launch, order->assignment, order->status, account,
                                     &order->order, &order->failure);
+    if (order->is_good && order->status->runner != NULL)
+        runner_order_of_check(&order->order, order->assignment->spec, order->status->pid);
 }
 
 static void finish(struct check_order *order)

@@ -201,6 +201,14 @@ static void on_notice(const struct notify_message *message, void *data)
     apply_decision(subject, &decision);
 }
 
+static void on_report(const Brood__RunnerReport *report, void *data)
+{
+    const struct subject *subject = data;
+    struct warden_identity identity = subject->identity;
+    feed(subject->checks, &identity,
+         (struct supervisor_event){.kind = EVENT_RUNNER, .report = report});
+}
+
 static void on_deadline(void *data)
 {
     struct child_checks *checks = data;
@@ -363,6 +371,16 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
     }
     struct process_owner process_owner = process_owner_of(subject, &watched);
     subject->notify = notify_open(checks->loop, socket, &process_owner, on_notice, subject);
+    if (subject->notify != NULL && watched.status->runner != NULL)
+        notify_expect_runner(subject->notify, on_report);
+}
+
+void child_checks_drain(struct child_checks *checks, const struct warden_identity *identity)
+{
+    struct subject *subject = find_again(checks, identity);
+    if (subject == NULL || subject->notify == NULL) return;
+    struct supervisor_watched watched = checks->hooks.watched(identity->name, checks->hooks.data);
+    if (watched.status != NULL && watched.status->runner != NULL) notify_drain(subject->notify);
 }
 
 void child_checks_set_address(struct child_checks *checks, const char *address)

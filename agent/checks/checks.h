@@ -10,7 +10,7 @@
 struct child_checks_hooks {
     void *data;
     struct supervisor_watched (*watched)(const char *name, void *data);
-    /* What the checks find; never called from within a function of this file. */
+    /* What the checks find; from the loop, or from child_checks_drain. */
     void (*feed)(const struct supervisor_event *event, void *data);
 };
 
@@ -30,5 +30,7 @@ void child_checks_look(struct child_checks *checks, const char *name);
 /* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);
+/* Feeds the last reports of a runner that has exited, at once. */
+void child_checks_drain(struct child_checks *checks, const struct warden_identity *identity);
 
 #endif

@@ -1,5 +1,6 @@
 #include "agent/checks/notify.h"
 #include "agent/log.h"
+#include "base/message.h"
 #include <errno.h>
 #include <glib.h>
 #include <string.h>
@@ -14,6 +15,7 @@ struct notify {
     struct process_owner process_owner;
     bool closing, has_warned;
     void (*on_notice)(const struct notify_message *message, void *data);
+    void (*on_report)(const Brood__RunnerReport *report, void *data); /* NULL: no runner */
     void *data;
 };
 
@@ -56,7 +58,11 @@ static bool receive_one(struct notify *notify)
     pid_t sender;
     ssize_t size = peek(notify, bytes, sizeof bytes, &sender);
     if (size < 0) return errno == EINTR;
-    if (process_owner_has(&notify->process_owner, sender)) {
+    if (notify->on_report != NULL && sender == notify->process_owner.pid) {
+        message_autofree Brood__RunnerReport *report =
+            brood__runner_report__unpack(NULL, (size_t)size, (const uint8_t *)bytes);
+        if (report != NULL) notify->on_report(report, notify->data);
+    } else if (process_owner_has(&notify->process_owner, sender)) {
         struct notify_message message;
         notify_message_parse(&message, bytes, (size_t)size);
         notify->on_notice(&message, notify->data);
@@ -68,6 +74,12 @@ static bool receive_one(struct notify *notify)
     }
     if (!notify->closing) drop(notify);
     return !notify->closing;
+}
+
+void notify_expect_runner(struct notify *notify,
+                          void (*on_report)(const Brood__RunnerReport *report, void *data))
+{
+    notify->on_report = on_report;
 }
 
 void notify_drain(struct notify *notify)

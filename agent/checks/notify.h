@@ -6,6 +6,7 @@
 
 #include "agent/decide/notify_message.h"
 #include "agent/process_owner.h"
+#include "model/brood.pb-c.h"
 #include <uv.h>
 
 struct notify;
@@ -14,6 +15,9 @@ struct notify;
 struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
                            void (*on_notice)(const struct notify_message *message, void *data),
                            void *data);
+/* The owner's main process is a runner: what that sends is a report, borrowed for the call. */
+void notify_expect_runner(struct notify *notify,
+                          void (*on_report)(const Brood__RunnerReport *report, void *data));
 /* Handles the messages that are already in the socket. */
 void notify_drain(struct notify *notify);
 /* Freed by the loop's next turn. NULL is taken. */

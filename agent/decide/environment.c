@@ -74,6 +74,11 @@ static bool is_of_notify(const char *name)
     return strcmp(name, "NOTIFY_SOCKET") == 0 || strcmp(name, "WATCHDOG_USEC") == 0;
 }
 
+bool environment_is_reserved(const char *name)
+{
+    return g_str_has_prefix(name, PREFIX) || is_of_notify(name);
+}
+
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts)
 {
     GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);

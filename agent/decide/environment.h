@@ -4,6 +4,7 @@
 
 #include "model/brood.pb-c.h"
 #include <glib.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 struct environment_facts {
@@ -22,6 +23,9 @@ struct environment_facts {
  * is replaced; they win, but cannot change a BROOD_… one), and nothing else. A NULL-terminated
  * vector of "NAME=value" for g_strfreev. */
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts);
+
+/* Whether only brood sets this variable. */
+bool environment_is_reserved(const char *name);
 
 /* The command with ${BROOD_…} replaced by what `variables` say; one that is not among them stays
  * as it is. A NULL-terminated vector for g_strfreev. */

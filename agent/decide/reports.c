@@ -34,6 +34,7 @@ void reports_free(struct reports *reports)
 static bool tells_failed_check(const Brood__ChildStatus *status)
 {
     return !status->ended && (status->failure == BROOD__CHILD_STATUS__FAILURE__HEALTH ||
+                              status->failure == BROOD__CHILD_STATUS__FAILURE__HOOK ||
                               status->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
 }
 

@@ -151,8 +151,7 @@ static void remove_child(struct supervisor *supervisor, struct child *child)
 }
 
 /* Every transition of the life table goes through here. An impossible event aborts. */
-static void supervisor_enter(struct supervisor *supervisor, struct child *child,
-                             enum life_event event)
+void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event)
 {
     const struct life_rule *rule = life_rule(child->state, event);
     if (!rule->possible) {
@@ -175,6 +174,7 @@ static void supervisor_enter(struct supervisor *supervisor, struct child *child,
         supervisor_add_effect(supervisor, child, EFFECT_CHECK);
     child->watched = checked;
     supervisor_follow_handoff(supervisor, child);
+    supervisor_follow_reload(supervisor, child);
     if (child->state == CHILD_GONE) remove_child(supervisor, child);
 }
 
@@ -185,10 +185,11 @@ static uint64_t stable_ms(const struct child *child)
 }
 
 /* Sets the deadline at which a starting child has been up for stable_ms. */
-static void await_ready(struct supervisor *supervisor, struct child *child)
+void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
 {
-    bool checked = child_checks_readiness(child);
+    bool checked = child_checks_readiness(child) || child->status->runner != NULL;
     if (child->state != CHILD_STARTING || !child->executed) return;
+    if (supervisor_await_runner(supervisor, child)) return;
     uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
     bool waits = checked && child->passed_ms == 0;
     set_deadline(supervisor, child, waits ? NO_DEADLINE : since_ms + stable_ms(child));
@@ -295,7 +296,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
         supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
     } else {
         supervisor_enter(supervisor, child, LIFE_CHANGED);
-        await_ready(supervisor, child); /* as its spec says now */
+        supervisor_await_ready(supervisor, child); /* as its spec says now */
     }
     if (later && child->state == CHILD_STOPPING && !was_up)
         append_effect(supervisor, child, EFFECT_EXTEND, 0, tighter_ms);
@@ -425,9 +426,9 @@ static void note_started(struct child *child, int32_t pid, uint64_t started_ms, 
 {
     child->executed = true;
     child->started_ms = started_ms;
-    child->status->has_pid = child->status->has_started_at = TRUE;
-    child->status->pid = pid;
-    child->status->started_at = started_at;
+    MESSAGE_SET(child->status, pid, pid);
+    /* A runner says when the program itself has been started. */
+    if (child->status->runner == NULL) MESSAGE_SET(child->status, started_at, started_at);
 }
 
 static bool step_started(struct supervisor *supervisor, struct child *child,
@@ -436,10 +437,10 @@ static bool step_started(struct supervisor *supervisor, struct child *child,
     if (child->executed) return supervisor_stale(error, event->name, "started twice");
     note_started(child, event->pid, supervisor->now_ms, supervisor->wall_ms);
     limits_in_force_set(child->status, event->limits);
-    bool checked = child_checks_readiness(child);
+    bool checked = child_checks_readiness(child) || child->status->runner != NULL;
     uint64_t wait_ms = stable_ms(child);
     supervisor_enter(supervisor, child, checked || wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
-    await_ready(supervisor, child);
+    supervisor_await_ready(supervisor, child);
     if (child->state == CHILD_STARTING || child->state == CHILD_RUNNING)
         deliver_signal(supervisor, child);
     return true;
@@ -487,9 +488,9 @@ static bool step_ready(struct supervisor *supervisor, struct child *child,
     if (child->state != CHILD_STARTING || !child->executed || child->passed_ms != 0)
         return supervisor_stale(error, event->name, "is not awaited");
     child->passed_ms = supervisor->now_ms;
-    uint64_t wait_ms = stable_ms(child);
-    supervisor_enter(supervisor, child, wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
-    await_ready(supervisor, child);
+    bool waits = stable_ms(child) > 0 || child->status->runner != NULL;
+    supervisor_enter(supervisor, child, waits ? LIFE_EXECUTED : LIFE_READY);
+    supervisor_await_ready(supervisor, child);
     return true;
 }
 
@@ -541,6 +542,7 @@ static bool step_process(struct supervisor *supervisor, const struct supervisor_
         return true;
     case EVENT_STATUS_TEXT: return step_status_text(supervisor, child, event, error);
     case EVENT_EXTEND: return step_extend(supervisor, child, event, error);
+    case EVENT_RUNNER: return supervisor_step_runner(supervisor, child, event->report, error);
     case EVENT_UNKILLABLE: step_unkillable(supervisor, child); return true;
     case EVENT_EMPTY:
         supervisor_enter(supervisor, child, supervisor_ask_end(supervisor, child, &event->exit));
@@ -598,7 +600,7 @@ static bool step_alive(struct supervisor *supervisor, const struct supervisor_ev
     if (event->executed) note_started(child, event->pid, event->started_ms, started_at);
     limits_in_force_set(child->status, event->limits);
     /* The record says what the previous agent had found out by its checks. */
-    bool ready = child_checks_readiness(child)
+    bool ready = child_checks_readiness(child) || child->status->runner != NULL
                      ? child->status->ready
                      : event->started_ms + stable_ms(child) <= supervisor->now_ms;
     if (!child_wants_up(child)) {
@@ -610,7 +612,7 @@ static bool step_alive(struct supervisor *supervisor, const struct supervisor_ev
         supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
     } else {
         supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);
-        await_ready(supervisor, child);
+        supervisor_await_ready(supervisor, child);
     }
     return true;
 }
@@ -668,6 +670,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_UNREADY:
     case EVENT_STATUS_TEXT:
     case EVENT_EXTEND:
+    case EVENT_RUNNER:
     case EVENT_UNKILLABLE:
     case EVENT_EMPTY: return step_process(supervisor, event, error);
     case EVENT_ACKNOWLEDGED: return step_acknowledged(supervisor, event, error);
@@ -716,12 +719,14 @@ struct supervisor_watched supervisor_watched(const struct supervisor *supervisor
     watched.watch = WATCH_QUIETLY;
     watched.epoch = child->live_epoch;
     watched.incarnation = child->live_incarnation;
-    watched.started_ms = child->started_ms;
+    watched.started_ms =
+        child->status->runner != NULL ? child->status->runner->executed_ms : child->started_ms;
     watched.assignment = child->assignment;
     watched.status = child->status;
     if (child->state == CHILD_RUNNING) watched.watch = WATCH_HEALTH;
     if (child->state == CHILD_STARTING && child->executed && child->passed_ms == 0 &&
-        child_checks_readiness(child))
+        child_checks_readiness(child) &&
+        child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__EXECUTING))
         watched.watch = WATCH_READINESS;
     return watched;
 }

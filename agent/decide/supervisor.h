@@ -27,6 +27,7 @@ enum supervisor_event_kind {
     EVENT_UNREADY,      /* its readiness check keeps failing; `text` */
     EVENT_STATUS_TEXT,  /* it sent STATUS=; `text` */
     EVENT_EXTEND,       /* it needs `limit_ms` more to stop */
+    EVENT_RUNNER,       /* its runner has sent `report` */
     EVENT_UNKILLABLE,   /* a process of it has survived SIGKILL */
     EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
@@ -50,6 +51,7 @@ struct supervisor_event {
     struct child_exit exit;
     struct start_failure failure;
     const char *text;
+    const Brood__RunnerReport *report;
     bool executed, stopping, ended; /* ended: its exit follows after LISTED */
     uint64_t started_ms;
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force, of what was STARTED or is ALIVE */
@@ -65,6 +67,7 @@ enum supervisor_effect_kind {
     EFFECT_STOP,   /* `signal` to it, kill all after `kill_after_ms` (-1: never); signal 0: now */
     EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
+    EFFECT_ASK_RUNNER,   /* `request` with `value` */
     EFFECT_HANDOFF_ASK,  /* ask it for its state as its assignment says: EVENT_HANDOFF_ANSWERED */
     EFFECT_CONFLICT_ASK, /* tell it of the other and ask for its state: EVENT_CONFLICT_ANSWERED */
     EFFECT_HANDOFF_GIVE, /* give it the state of its assignment: EVENT_HANDOFF_GIVEN */
@@ -83,6 +86,8 @@ struct supervisor_effect {
     uint32_t incarnation;
     int signal;
     int64_t kill_after_ms;
+    enum runner_request request;
+    int32_t value;
 };
 
 /* Made and freed by the caller, filled by steps. */

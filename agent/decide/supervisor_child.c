@@ -111,7 +111,8 @@ bool child_checks_readiness(const struct child *child)
 bool child_is_checked(const struct child *child)
 {
     return child->assignment != NULL &&
-           (child_checks_readiness(child) || child->assignment->spec->health != NULL);
+           (child_checks_readiness(child) || child->assignment->spec->health != NULL ||
+            child->status->runner != NULL);
 }
 
 void child_take_assignment(struct child *child, Brood__Assignment *assignment, uint32_t incarnation)
@@ -123,6 +124,10 @@ void child_take_assignment(struct child *child, Brood__Assignment *assignment, u
     g_clear_pointer(&child->why, g_free);
     forget_checks(child);
     g_clear_pointer(&status->stop_trouble, g_free);
+    g_clear_pointer(&status->runner, message_free);
+    g_clear_pointer(&status->reload_trouble, g_free);
+    status->has_reloaded_index = FALSE;
+    status->reloaded_index = 0;
     restart_history_clear(&child->history);
     child->history.streak = assignment->streak;
     free_ports(status);
@@ -198,6 +203,8 @@ void child_note_exit(struct child *child, const struct child_exit *exit, uint64_
     g_free(child->why);
     child->why = exit_reason(child->assignment->spec, exit, &child->failure);
     note_stop(child, exit);
+    if (status->runner != NULL && status->runner->hook_trouble != NULL)
+        append_why(child, status->runner->hook_trouble);
     if (!exit->known) return;
     if (status->last_exit == NULL) status->last_exit = message_new(&brood__last_exit__descriptor);
     Brood__LastExit *last = status->last_exit;
@@ -265,6 +272,7 @@ void child_begin(struct child *child, uint64_t now_ms)
     child->ended_ms = 0;
     forget_checks(child);
     child->signal_seen = child->assignment->signal_index;
+    child_begin_runner(child);
     child->handoff_given = 0;
     g_clear_pointer(&status->handoff_trouble, g_free);
 }
@@ -364,6 +372,10 @@ static void show_starting(struct child *child)
     const char *how = child->why != NULL ? "being started again" : "being started";
     if (child->executed && child_checks_readiness(child))
         how = child->passed_ms != 0 ? "ready; not yet for stable_ms" : "started, and not ready yet";
+    if (child->passed_ms != 0 && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__STARTED))
+        how = "started; waiting for its daemon or its after_start commands";
+    if (child->executed && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__EXECUTING))
+        how = "being prepared: directories, sandbox, before_start commands";
     g_autofree char *reason =
         child->why != NULL ? g_strdup_printf("%s (%s)", how, child->why) : g_strdup(how);
     set_reason(child, reason);

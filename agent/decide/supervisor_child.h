@@ -28,6 +28,7 @@ struct child {
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
     uint64_t signal_seen;   /* signal_index up to which signals were delivered, or came too early */
+    uint64_t reload_asked;  /* the reload_index that its runner was asked for */
     uint64_t handoff_asked; /* Assignment.handoff that was asked, or answered for it */
     uint64_t handoff_given; /* which state its process was given, or is being given */
     bool conflict;          /* another has taken its place: it is asked for its state, and goes */
@@ -58,6 +59,12 @@ int64_t assignment_stop_ms(const Brood__Assignment *assignment);
 bool child_has_told_conflict(const struct child *child);
 /* Clears the hand-off of an epoch that is over. (supervisor_handoff.c) */
 void child_forget_handoff(struct child *child);
+/* supervisor_runner.c. Has its runner come as far as `stage`? True if it has none. */
+bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage);
+/* For a new process, which reads its configuration anyway. */
+void child_begin_runner(struct child *child);
+/* The warden sees only the runner's end. Adds what that has reported; borrows from `child`. */
+struct child_exit child_exit_of_program(const struct child *child, const struct child_exit *exit);
 int child_stop_signal(const struct child *child);
 bool child_wants_up(const struct child *child);
 
@@ -76,7 +83,7 @@ void child_note_failed_check(struct child *child);
 void child_set_text(struct child *child, const char *text);
 /* Is it ready only when a check says so? */
 bool child_checks_readiness(const struct child *child);
-/* Does it have a readiness or a health check? */
+/* Does it have a readiness or a health check, or a runner to listen to? */
 bool child_is_checked(const struct child *child);
 void child_note_limit(struct child *child, const struct restart_decision *decision);
 void child_set_why(struct child *child, const char *format, ...)

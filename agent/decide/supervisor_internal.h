@@ -30,6 +30,8 @@ struct supervisor {
 
 void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
                            enum supervisor_effect_kind kind);
+void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
+void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
 /* Remembers that the child's epoch is over on this node. */
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
 /* Both set `error` and return false. */
@@ -45,6 +47,14 @@ enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *
 enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
                                            const struct start_failure *failure);
 enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
+
+/* supervisor_runner.c. supervisor_follow_reload runs after every transition. */
+void supervisor_follow_reload(struct supervisor *supervisor, struct child *child);
+/* Of a starting child: lets its runner go on once it is ready. False if there is no runner to wait
+ * for. */
+bool supervisor_await_runner(struct supervisor *supervisor, struct child *child);
+bool supervisor_step_runner(struct supervisor *supervisor, struct child *child,
+                            const Brood__RunnerReport *report, GError **error);
 
 /* supervisor_handoff.c. supervisor_follow_handoff runs after every transition. */
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);

@@ -83,6 +83,12 @@ static enum life_event ask_next(struct supervisor *supervisor, struct child *chi
 static enum life_event ask_after_check(struct supervisor *supervisor, struct child *child)
 {
     child_note_failed_check(child);
+    /* A runner could not execute it: as in supervisor_ask_not_started. */
+    bool may_pass = child->failing == BROOD__CHILD_STATUS__FAILURE__HOOK ||
+                    child->failing == BROOD__CHILD_STATUS__FAILURE__CRASH ||
+                    child->failing == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
+    if (child->status->runner != NULL && !child->status->has_started_at && !may_pass)
+        return LIFE_END_FAILED;
     return ask_policy(supervisor, child,
                       &(struct child_exit){.known = true, .started = true, .code = -1});
 }
@@ -92,7 +98,8 @@ enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *
 {
     g_assert(child_state_is_alive(child->state));
     if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
-    child_note_exit(child, exit, supervisor->wall_ms);
+    struct child_exit of_program = child_exit_of_program(child, exit);
+    child_note_exit(child, &of_program, supervisor->wall_ms);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (exit->fenced || child->conflict) return LIFE_END_FENCED;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)

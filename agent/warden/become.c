@@ -72,7 +72,12 @@ bool process_become(const struct warden_start *start, const char *directory, pid
     drop_priorities();
     umask((mode_t)start->umask);
     *step = WARDEN_STEP_LIMITS;
-    if (!set_open_files(start)) return false;
+    return set_open_files(start) && process_become_user(start, directory, parent, step);
+}
+
+bool process_become_user(const struct warden_start *start, const char *directory, pid_t parent,
+                         enum warden_step *step)
+{
     *step = WARDEN_STEP_USER;
     if (!become_user(start)) return false;
     /* A change of user clears the parent-death signal, so set it afterwards. Then check that the

@@ -11,6 +11,9 @@
  * with `parent`. False with errno and the failed `step`. */
 bool process_become(const struct warden_start *start, const char *directory, pid_t parent,
                     enum warden_step *step);
+/* The same from the user on, for a process that has inherited the rest. */
+bool process_become_user(const struct warden_start *start, const char *directory, pid_t parent,
+                         enum warden_step *step);
 
 /* `arguments` (at most LIMIT_EXEC_STRINGS) and `variables` end with NULL. A name without a slash is
  * looked for in the PATH of `variables`, and a file without #! is run by the shell. Returns only

@@ -18,7 +18,9 @@ uint32_t dispatch(void *message, size_t size)
     }
     uint32_t kind = ((const struct warden_header *)message)->kind;
     switch (kind) {
-    case WARDEN_START: start_child(message, &strings); break;
+    case WARDEN_START:
+    case WARDEN_START_RUNNER: start_child(message, &strings); break;
+    case WARDEN_ASK_RUNNER: stop_ask_runner(message); break;
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
     case WARDEN_LEASE: fence_extend(message); break;

@@ -19,7 +19,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define WARDEN_PROTOCOL 1u
+#define WARDEN_PROTOCOL 2u
+#define WARDEN_PROTOCOL_RUNNER 2u /* the first that knows runners */
 #define WARDEN_SOCKET_FD 3
 #define WARDEN_LEASE_FD 4 /* in the agent: for WARDEN_LEASE and WARDEN_HANGING alone */
 #define WARDEN_NAME_SIZE 64
@@ -66,6 +67,21 @@ enum warden_message_kind {
     WARDEN_LOST, /* struct warden_lost: nobody read the output of this child, and it was full */
     /* agent → warden */
     WARDEN_HANGING, /* struct warden_header: the agent's main loop hangs: kill and restart it */
+    WARDEN_START_RUNNER, /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
+                            that the runner has for cleaning up after RUNNER_KILL */
+    WARDEN_ASK_RUNNER,   /* struct warden_ask_runner */
+};
+
+/* A runner (agent/runner/) stands between the warden and a program. Instead of the program's
+ * signals it gets these requests: signal SIGRTMIN + request, with a value (sigqueue). */
+enum runner_request {
+    RUNNER_SIGNAL,    /* send the signal `value` */
+    RUNNER_READY,     /* the program has passed its readiness check */
+    RUNNER_RELOAD,    /* run the reload commands, once for each `value` */
+    RUNNER_STOP,      /* with the signal `value` */
+    RUNNER_LAST_CALL, /* the other processes are to get that signal too */
+    RUNNER_KILL,      /* the time to stop is over */
+    RUNNER_REQUESTS
 };
 
 /* What a child may use up. */
@@ -128,6 +144,13 @@ struct warden_signal {
     struct warden_identity identity;
     int32_t signal;
     uint32_t reserved; /* explicit padding, 0 */
+};
+
+struct warden_ask_runner {
+    struct warden_header header;
+    struct warden_identity identity;
+    uint32_t request; /* RUNNER_READY or RUNNER_RELOAD */
+    int32_t value;
 };
 
 /* The signal goes to the main process first. The others get it when that has ended, or shortly
@@ -235,5 +258,19 @@ struct warden_exited {
     uint32_t left;                     /* how many processes lived when the main one had ended */
     char left_names[WARDEN_LEFT_SIZE]; /* their names; if late, of those killed */
 };
+
+/* Processes left by a crash delay the restart, so they get little time. Of sixty idle daemons of
+ * Debian 12, all but four stopped within this. */
+#define REST_AFTER_CRASH_MS 2000
+/* For processes left by a clean exit, if shutdown_ms is unlimited. */
+#define REST_MAX_MS 30000
+
+/* The time to stop for the processes that are left when the main one has ended unasked. */
+static inline int64_t warden_rest_ms(int64_t shutdown_ms, int code)
+{
+    if (code != 0 && (shutdown_ms < 0 || shutdown_ms > REST_AFTER_CRASH_MS))
+        return REST_AFTER_CRASH_MS;
+    return shutdown_ms < 0 ? REST_MAX_MS : shutdown_ms;
+}
 
 #endif

@@ -55,6 +55,12 @@ static const char *check_start(struct warden_start *start, size_t size,
         !take_strings(&at, end, 1, directory)) {
         return "its strings are not terminated";
     }
+    strings->cleanup_ms = 0;
+    if (start->header.kind == WARDEN_START_RUNNER) {
+        if ((size_t)(end - at) < sizeof strings->cleanup_ms) return "it is too short";
+        memcpy(&strings->cleanup_ms, at, sizeof strings->cleanup_ms);
+        at += sizeof strings->cleanup_ms;
+    }
     if (at != end) return "something follows its strings";
     if (strings->arguments[0][0] == '\0') return "its command is empty";
     strings->directory = directory[0][0] == '\0' ? "/" : directory[0];
@@ -70,6 +76,7 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     const struct warden_identity *identity = NULL;
     switch (header->kind) {
     case WARDEN_START:
+    case WARDEN_START_RUNNER:
         if (size < sizeof(struct warden_start)) return "it is too short";
         size_wanted = size; /* strings follow */
         identity = &((const struct warden_start *)message)->identity;
@@ -81,6 +88,10 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     case WARDEN_STOP:
         size_wanted = sizeof(struct warden_stop);
         identity = &((const struct warden_stop *)message)->identity;
+        break;
+    case WARDEN_ASK_RUNNER:
+        size_wanted = sizeof(struct warden_ask_runner);
+        identity = &((const struct warden_ask_runner *)message)->identity;
         break;
     case WARDEN_FORGET:
         size_wanted = sizeof(struct warden_forget);
@@ -94,10 +105,15 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     }
     if (size != size_wanted) return "its size does not fit its kind";
     if (identity != NULL && !request_name_is_good(identity->name)) return "its name is not one";
-    if (header->kind == WARDEN_START) return check_start(message, size, strings);
+    if (header->kind == WARDEN_START || header->kind == WARDEN_START_RUNNER)
+        return check_start(message, size, strings);
     if (header->kind == WARDEN_SIGNAL) {
         int32_t number = ((const struct warden_signal *)message)->signal;
         if (number < 1 || number > SIGNAL_MAX) return "its signal is not one";
+    }
+    if (header->kind == WARDEN_ASK_RUNNER) {
+        uint32_t request = ((const struct warden_ask_runner *)message)->request;
+        if (request != RUNNER_READY && request != RUNNER_RELOAD) return "its request is not one";
     }
     if (header->kind == WARDEN_STOP) {
         const struct warden_stop *stop = message;

@@ -229,6 +229,8 @@ void start_child(const struct warden_start *start, const struct request_strings 
     process_begin(process, pid);
     process->stop_signal = start->stop_signal;
     process->shutdown_ms = start->shutdown_ms;
+    process->is_runner = start->header.kind == WARDEN_START_RUNNER;
+    process->cleanup_ms = strings->cleanup_ms;
     fence_watch(process);
     if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {
         /* The agent will see it as starting until it ends. */

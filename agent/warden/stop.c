@@ -10,11 +10,6 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* Processes left by a crash delay the restart, so they get little time. Of sixty idle daemons of
- * Debian 12, all but four stopped within this. */
-#define REST_AFTER_CRASH_MS 2000
-/* For processes left by a clean exit, if shutdown_ms is unlimited. */
-#define REST_MAX_MS 30000
 /* All processes get the stop signal this long before the kill, or at half time if that is later. */
 #define LAST_CALL_MS 10000
 #define LEAVE_MAX_MS 600000 /* replaces an unlimited shutdown_ms when the node leaves */
@@ -30,6 +25,18 @@ static void send_signal(const struct process *process, int number)
         log_line("%s: send signal %d: %s", process->identity.name, number, log_why(errno));
 }
 
+static bool has_runner(const struct process *process)
+{
+    return process->is_runner && process->state < PROCESS_EXITED;
+}
+
+/* The pid is safe to use: we are its parent, and have not reaped it. */
+static void ask_runner(const struct process *process, enum runner_request request, int value)
+{
+    if (sigqueue(process->pid, SIGRTMIN + (int)request, (union sigval){.sival_int = value}) != 0)
+        log_line("%s: ask its runner: %s", process->identity.name, log_why(errno));
+}
+
 /* Without cgroups, finding a child's processes takes a scan of /proc. With many children to fence
  * there is no time for that. */
 static bool has_no_time_to_scan(const struct process *process)
@@ -43,6 +50,10 @@ static void ask_rest(struct process *process)
 {
     uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->asked_ms;
     process->rest_asked = true;
+    if (has_runner(process)) {
+        ask_runner(process, RUNNER_LAST_CALL, 0);
+        return;
+    }
     if (has_no_time_to_scan(process)) {
         kill(-process->pid, process->asked);
         kill(-process->pid, SIGCONT);
@@ -66,7 +77,8 @@ void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t k
         process->asked_ms = now_ms;
         process->asked_last_pid = members_last_pid();
         process->rest_asked = false;
-        send_signal(process, number);
+        if (has_runner(process)) ask_runner(process, RUNNER_STOP, number);
+        else send_signal(process, number);
         send_signal(process, SIGCONT); /* a stopped process cannot handle the signal */
         if (process->state == PROCESS_EXITED) ask_rest(process);
     }
@@ -94,8 +106,7 @@ static void name_left(struct process *process)
 void stop_rest(struct process *process)
 {
     warden_assert(process->state == PROCESS_EXITED);
-    int64_t limit_ms = process->shutdown_ms;
-    if (process->kill_sent) {
+    if (process->kill_sent || process->late) {
         process_kill(process); /* what it had forked meanwhile too */
         return;
     }
@@ -106,9 +117,7 @@ void stop_rest(struct process *process)
         if (!process->rest_asked) ask_rest(process);
         return;
     }
-    if (process->code != 0 && (limit_ms < 0 || limit_ms > REST_AFTER_CRASH_MS))
-        limit_ms = REST_AFTER_CRASH_MS;
-    stop_within(process, limit_ms < 0 ? REST_MAX_MS : limit_ms);
+    stop_within(process, warden_rest_ms(process->shutdown_ms, process->code));
 }
 
 /* ---- on request ---- */
@@ -148,8 +157,16 @@ void stop_signal(const struct warden_signal *message)
 {
     struct process *process = find_live(&message->identity, "a signal");
     if (process == NULL) return;
-    if (process->state < PROCESS_EXITED) send_signal(process, message->signal);
+    if (has_runner(process)) ask_runner(process, RUNNER_SIGNAL, message->signal);
+    else if (process->state < PROCESS_EXITED) send_signal(process, message->signal);
     else members_signal(process, message->signal, NEVER_MS); /* the main process is gone */
+}
+
+void stop_ask_runner(const struct warden_ask_runner *message)
+{
+    struct process *process = find_live(&message->identity, "a request to its runner");
+    if (process != NULL && has_runner(process))
+        ask_runner(process, (enum runner_request)message->request, message->value);
 }
 
 void stop_all(void)
@@ -181,7 +198,12 @@ static void kill_late(struct process *process)
 
 static void on_limit(struct process *process, uint64_t now_ms)
 {
-    if (now_ms >= process->kill_ms) {
+    uint64_t cleaned_ms = process->kill_ms + process->cleanup_ms;
+    if (has_runner(process) && now_ms >= process->kill_ms && now_ms < cleaned_ms) {
+        if (!process->late) ask_runner(process, RUNNER_KILL, 0);
+        process->late = true;
+        loop_wake_at(cleaned_ms);
+    } else if (now_ms >= process->kill_ms) {
         kill_late(process);
     } else if (!process->rest_asked && now_ms < last_call_ms(process)) {
         loop_wake_at(last_call_ms(process));

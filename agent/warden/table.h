@@ -45,6 +45,7 @@ struct process {
     bool ends_with_lease;            /* its policy */
     bool fenced;                     /* it was stopped or killed because the lease ended */
     bool stopping, exec_done, kill_sent, unkillable;
+    bool is_runner;                   /* its main process is a runner */
     bool rest_asked;                  /* the other processes got the stop signal too */
     bool late;                        /* see struct warden_exited, also for `asked` and `left` */
     uint8_t failed_step;              /* enum warden_step, or 0 */
@@ -52,6 +53,7 @@ struct process {
     uint8_t oom;                      /* enum warden_oom */
     int32_t failed_error;
     int32_t stop_signal;
+    uint32_t cleanup_ms;  /* see WARDEN_START_RUNNER */
     int32_t code, signal; /* as in struct warden_exited */
     uint64_t lost;        /* bytes of output discarded and not yet reported */
     uint64_t started_ms, ended_ms;

@@ -47,6 +47,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     assignment->signal = g_strdup(child->signal);
     assignment->has_signal_index = child->signal != NULL;
     assignment->signal_index = child->signal_index;
+    if (child->reload_index != 0) MESSAGE_SET(assignment, reload_index, child->reload_index);
     return assignment;
 }
 

@@ -339,6 +339,11 @@ void children_move(struct request *request)
     if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, body->node, NULL);
 }
 
+void children_reload(struct request *request)
+{
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RELOAD, NULL, NULL);
+}
+
 void children_signal(struct request *request)
 {
     message_autofree Brood__SignalRequest *body =

@@ -17,6 +17,7 @@ route_interest supervisors_interest, supervisor_interest;
 /* children.c */
 route_handler children_list, children_get, children_put, children_create, children_delete;
 route_handler children_start, children_stop, children_restart, children_move, children_signal;
+route_handler children_reload;
 route_interest children_interest, child_interest;
 /* names.c */
 route_handler names_get, names_check, names_put, names_delete;

@@ -121,11 +121,23 @@ static void fill_place(const struct child_record *child, const struct node_recor
     }
 }
 
+static Brood__ReloadStatus reload_of(const struct child_record *child)
+{
+    Brood__ReloadStatus reload = BROOD__RELOAD_STATUS__INIT;
+    bool pending = child->reloaded_index < child->reload_index;
+    bool failed = !pending && child->reload_trouble != NULL;
+    MESSAGE_SET(&reload, index, child->reload_index);
+    reload.state = (char *)(pending ? "pending" : failed ? "failed" : "done");
+    if (failed) reload.reason = child->reload_trouble;
+    return reload;
+}
+
 char *render_child_text(const struct child_record *child, const struct node_record *node,
                         size_t *size)
 {
     Brood__Child message = BROOD__CHILD__INIT;
     Brood__LastExit last_exit;
+    Brood__ReloadStatus reload = reload_of(child);
     Brood__ChildSpec *spec = spec_unpack(child->spec);
     g_autoptr(GPtrArray) groups = child_groups(child);
     g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
@@ -170,6 +182,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
                                : child->handoff_state != NULL ? "exported"
                                                               : NULL);
     message.handoff_reason = child->handoff_trouble;
+    if (child->reload_index != 0) message.reload = &reload;
     char *text = json_encode_text(&message.base, size);
     message_free(spec);
     return text;

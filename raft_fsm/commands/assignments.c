@@ -194,14 +194,28 @@ static void release_with_siblings(struct state *state, struct child_record *next
     }
 }
 
-/* A stop that needed SIGKILL gets its own event, because the child's reason is soon overwritten or
- * removed. */
-static void note_kill(struct state *state, const struct child_record *child,
-                      const Brood__ChildStatus *status)
+static const char *hook_trouble(const Brood__ChildStatus *status)
 {
-    bool is_news = status != NULL && status->stop_trouble != NULL && status->last_exit != NULL &&
-                   (!child->has_exit || child->exit_at_ms != status->last_exit->at);
-    if (!is_news) return;
+    return status != NULL && status->runner != NULL ? status->runner->hook_trouble : NULL;
+}
+
+/* A reload, a stop that needed SIGKILL and a failed hook of a stop get events of their own, because
+ * the child's reason is soon overwritten or removed. */
+static void note_outcomes(struct state *state, const struct child_record *child,
+                          const Brood__ChildStatus *status)
+{
+    if (status == NULL) return;
+    if (status->reloaded_index > child->reloaded_index) {
+        const char *trouble = status->reload_trouble;
+        state_note_child(state, child, trouble != NULL ? "reload_failed" : "reloaded",
+                         trouble != NULL ? trouble : "");
+    }
+    if (status->last_exit == NULL ||
+        (child->has_exit && child->exit_at_ms == status->last_exit->at))
+        return;
+    if (hook_trouble(status) != NULL)
+        state_note_child(state, child, "hook_failed", hook_trouble(status));
+    if (status->stop_trouble == NULL) return;
     state->kills += 1;
     state_note_child(state, child, "killed", status->stop_trouble);
 }
@@ -209,8 +223,8 @@ static void note_kill(struct state *state, const struct child_record *child,
 static void release_stopped(struct child_record *next, const Brood__ChildStatus *status)
 {
     const char *trouble = status != NULL ? status->stop_trouble : NULL;
-    g_autofree char *reason =
-        g_strconcat(REASON_STOPPED, trouble != NULL ? ", but " : NULL, trouble, NULL);
+    const char *but = trouble != NULL ? trouble : hook_trouble(status);
+    g_autofree char *reason = g_strconcat(REASON_STOPPED, but != NULL ? ", but " : NULL, but, NULL);
     next->state = BROOD__CHILD_STATE__STOPPED;
     next->failure = trouble != NULL ? BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT
                                     : BROOD__CHILD_STATUS__FAILURE__NONE;
@@ -245,6 +259,8 @@ static struct child_record *without_node(struct state *state, const struct child
     next->restart_at_ms = 0;
     next->signal_index = 0;
     string_set(&next->signal, NULL);
+    next->reload_index = next->reloaded_index = 0;
+    string_set(&next->reload_trouble, NULL);
     return next;
 }
 
@@ -255,7 +271,7 @@ void child_release(struct state *state, const struct child_record *child, enum r
     const struct node_record *node = state_node(state, child->node);
     struct consequence consequence = {.limit = RESTARTS_KEPT};
     uint32_t ends;
-    note_kill(state, child, status);
+    note_outcomes(state, child, status);
     if (child->removing) {
         state_remove_child(state, child->name);
         return;
@@ -359,7 +375,7 @@ static bool says_nothing_new(const struct child_record *child, const Brood__Chil
     return child->reported_state == status->state && child->incarnation == status->incarnation &&
            child->pid == status->pid && child->ready == status->ready &&
            child->unkillable == status->unkillable && child->restart_at_ms == status->restart_at &&
-           child->failure == status->failure &&
+           child->failure == status->failure && child->reloaded_index == status->reloaded_index &&
            g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&
            (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
            g_strcmp0(child->status_text, status->status_text) == 0 && same_ports(child, status);
@@ -384,7 +400,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     bool hands_over = handoff_is_news(child, status);
     bool says_nothing = says_nothing_new(child, status);
     if (says_nothing && !hands_over) return false;
-    note_kill(state, child, status);
+    note_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;

@@ -194,6 +194,7 @@ static void update_assigned(struct state *state, struct child_record *next,
         return;
     }
     next->assigned_generation = next->generation; /* the agent takes the new policies over */
+    if (step->reloads) next->reload_index = state->revision;
     if (step->moves) child_move_away(state, next, step->reason, -1, true);
 }
 
@@ -285,6 +286,19 @@ static bool check_move(const struct state *state, const struct child_record *chi
                      child->name);
 }
 
+static bool check_reload(const struct child_record *child, struct fault *fault)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    if (!spec_can_reload(spec))
+        return fault_set(
+            fault, FAULT_CONFLICT, "",
+            "'%s' cannot be reloaded: its spec has neither reload.signal nor reload.commands",
+            child->name);
+    if (child->state == BROOD__CHILD_STATE__RUNNING) return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s", child->name,
+                     json_enum_name(&brood__child_state__descriptor, (int)child->state));
+}
+
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
@@ -300,6 +314,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__MOVE:
         return check_move(state, child, command->node, &result->fault);
+    case BROOD__CHILD_REQUEST__KIND__RELOAD: return check_reload(child, &result->fault);
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
         if (child->node == NULL || child->pid == 0) {
             return fault_set(&result->fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s",
@@ -407,6 +422,10 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         next->signal_index = state->revision;
         next->wanted_index = state->revision;
         event = "signal";
+        break;
+    case BROOD__CHILD_REQUEST__KIND__RELOAD:
+        next->reload_index = next->wanted_index = state->revision;
+        event = "reload";
         break;
     default: break;
     }

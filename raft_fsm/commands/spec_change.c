@@ -182,6 +182,8 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         step->restarts = runs_again(old, before, put->spec);
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
         if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);
+        bool stays = old->node != NULL && !old->want_down && !step->restarts;
+        if (stays && spec_needs_reload(before, put->spec)) MESSAGE_SET(step, reloads, true);
     }
     return step;
 }

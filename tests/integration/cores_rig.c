@@ -89,6 +89,7 @@ static void carry_out(struct rig *rig, struct rig_node *node,
         if (!rig->stubborn) end_process(rig, node, effect, &terminated);
         break;
     case EFFECT_REPORT: say(rig, node, effect->name); break;
+    case EFFECT_ASK_RUNNER:
     case EFFECT_EXTEND:
     case EFFECT_SIGNAL:
     case EFFECT_HANDOFF_ASK:

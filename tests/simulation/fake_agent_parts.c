@@ -181,6 +181,12 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
     g_error("'%s' has a notify socket", identity->name);
 }
 
+void child_checks_drain(struct child_checks *checks, const struct warden_identity *identity)
+{
+    (void)checks;
+    (void)identity;
+}
+
 static void log_one(const char *level, const char *format, va_list arguments)
 {
     g_autofree char *text = g_strdup_vprintf(format, arguments);

@@ -68,6 +68,7 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
                                    signal_to_name(effect->signal), effect->kill_after_ms);
         }
         break;
+    case EFFECT_ASK_RUNNER: g_string_append_printf(text, "ask runner %s", effect->name); break;
     case EFFECT_EXTEND:
         g_string_append_printf(text, "extend %s %" G_GINT64_FORMAT, effect->name,
                                effect->kill_after_ms);

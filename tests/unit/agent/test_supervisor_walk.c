@@ -70,6 +70,7 @@ static void check_effects(struct walk *walk)
             ck_assert_uint_eq(place->epoch, effect->epoch);
             place->stopping = true;
             break;
+        case EFFECT_ASK_RUNNER:
         case EFFECT_EXTEND: ck_assert(place->state != PROCESS_NONE); break;
         case EFFECT_SIGNAL: ck_assert_int_ge(place->state, PROCESS_RUNS); break;
         case EFFECT_HANDOFF_ASK:
