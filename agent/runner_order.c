@@ -1,6 +1,6 @@
 #include "agent/runner_order.h"
 #include "agent/launch.h"
-#include "agent/runner/order.h"
+#include "agent/runner/program.h"
 #include "base/message.h"
 #include "model/spec.h"
 

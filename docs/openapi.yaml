@@ -402,7 +402,7 @@ paths:
     put:
       tags: ["children"]
       summary: "Create or change a child"
-      description: "A running child is restarted if the change requires a new process: a different command, env, cwd, user, umask, ports, limits, partition, channel or watchdog, or a first use of the notify socket. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. `?dry_run` shows what would happen."
+      description: "A running child is restarted if the change requires a new process: a different command, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. `?dry_run` shows what would happen."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -713,6 +713,30 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child is not running"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/reload:
+    post:
+      tags: ["children"]
+      operationId: "reloadChild"
+      summary: "Make a child read its configuration again"
+      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The answer does not wait for that: follow the child’s `reload.state` with a blocking query."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The child"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The child is not running, or its spec has no `reload`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1731,6 +1755,15 @@ components:
       type: string
       description: "pending: no node fits, or none has been chosen yet; completed: exited successfully; backoff: crashed, see restart_at; failed: brood has given up; lost: its node’s lease has expired; unknown: its node is silent. Every state other than running has a reason."
       enum: ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown"]
+    Hook:
+      type: "object"
+      required: ["command"]
+      additionalProperties: false
+      properties:
+        command: {"type": "array", "description": "${MAINPID} is the main process", "minItems": 1, "items": {"type": "string"}, "example": ["/usr/sbin/nginx", "-t"]}
+        timeout_ms: {"type": "integer", "minimum": 1, "maximum": 86400000, "default": 90000}
+        ignore_failure: {"type": "boolean", "description": "Go on if it fails", "default": false}
+        privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "default": "user"}
     ChildSpec:
       type: object
       description: "Only name and command are required"
@@ -1746,6 +1779,13 @@ components:
         cwd: {"type": "string", "nullable": true}
         user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
         umask: {"type": "string", "default": "0022"}
+        env_files: {"type": "array", "description": "Absolute paths, read on the node; they override env. With `-` in front, a file may be missing", "maxItems": 32, "items": {"type": "string"}}
+        directories: {"type": "array", "description": "Made before each start, for the child’s user", "maxItems": 32, "items": {"type": "object", "required": ["path"], "additionalProperties": false, "properties": {"type": {"type": "string", "description": "Below /run, /var/lib, /var/cache, /var/log or /etc", "enum": ["runtime", "state", "cache", "logs", "configuration"], "default": "runtime"}, "path": {"type": "string", "description": "Relative", "example": "redis"}, "mode": {"type": "string", "default": "0755"}, "preserve": {"type": "boolean", "description": "Keep a runtime directory after the end", "default": false}}}}
+        process: {"type": "object", "description": "Attributes of the child’s processes", "nullable": true, "additionalProperties": false, "properties": {"expand_variables": {"type": "boolean", "description": "Replace $X and ${X} in commands on the node, as systemd does", "default": false}, "forking": {"type": "boolean", "description": "The command exits and leaves a daemon", "default": false}, "pid_file": {"type": "string", "description": "Names that daemon", "nullable": true}, "privileges": {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "default": "user"}, "supplementary_groups": {"type": "array", "description": "Names or numbers", "maxItems": 32, "items": {"type": "string"}}, "ambient_capabilities": {"type": "array", "description": "Such as CAP_NET_BIND_SERVICE", "maxItems": 32, "items": {"type": "string"}}, "nice": {"type": "integer", "minimum": -20, "maximum": 19, "default": 0}, "oom_score_adjust": {"type": "integer", "minimum": -1000, "maximum": 1000, "default": 0}, "rlimits": {"type": "object", "description": "A resource of prlimit(1) → LIMIT or SOFT:HARD, lowered to what the node allows", "additionalProperties": {"type": "string"}, "example": {"core": "0:infinity"}}}}
+        sandbox: {"type": "object", "description": "Confinement of the child’s processes", "nullable": true, "additionalProperties": false, "properties": {"no_new_privileges": {"type": "boolean", "description": "Ignore set-user-ID bits and file capabilities", "default": false}, "private_tmp": {"type": "boolean", "description": "An empty /tmp and /var/tmp", "default": false}, "read_only": {"type": "array", "description": "Absolute paths", "maxItems": 32, "items": {"type": "string"}}, "writable": {"type": "array", "description": "Exceptions to read_only", "maxItems": 32, "items": {"type": "string"}}}}
+        hooks: {"type": "object", "description": "Each list runs in order, up to the first failure", "nullable": true, "additionalProperties": false, "properties": {"before_start": {"type": "array", "description": "A failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "after_start": {"type": "array", "description": "Once ready has passed; a failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "stop": {"type": "array", "description": "Before stop_signal, within shutdown_ms", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "after_stop": {"type": "array", "description": "When all other processes are gone", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}}}
+        reload: {"type": "object", "description": "How the child is reloaded", "nullable": true, "additionalProperties": false, "properties": {"commands": {"type": "array", "description": "Run first", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "signal": {"type": "string", "description": "Then sent to the main process", "nullable": true}, "config_version": {"type": "string", "description": "Any text; a change reloads the child", "nullable": true}}}
+        stop_mode: {"type": "string", "description": "Who gets stop_signal first", "enum": ["main", "all"], "default": "main"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "default": "permanent"}
         success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer"}}
         success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
@@ -1792,12 +1832,13 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout"]}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook"]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
         handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported"]}
         handoff_reason: {"type": "string", "description": "Why the child stayed despite a move, or did not get its state", "nullable": true}
+        reload: {"type": "object", "description": "The newest reload in the current epoch", "nullable": true, "properties": {"index": {"type": "integer"}, "state": {"type": "string", "enum": ["pending", "done", "failed"]}, "reason": {"type": "string"}}}
     Name:
       type: object
       properties:
@@ -1979,7 +2020,7 @@ components:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "deployment", "name"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
+        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -2044,7 +2085,7 @@ components:
         changed: {"type": "boolean", "description": "Whether there is something to do"}
         plan_id: {"type": "string", "description": "For if_plan"}
         result: {"$ref": "#/components/schemas/Deployment"}
-        plan: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "diff": {"type": "array", "items": {"type": "object", "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}, "action": {"type": "string", "enum": ["create", "update", "delete", "none"]}, "restarts": {"type": "boolean"}, "changes": {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}, "generation": {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}, "moves": {"type": "boolean", "description": "The child moves because its placement excludes its current node"}, "reason": {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}}}}
+        plan: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "diff": {"type": "array", "items": {"type": "object", "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}, "action": {"type": "string", "enum": ["create", "update", "delete", "none"]}, "restarts": {"type": "boolean"}, "reloads": {"type": "boolean"}, "changes": {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}, "generation": {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}, "moves": {"type": "boolean", "description": "The child moves because its placement excludes its current node"}, "reason": {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}}}}
         left_over: {"type": "array", "description": "Children that remain although the manifest omits them: the supervisor’s other children without `prune`, or those numbered beyond a reduced `count`", "items": {"type": "string"}}
         supervisor_action: {"type": "string", "description": "What happens to the supervisor's own settings", "enum": ["create", "update", "none"]}
         index: {"type": "integer"}

@@ -137,7 +137,8 @@ async function childAction(kind, name) {
   } else if (questions[kind] && !(await confirmAction(questions[kind](name)))) {
     return;
   }
-  const participles = {start: 'started', stop: 'stopped', restart: 'restarted', move: 'moved'};
+  const participles =
+      {start: 'started', stop: 'stopped', restart: 'restarted', reload: 'reloaded', move: 'moved'};
   const done = `${name} is being ${participles[kind] ?? 'removed'}.`;
   const request = () =>
       (kind === 'remove' ? remove(childPath(name)) : act(`${childPath(name)}/${kind}`, body));

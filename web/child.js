@@ -171,6 +171,7 @@ export class ChildDrawer {
     const wanted = [
       ended || child.desired === 'stopped' ? ['start', 'Start'] : ['stop', 'Stop'],
       ended ? null : ['restart', 'Restart'],
+      child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
       ended ? null : ['move', 'Move'],
       ['remove', 'Remove'],
     ].filter(Boolean);
@@ -224,6 +225,7 @@ export class ChildDrawer {
           ? ['Hand-off', [child.handoff, child.handoff_reason].filter(Boolean).join(': ')]
           : null,
       child.status_text ? ['Says', child.status_text] : null,
+      child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
       [
         'Supervisor',
         element('a', {href: `#/children?supervisor=${encodeURIComponent(spec.supervisor)}`},
@@ -234,6 +236,7 @@ export class ChildDrawer {
         'Command',
         element('code', {class: 'command'}, (spec.command ?? []).map(quoteWord).join(' '))
       ],
+      ...daemonRows(spec),
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
       spec.channel ? ['Channel', `yes: brood call ${spec.name} '…'`] : null,
       child.groups?.length ? ['Groups', child.groups.join(', ')] : null,
@@ -300,6 +303,37 @@ function describeCheck(check) {
   return `${check.type}${where}${path}${command}${often}`;
 }
 
+// The fields of docs/daemons.md that the spec has.
+function daemonRows(spec) {
+  const commands = (label, hooks) =>
+      (hooks ?? [])
+          .map((hook) => [label,
+                   element('code', {class: 'command'}, hook.command.map(quoteWord).join(' '))]);
+  return [
+    ...commands('Before start', spec.hooks?.before_start),
+    ...commands('After start', spec.hooks?.after_start),
+    ...commands('Reload command', spec.reload?.commands),
+    ['Reload signal', spec.reload?.signal],
+    ...commands('Stop command', spec.hooks?.stop),
+    ...commands('After stop', spec.hooks?.after_stop),
+    ['Environment files', spec.env_files?.join(', ')],
+    ['Directories', spec.directories?.map(({type, path}) => `${path} (${type})`).join(', ')],
+    ['Process', describeSettings(spec.process)],
+    ['Sandbox', describeSettings(spec.sandbox)],
+  ].filter(([, value]) => value);
+}
+
+// Without those that are off or empty.
+function describeSettings(settings) {
+  const describe = ([key, value]) => {
+    const name = key.replaceAll('_', ' ');
+    if (!value || value === true) return value && name;
+    const text = value.constructor === Object ? describeSettings(value) : [value].flat().join(' ');
+    return text && `${name} ${text}`;
+  };
+  return Object.entries(settings ?? {}).map(describe).filter(Boolean).join(', ');
+}
+
 function describeRestart(spec) {
   const {max = 5, within_ms: within = 60000} = spec.restart_limit ?? {};
   const words = {permanent: 'always', transient: 'unless it ends well', temporary: 'never'};
@@ -318,9 +352,11 @@ function describeLimits(limits, inForce) {
     nofile: limits.nofile && `${formatNumber(limits.nofile)} open files`,
   };
   const words = {none: ' (not in force on this node)'};
-  return Object.entries(parts).filter(([, text]) => text)
+  return Object.entries(parts)
+             .filter(([, text]) => text)
              .map(([name, text]) => text + (by[name] ? words[by[name]] ?? ` (${by[name]})` : ''))
-             .join(', ') || '–';
+             .join(', ') ||
+      '–';
 }
 
 // As a shell would take it, so that it can be copied and tried.

@@ -5,7 +5,7 @@ brood_runner_SOURCES = \
 	agent/runner/directories.c \
 	agent/runner/execute.c \
 	agent/runner/main.c \
-	agent/runner/order.h \
+	agent/runner/program.h \
 	agent/runner/runner.c agent/runner/runner.h \
 	agent/runner/sandbox.c \
 	agent/runner/setting.c agent/runner/setting.h \

@@ -5,7 +5,7 @@
  * whatever blocks here delays this child alone. See docs/decisions/0018-runner.md. */
 #include "agent/decide/exit_reason.h"
 #include "agent/runner/descendants.h"
-#include "agent/runner/order.h"
+#include "agent/runner/program.h"
 #include "agent/runner/runner.h"
 #include "base/clock.h"
 #include "base/message.h"

@@ -1,4 +1,5 @@
 /* reload: makes children read their configuration again, and waits for the outcome. */
+#include "cli/api.h"
 #include "cli/command.h"
 #include <stdio.h>
 

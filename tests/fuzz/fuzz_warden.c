@@ -50,6 +50,12 @@ int kill(pid_t pid, int number)
     return 0;
 }
 
+int sigqueue(pid_t pid, int number, const union sigval value)
+{
+    (void)value;
+    return kill(pid, number);
+}
+
 pid_t spawn_clone(int cgroup, bool *shared, int *pidfd)
 {
     g_assert(cgroup >= 0);
@@ -332,8 +338,11 @@ static void add_start(GByteArray *input, const char *name, bool fence, bool chan
                            .limits = {fence ? 1 << 20 : 0, 0, 9},
                            .channel = channel}};
     size_t size = sizeof message.start + sizeof strings;
-    message.start.header = (struct warden_header){WARDEN_START, (uint32_t)size};
-    uint8_t bytes[sizeof message];
+    bool runner = strcmp(name, "runner") == 0;
+    uint8_t bytes[sizeof message + sizeof(uint32_t)];
+    memcpy(bytes + size, &(uint32_t){1000}, sizeof(uint32_t));
+    if (runner) size += sizeof(uint32_t);
+    message.start.header = warden_header(runner ? WARDEN_START_RUNNER : WARDEN_START, size);
     memcpy(bytes, &message.start, sizeof message.start);
     memcpy(bytes + sizeof message.start, strings, sizeof strings);
     add(input, EVENT_MESSAGE, bytes, size);
@@ -368,6 +377,12 @@ void fuzz_seed(GPtrArray *corpus)
         add_lease(input, UINT64_MAX / 2);
         add_start(input, "web", i % 2 == 0, i > 1);
         add_start(input, "db", true, i == 3);
+        struct warden_ask_runner ask = {.header = {WARDEN_ASK_RUNNER, sizeof ask},
+                                        .identity = identity_of("runner"),
+                                        .request = RUNNER_RELOAD};
+        add_start(input, "runner", true, false);
+        add(input, EVENT_MESSAGE, &ask, sizeof ask);
+        add_stop(input, "runner", SIGTERM);
         add_stop(input, "web", i < 2 ? SIGTERM : 0);
         add(input, i < 2 ? EVENT_TICK : EVENT_LATE_TICK, NULL, 0);
         add(input, EVENT_NEW_AGENT, NULL, 0);

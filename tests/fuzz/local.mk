@@ -14,6 +14,11 @@ tests_fuzz_fuzz_peer_SOURCES = tests/fuzz/fuzz_peer.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_peer_LDADD = controlplane/libcontrolplane.a $(MODEL_LIBS)
 tests_fuzz_fuzz_peer_DEPENDENCIES = controlplane/libcontrolplane.a model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_variables
+tests_fuzz_fuzz_variables_SOURCES = tests/fuzz/fuzz_variables.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_variables_LDADD = $(MODEL_LIBS)
+tests_fuzz_fuzz_variables_DEPENDENCIES = model/libmodel.a
+
 FUZZ_STATE = tests/fuzz/fuzz_state.c tests/fuzz/fuzz_state.h tests/unit/raft_fsm/build.c
 # These two make their seeds with the builders of the state machine's unit tests.
 if HAVE_CHECK

@@ -35,6 +35,7 @@ Suite *json_decode_suite(void);
 Suite *json_encode_suite(void);
 Suite *json_random_suite(void);
 Suite *spec_suite(void);
+Suite *spec_daemon_suite(void);
 Suite *spec_form_suite(void);
 Suite *manifest_suite(void);
 Suite *constraint_suite(void);

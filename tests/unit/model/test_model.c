@@ -45,6 +45,7 @@ int main(void)
     srunner_add_suite(runner, json_encode_suite());
     srunner_add_suite(runner, json_random_suite());
     srunner_add_suite(runner, spec_suite());
+    srunner_add_suite(runner, spec_daemon_suite());
     srunner_add_suite(runner, spec_form_suite());
     srunner_add_suite(runner, manifest_suite());
     srunner_add_suite(runner, constraint_suite());

@@ -1,0 +1,342 @@
+"""Children that need a runner: hooks, reloads, forking, environment files, directories, attributes and the sandbox."""
+
+import contextlib
+import json
+import os
+import pathlib
+import resource
+import signal
+import subprocess
+
+from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+
+SLEEP = ["/bin/sleep", "1000"]
+# Notes each signal in the file "diary", and ends by SIGTERM once the file "end" is there.
+DIARIST = ("trap 'echo HUP >>diary' HUP; trap 'echo TERM >>diary; asked=1' TERM; echo main >>diary; : >up; "
+           'until [ "$asked" ] && [ -e end ]; do sleep 0.05; done')
+IS_UP = {"type": "command", "command": ["test", "-e", "up"]}
+
+
+def sh(script):
+    return ["/bin/sh", "-c", script]
+
+
+def hook(script, **fields):
+    return {"command": sh(script), **fields}
+
+
+def gate(name):
+    """A script that says where it is, and waits there until the test lets it pass."""
+    return f"echo {name} >>diary; until [ -e {name} ]; do sleep 0.02; done"
+
+
+class Child:
+    """With a working directory of its own."""
+
+    def __init__(self, cluster, name):
+        self.cluster, self.name, self.spec = cluster, name, {}
+        self.home = pathlib.Path(cluster.directory, "home-" + name)
+        self.home.mkdir()
+        self.home.chmod(0o777)
+
+    def put(self, wait=None, **fields):
+        self.spec = {"name": self.name, "cwd": str(self.home), "command": SLEEP, **self.spec, **fields}
+        self.cluster.put(self.spec, wait=wait)
+        return self
+
+    def __getitem__(self, field):
+        return self.cluster.child(self.name)[field]
+
+    def ask(self, action, body=None, **options):
+        return self.cluster.ask("POST", f"/v1/children/{self.name}/{action}", body, **options)
+
+    def becomes(self, state, words=""):
+        child = self.cluster.wait_state(self.name, state)
+        expect(words in child["reason"], f"{self.name}: '{words}' is not in '{child['reason']}'")
+        return child
+
+    def diary(self):
+        return (self.home / "diary").read_text().splitlines()
+
+    def notes(self, line):
+        wait_until(f"{self.name} notes '{line}'", lambda: line in self.diary(), 10 * self.cluster.slow)
+
+    def allow(self, name):
+        (self.home / name).touch()
+
+
+def replace_agent(cluster):
+    before = cluster.kill("agent-n1")
+    wait_until("another agent runs", lambda: cluster.pid("agent-n1") not in (None, before), 20 * cluster.slow)
+
+
+@scenario(servers=1, agents=1)
+def hooks_run_in_order_and_once_each_although_the_agent_dies_in_them(cluster):
+    web = Child(cluster, "web").put(command=sh(DIARIST), ready=IS_UP, shutdown_ms=-1, hooks={
+        "before_start": [hook("exit 1", ignore_failure=True), hook(gate("before"))],
+        "after_start": [hook(gate("after"))],
+        "stop": [hook("echo stop $MAINPID >>diary")],
+        "after_stop": [hook(gate("last") + "; echo $EXIT_CODE $EXIT_STATUS >>diary; echo no disk >&2; exit 3")]})
+    for step in ("before", "after"):
+        web.notes(step)
+        replace_agent(cluster)
+        expect_equal(web["state"], "starting", f"its state in '{step}'")
+        web.allow(step)
+    pid = web.becomes("running")["pid"]
+    expect_equal(pathlib.Path(f"/proc/{pid}/comm").read_text(), "sh\n", "the process whose pid is shown")
+    web.ask("signal", {"signal": "SIGHUP"})
+    web.notes("HUP")
+    web.allow("end")
+    web.ask("stop")
+    web.notes("last")
+    expect_equal(web["state"], "stopping", "its state in after_stop")
+    web.allow("last")
+    web.becomes("stopped", "after_stop command 1 ('/bin/sh') failed: exit code 3: no disk")
+    expect_equal(web.diary(), ["before", "main", "after", "HUP", f"stop {pid}", "TERM", "last", "exited 0"], "what ran")
+    expect("hook_failed" in [event["type"] for event in cluster.events()], "an event tells of the hook")
+
+
+@scenario(servers=1, agents=1)
+def a_start_through_a_runner_that_fails_says_why(cluster):
+    once = {"restart": "temporary"}
+    fifo = os.path.join(cluster.directory, "fifo")
+    os.mkfifo(fifo)
+    cases = [
+        ("hook", "before_start command 1 ('/bin/sh') failed: exit code 1: line 7 is wrong",
+         {**once, "success_exit_codes": [1], "hooks": {"before_start": [hook("echo line 7 is wrong >&2; exit 1")]}}),
+        ("hook", "did not end within 50 ms", {**once, "hooks": {"before_start": [hook("sleep 1000", timeout_ms=50)]}}),
+        ("hook", "after_start command 1 ('/nowhere')", {**once, "hooks": {"after_start": [{"command": ["/nowhere"]}]}}),
+        ("start_failed", "environment file '/nowhere': No such file", {"env_files": ["/nowhere"]}),
+        ("start_failed", f"environment file '{fifo}'", {"env_files": [fifo]}),
+        ("bad_command", "command '/nowhere' does not exist", {"command": ["/nowhere"], "stop_mode": "all"}),
+        ("bad_directory", "working directory '/nowhere'", {"cwd": "/nowhere", "stop_mode": "all"}),
+        ("bad_user", "group 'no-such' does not exist", {"process": {"supplementary_groups": ["no-such"]}}),
+        ("crash", "exit code 4: oops", {**once, "command": sh("echo oops >&2; exit 4"), "stop_mode": "all"}),
+        ("crash", "killed by SIGUSR1", {**once, "command": sh("kill -USR1 $$"), "stop_mode": "all"}),
+    ]
+    children = [Child(cluster, f"c{number}").put(**case[2]) for number, case in enumerate(cases)]
+    for child, (failure, words, _) in zip(children, cases):
+        expect_equal(child.becomes("failed", words)["failure"], failure, f"the class of '{words}'")
+    Child(cluster, "again").put(hooks={"before_start": [hook("test -e tried || { : >tried; exit 1; }")]}).becomes("running")
+    Child(cluster, "away").put(**once, command=sh("sleep 1000 &"), stop_mode="all").becomes("completed", "into the background")
+
+
+@scenario(servers=1, agents=1)
+def a_runner_stops_as_the_warden_does_and_cleans_up_after_a_kill(cluster):
+    last = {"after_stop": [hook("echo $EXIT_CODE $EXIT_STATUS >>diary")]}
+    worker = f"({DIARIST}) & trap '' TERM; wait"
+    stubborn = Child(cluster, "stubborn").put(command=sh(DIARIST), ready=IS_UP, shutdown_ms=int(1000 * cluster.slow), hooks=last)
+    at_once = Child(cluster, "all").put(command=sh(worker), ready=IS_UP, shutdown_ms=-1, stop_mode="all")
+    hanging = Child(cluster, "hanging").put(shutdown_ms=int(2000 * cluster.slow), hooks={"stop": [{"command": SLEEP}]})
+    early = Child(cluster, "early").put(shutdown_ms=-1, hooks={"before_start": [hook(gate("never"))], "stop": [hook(gate("stop"))], **last})
+    crashed = Child(cluster, "crashed").put(hooks={"after_stop": [hook(gate("last"))]})
+    at_once.allow("end")
+    early.notes("never")
+    cluster.wait_all_running(4)
+    for child in (stubborn, at_once, hanging, early):
+        child.ask("stop")
+    os.kill(crashed["pid"], signal.SIGKILL)
+    expect(not crashed.becomes("stopping", "after_stop")["ready"], "a crashed child is not ready while it cleans up")
+    crashed.allow("last")
+    expect_equal(crashed.becomes("running")["last_exit"]["signal"], "SIGKILL", "how it had ended")
+    expect_equal(stubborn.becomes("stopped", "after SIGTERM and was killed")["failure"], "stop_timeout", "its failure")
+    expect_equal(stubborn.diary(), ["main", "TERM", "killed KILL"], "one signal, the kill, the hook")
+    at_once.becomes("stopped")
+    expect_equal(hanging.becomes("stopped", "stop command 1")["last_exit"]["signal"], "SIGTERM", "the end despite a hanging hook")
+    early.becomes("stopped")
+    expect_equal(early.diary(), ["never", "exited 1"], "what runs when a start is stopped")
+
+
+@scenario(servers=1, agents=1)
+def a_reload_keeps_the_process_and_tells_when_it_fails(cluster):
+    plain = Child(cluster, "plain").put("running", command=sh(DIARIST), ready=IS_UP, shutdown_ms=0)
+    pid = plain["pid"]
+    expect("reload.signal" in plain.ask("reload", status=(409,))["detail"], "the refusal says what is missing")
+    plain.put(reload={"signal": "SIGHUP", "config_version": "1"}).notes("HUP")
+    changed = {**plain.spec, "reload": {"signal": "SIGHUP", "config_version": "2"}}
+    step = cluster.apply([changed])["plan"][0]
+    expect_equal((step["reloads"], step["restarts"]), (True, False), "the plan")
+    wait_until("the second reload", lambda: plain.diary() == ["main", "HUP", "HUP"], 10 * cluster.slow)
+    expect_equal(plain["pid"], pid, "its pid")
+    expect(f"PPid:\t{cluster.pid('warden-n1')}\n" in pathlib.Path(f"/proc/{pid}/status").read_text(), "a signal needs no runner")
+
+    web = Child(cluster, "web")
+    done = cluster.run("run", "web", "--cwd", str(web.home), "--shutdown", "0", "--reload-command", "cat config",
+                       "--reload-command", f"sh -c '{gate('slow')}'", "--reload-command", "sh -c 'kill -0 $0' ${MAINPID}",
+                       "--reload-signal", "SIGHUP", "--", *sh(DIARIST))
+    expect_equal(done.returncode, 0, done.stderr)
+    web.notes("main")
+    pid = web.becomes("running")["pid"]
+    done = cluster.run("reload", "web")
+    expect(done.returncode == 1 and "config: No such file" in done.stderr, done)
+    web.allow("config")
+    web.ask("reload")
+    web.notes("slow")
+    replace_agent(cluster)
+    expect_equal(web["reload"]["state"], "pending", "the reload")
+    web.allow("slow")
+    web.notes("HUP")
+    expect_equal(web.diary(), ["main", "slow", "HUP"], "what ran")
+    expect_equal(cluster.run("reload", "web").stdout, "web: reloaded\n", "brood reload")
+    expect_equal(web["pid"], pid, "its pid")
+    expect({"reloaded", "reload_failed"} <= {event["type"] for event in cluster.events()}, "events tell of both")
+
+
+@scenario(servers=1, agents=1)
+def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
+    def forking(name, script, pid_file=True, **fields):
+        child = Child(cluster, name)
+        return child.put(command=sh(script), process={"forking": True, "pid_file": f"{child.home}/pid" if pid_file else None}, **fields)
+
+    named = forking("named", f"sleep 1000 & setsid sh -c '{gate('write')}; echo $$ >pid; exec sleep 1000' &")
+    if cluster.node("n1")["containment"] == "weak":
+        named.becomes("failed", "needs cgroups")
+        return
+    twice = forking("twice", f"setsid sh -c '{gate('fork')}; sleep 1000 & echo $! >pid' &", pid_file=False)
+    forged = forking("forged", f"echo {os.getpid()} >pid; sleep 1000 &", ready={"timeout_ms": int(700 * cluster.slow)}, restart="temporary")
+    forking("none", "true", restart="temporary").becomes("failed", "has left no daemon")
+    forking("bad", "echo no port >&2; exit 2", restart="temporary").becomes("failed", "exit code 2: no port")
+    named.notes("write")
+    expect_equal(named["state"], "starting", "its state without a pid file")
+    named.allow("write")
+    pid = named.becomes("running")["pid"]
+    expect_equal(pid, int((named.home / "pid").read_text()), "its pid")
+    os.kill(pid, signal.SIGKILL)
+    wait_until("it runs again", lambda: named["restarts"] == 1 and named["ready"], 10 * cluster.slow)
+    twice.becomes("running")
+    twice.allow("fork")
+    wait_until("the second fork is followed", lambda: f"{twice['pid']}\n" == (twice.home / "pid").read_text(), 10 * cluster.slow)
+    expect_equal(twice["restarts"], 0, "its restarts")
+    forged.becomes("failed", "pid_file names none of its processes")
+
+
+@scenario(servers=1, agents=1, lease_ms=4000)
+def the_fence_kills_hooks_of_every_kind(cluster):
+    def witness(name):
+        return [{"command": cluster.witness_spec(name, "stubborn")["command"]}]
+
+    kinds = ("before_start", "after_start", "stop", "after_stop")
+    children = {kind: Child(cluster, kind).put(shutdown_ms=-1, hooks={kind: witness(kind)}) for kind in kinds}
+    children["reload"] = Child(cluster, "reload").put(shutdown_ms=-1, reload={"commands": witness("reload")})
+    for name, action in (("stop", "stop"), ("after_stop", "stop"), ("reload", "reload")):
+        children[name].becomes("running")
+        children[name].ask(action)
+    pids = [wait_until(f"{name} runs", lambda n=name: cluster.starts(n), 10 * cluster.slow)[0][2] for name in children]
+    expect(all(map(process_lives, pids)), "the hooks live while there is a lease")
+    for child in children.values():
+        cluster.ask("DELETE", f"/v1/children/{child.name}", status=(202,))
+    agent = cluster.kill("agent-n1", signal.SIGSTOP)
+    try:
+        wait_until("the node is lost", lambda: cluster.node("n1")["state"] == "lost", 20 * cluster.slow)
+        expect_equal([pid for pid in pids if process_lives(pid)], [], "hooks that live when their names are free")
+    finally:
+        os.kill(agent, signal.SIGCONT)
+
+
+TELL = """
+import json, os, resource, sys
+status = dict(line.split(":\\t") for line in open("/proc/self/status").read().splitlines() if ":\\t" in line)
+seen = {"words": sys.argv[2:], "env": dict(os.environ), "uid": os.getuid(), "groups": os.getgroups(), "nice": os.nice(0),
+        "score": int(open("/proc/self/oom_score_adj").read()), "nofile": resource.getrlimit(resource.RLIMIT_NOFILE),
+        "capabilities": int(status["CapEff"], 16), "no_new": status["NoNewPrivs"], "tmp": os.listdir("/var/tmp"),
+        "read_only": [path for path in ("/usr", "/dev", "/run", os.environ["RUNTIME_DIRECTORY"]) if os.statvfs(path).f_flag & os.ST_RDONLY]}
+path = os.path.join(os.environ["BROOD_DATA_DIR"], sys.argv[1])
+with open(path + ".new", "w") as file: json.dump(seen, file)
+os.rename(path + ".new", path)
+"""
+
+
+def tell(name, *words):
+    return ["/usr/bin/python3", "-c", TELL, name, *words]
+
+
+@contextlib.contextmanager
+def node_in(cluster, wrapper):
+    """An agent that runs under `wrapper`. Yields its pid and the data directory of the child "web"."""
+    directory = pathlib.Path(cluster.data, "agent-own")
+    directory.mkdir()
+    directory.chmod(0o777)
+    for part in (cluster.directory, cluster.data):
+        os.chmod(part, 0o755)
+    agent = cluster.new_agent("own")
+    agent.wrapper = wrapper
+    agent.start()
+    try:
+        wait_until("the node is ready", lambda: cluster.node("own")["state"] == "ready", 20 * cluster.slow)
+        yield agent.process.pid, directory / "data" / "web"
+    finally:
+        agent.stop()
+
+
+def confined_spec(**process):
+    return {"name": "web", "command": SLEEP, "directories": [{"path": "web/one", "mode": "0750"}, {"type": "cache", "path": "web"}],
+            "process": {"nice": 19, "oom_score_adjust": 900, "rlimits": {"nofile": "100:infinity"}, **process},
+            "sandbox": {"no_new_privileges": True, "private_tmp": True, "read_only": ["/", "/nowhere"]},
+            "hooks": {"before_start": [hook(": >/var/tmp/mark")]}, "ready": {"type": "command", "command": tell("check")}}
+
+
+def expect_confined(seen):
+    expect_equal([seen[key] for key in ("nice", "score", "no_new", "tmp", "read_only")], [19, 900, "1", ["mark"], ["/usr", "/run"]], "its setting")
+    expect(seen["nofile"][0] == 100 and seen["nofile"][1] >= resource.getrlimit(resource.RLIMIT_NOFILE)[1], seen["nofile"])
+
+
+def works(*command):
+    good = subprocess.run([*command, "true"], capture_output=True, check=False).returncode == 0
+    if not good:
+        remark(f"not tried: '{' '.join(command)}' is not allowed here")
+    return good
+
+
+@scenario(servers=1, agents=0)
+def a_runner_gives_files_directories_attributes_and_a_sandbox_to_program_hooks_and_checks(cluster):
+    if not works("unshare", "-m"):
+        return
+    mounts = 'for at in /run /var/cache; do mount -t tmpfs -o mode=755 none $at || exit; done; exec "$@"'
+    with node_in(cluster, ["unshare", "-m", *sh(mounts), "sh"]) as (pid, data):
+        run, cache = (pathlib.Path(f"/proc/{pid}/root", path) for path in ("run", "var/cache"))
+        (run / "options").write_text("# a comment\nOPTIONS=\"-a 'b c'\"\nMODE=file\nBROOD_NAME=other\n")
+        (run / "options").chmod(0o600)
+        spec = confined_spec(expand_variables=True, supplementary_groups=["adm", "4242"], ambient_capabilities=["CAP_NET_BIND_SERVICE"])
+        spec.update(user="daemon", env={"MODE": "spec"}, env_files=["-/nowhere", "/run/options"],
+                    command=[*sh('"$@" && exec sleep 1000'), "sh", *tell("main", "$OPTIONS", "<${OPTIONS}>", "$UNSET", "${BROOD_NAME}")])
+        spec["hooks"]["before_start"] += [{"command": tell(level), "privileges": level} for level in ("root", "full")]
+        main_pid = cluster.put(spec)["pid"]
+        wait_until("the program has told", (data / "main").exists, 10 * cluster.slow)
+        main, check, root, full = (json.loads((data / name).read_text()) for name in ("main", "check", "root", "full"))
+        expect_equal(main["words"], ["-a", "b c", "<-a 'b c'>", "web"], "its arguments")
+        for seen in (main, check):
+            expect_confined(seen)
+            expect_equal((seen["uid"], seen["groups"], seen["capabilities"]), (1, [1, 4, 4242], 1 << 10), "who it is")
+            expect_equal([seen["env"].get(name) for name in ("MODE", "CACHE_DIRECTORY", "BROOD_RUNNER_ORDER")],
+                         ["file", "/var/cache/web", None], "its variables")
+        expect_confined(root)
+        expect_equal((root["uid"], full["uid"], full["no_new"], "/run" in full["read_only"]), (0, 0, "0", False), "privileged hooks")
+        runner = pathlib.Path(f"/proc/{main_pid}/stat").read_text().split()[3]
+        expect("MODE=" not in pathlib.Path(f"/proc/{runner}/environ").read_text(), "the runner has none of the child's variables")
+        made = (run / "web/one").stat()
+        expect_equal((made.st_uid, made.st_mode & 0o7777, (run / "web").stat().st_uid), (1, 0o750, 0), "owners and mode")
+
+        (cache / "web/kept").touch()
+        (run / "web/one/link").symlink_to("/var/cache/web")
+        cluster.ask("POST", "/v1/children/web/stop?wait=stopped")
+        expect_equal((os.listdir(run / "web"), os.listdir(cache / "web")), ([], ["kept"]), "what is left")
+        (cache / "web/link").symlink_to("/run/web")
+        cluster.put({"name": "led", "command": SLEEP, "user": "daemon", "directories": [{"type": "cache", "path": "web/link"}]}, wait=None)
+        expect_equal(cluster.wait_state("led", "failed")["failure"], "bad_directory", "a link that the user could have made")
+        expect_equal((run / "web").stat().st_uid, 0, "the owner of its target")
+
+
+@scenario(servers=1, agents=0, installed=True)
+def the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
+    wrapper = ["setpriv", "--reuid=1", "--regid=1", "--clear-groups"] if os.geteuid() == 0 else []
+    if not works(*wrapper, "unshare", "-rm"):
+        return
+    with node_in(cluster, wrapper) as (_, data):
+        cluster.put(confined_spec())
+        seen = json.loads((data / "check").read_text())
+        expect_confined(seen)
+        expect_equal(seen["env"]["RUNTIME_DIRECTORY"], f"{data}/run/web/one", "its runtime directory")
+        cluster.ask("POST", "/v1/children/web/stop?wait=stopped")
+        expect_equal(os.listdir(data / "run/web"), [], "what is left")
+        if cluster.node("own")["containment"] == "weak":
+            Child(cluster, "forking").put(process={"forking": True}).becomes("failed", "needs cgroups")
