@@ -5,9 +5,11 @@
 #include "model/spec.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/openat2.h>
 #include <sched.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 /* Of two for the same path, the later one wins. */
@@ -89,14 +91,30 @@ static int compare_places(const void *a, const void *b)
     return order != 0 ? order : (int)one->access - (int)other->access;
 }
 
+/* The child's user may put a link into a path after realpath has seen it. To follow that would
+ * mount what the user cannot reach at a place that it can. */
+static int open_exactly(const char *path)
+{
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
+    return (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
+}
+
+static int copy_tree(const char *path)
+{
+    int source = open_exactly(path);
+    if (source < 0) return -1;
+    int tree =
+        open_tree(source, "", AT_EMPTY_PATH | AT_RECURSIVE | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    close(source);
+    return tree;
+}
+
 static bool add(GArray *places, const char *path, enum access access, struct start_failure *failure)
 {
     struct place place = {realpath(path, NULL), access, -1};
     if (place.path == NULL) return errno == ENOENT || setting_fail(failure, "sandbox: '%s'", path);
     bool copies = access != EMPTY && strcmp(place.path, "/") != 0;
-    if (copies)
-        place.tree =
-            open_tree(AT_FDCWD, place.path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
+    if (copies) place.tree = copy_tree(place.path);
     bool good = !copies || place.tree >= 0 || setting_fail(failure, "sandbox: '%s'", path);
     g_array_append_val(places, place);
     return good;
@@ -132,11 +150,16 @@ static bool mount_place(const struct place *place)
         return mount("tmpfs", place->path, "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777") == 0;
     /* A private /tmp hides what was below it, except for what is the child's own. */
     if (place->access == OWN && g_mkdir_with_parents(place->path, 0755) != 0) return false;
-    if (place->tree >= 0 &&
-        move_mount(place->tree, "", AT_FDCWD, place->path, MOVE_MOUNT_F_EMPTY_PATH) != 0)
-        return errno == ENOENT;
-    return place->access != READ_ONLY ||
-           mount_setattr(AT_FDCWD, place->path, AT_RECURSIVE, &read_only, sizeof read_only) == 0;
+    int target = open_exactly(place->path);
+    if (target < 0) return errno == ENOENT;
+    int tree = place->tree >= 0 ? place->tree : target;
+    bool good =
+        (place->access != READ_ONLY || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE,
+                                                     &read_only, sizeof read_only) == 0) &&
+        (tree == target ||
+         move_mount(tree, "", target, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0);
+    close(target);
+    return good;
 }
 
 bool sandbox_make(struct setting *setting, struct start_failure *failure)

@@ -239,7 +239,7 @@ status = dict(line.split(":\\t") for line in open("/proc/self/status").read().sp
 seen = {"words": sys.argv[2:], "env": dict(os.environ), "uid": os.getuid(), "groups": os.getgroups(), "nice": os.nice(0),
         "score": int(open("/proc/self/oom_score_adj").read()), "nofile": resource.getrlimit(resource.RLIMIT_NOFILE),
         "capabilities": int(status["CapEff"], 16), "no_new": status["NoNewPrivs"], "tmp": os.listdir("/var/tmp"),
-        "read_only": [path for path in ("/usr", "/dev", "/run", os.environ["RUNTIME_DIRECTORY"]) if os.statvfs(path).f_flag & os.ST_RDONLY]}
+        "read_only": [path for path in ("/usr", "/usr/lib", "/dev", "/run", os.environ["RUNTIME_DIRECTORY"]) if os.statvfs(path).f_flag & os.ST_RDONLY]}
 path = os.path.join(os.environ["BROOD_DATA_DIR"], sys.argv[1])
 with open(path + ".new", "w") as file: json.dump(seen, file)
 os.rename(path + ".new", path)
@@ -271,12 +271,12 @@ def node_in(cluster, wrapper):
 def confined_spec(**process):
     return {"name": "web", "command": SLEEP, "directories": [{"path": "web/one", "mode": "0750"}, {"type": "cache", "path": "web"}],
             "process": {"nice": 19, "oom_score_adjust": 900, "rlimits": {"nofile": "100:infinity"}, **process},
-            "sandbox": {"no_new_privileges": True, "private_tmp": True, "read_only": ["/", "/nowhere"]},
+            "sandbox": {"no_new_privileges": True, "private_tmp": True, "read_only": ["/", "/usr/lib", "/nowhere"], "writable": ["/usr"]},
             "hooks": {"before_start": [hook(": >/var/tmp/mark")]}, "ready": {"type": "command", "command": tell("check")}}
 
 
 def expect_confined(seen):
-    expect_equal([seen[key] for key in ("nice", "score", "no_new", "tmp", "read_only")], [19, 900, "1", ["mark"], ["/usr", "/run"]], "its setting")
+    expect_equal([seen[key] for key in ("nice", "score", "no_new", "tmp", "read_only")], [19, 900, "1", ["mark"], ["/usr/lib", "/run"]], "its setting")
     expect(seen["nofile"][0] == 100 and seen["nofile"][1] >= resource.getrlimit(resource.RLIMIT_NOFILE)[1], seen["nofile"])
 
 
