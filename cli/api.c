@@ -531,6 +531,16 @@ cJSON *json_member(const cJSON *json, const char *field)
     return cJSON_GetObjectItemCaseSensitive(json, field);
 }
 
+cJSON *json_named(const cJSON *list, const char *name)
+{
+    cJSON *item = NULL;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (json_is(item, "name", name)) break;
+    }
+    return item;
+}
+
 bool json_is(const cJSON *json, const char *field, const char *text)
 {
     return g_strcmp0(json_text(json, field), text) == 0;
@@ -539,6 +549,12 @@ bool json_is(const cJSON *json, const char *field, const char *text)
 const char *json_text(const cJSON *json, const char *field)
 {
     return cJSON_GetStringValue(json_member(json, field));
+}
+
+const char *json_text_or_empty(const cJSON *json, const char *field)
+{
+    const char *text = json_text(json, field);
+    return text != NULL ? text : "";
 }
 
 double json_number(const cJSON *json, const char *field)

@@ -100,8 +100,11 @@ int64_t monotonic_ms(void);
 /* Fields of an object; NULL, 0 and false where there is none of that type. `json` may be NULL. */
 cJSON *json_member(const cJSON *json, const char *field);
 const char *json_text(const cJSON *json, const char *field);
+const char *json_text_or_empty(const cJSON *json, const char *field);
 double json_number(const cJSON *json, const char *field);
 bool json_true(const cJSON *json, const char *field);
 bool json_is(const cJSON *json, const char *field, const char *text);
+/* The item of a list that has this "name", or NULL. */
+cJSON *json_named(const cJSON *list, const char *name);
 
 #endif

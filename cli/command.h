@@ -24,6 +24,9 @@ const struct command *command_find(char *const *argv, int *words);
 command_function server_command, server_check_command, server_recover_command;
 command_function agent_command, agent_worker_command, dev_command;
 command_function run_command, apply_command, list_command, show_command, logs_command;
+command_function diff_command, history_command, rollback_command, deployments_command;
+command_function deployments_watch_command, deployments_pause_command, deployments_resume_command,
+    deployments_abort_command;
 command_function start_command, stop_command, restart_command, move_command, remove_command;
 command_function signal_command, reload_command, whereis_command, call_command, send_command;
 command_function register_command, unregister_command, rebalance_command;

@@ -10,8 +10,11 @@ cli_libcli_a_SOURCES = \
 	cli/job.c cli/job.h \
 	cli/log_follower.c cli/log_follower.h \
 	cli/manifest_file.c cli/manifest_file.h \
+	cli/manifest_set.c cli/manifest_set.h \
 	cli/manifest_vars.c cli/manifest_vars.h \
 	cli/pages.c cli/pages.h \
+	cli/plan_text.c cli/plan_text.h \
+	cli/rollout.c cli/rollout.h \
 	cli/show.c cli/show.h \
 	cli/spec_options.c cli/spec_options.h \
 	cli/status.c cli/status.h \
@@ -23,9 +26,11 @@ cli_libcli_a_SOURCES = \
 	cli/commands/children.c \
 	cli/commands/reload.c \
 	cli/commands/cluster.c \
+	cli/commands/deployments.c \
 	cli/commands/events.c \
 	cli/commands/export.c \
 	cli/commands/groups.c \
+	cli/commands/history.c \
 	cli/commands/list.c \
 	cli/commands/logs.c \
 	cli/commands/message.c \

@@ -9,6 +9,14 @@
 const struct command commands[] = {
     {"run", run_command, "Run a command as a supervised child"},
     {"apply", apply_command, "Create and update children from manifests"},
+    {"diff", diff_command, "Compare manifests with the cluster, or two generations"},
+    {"deployments", deployments_command, "List the deployments, or show one"},
+    {"deployments watch", deployments_watch_command, "Follow a rollout to its end"},
+    {"deployments pause", deployments_pause_command, "Pause a rollout"},
+    {"deployments resume", deployments_resume_command, "Resume a paused rollout"},
+    {"deployments abort", deployments_abort_command, "End a rollout where it is"},
+    {"rollback", rollback_command, "Take a deployment back"},
+    {"history", history_command, "List the generations of a child's spec"},
     {"export", export_command, "Print supervisors and children as manifests"},
     {"status", status_command, "Check the cluster's health"},
     {"ps", list_command, "List the children, problems first"},
@@ -62,7 +70,7 @@ static char *help_text(void)
                      "A distributed supervisor: processes with names, kept running.\n\n");
     for (const struct command *command = commands; command->name != NULL; command++) {
         if (command->summary == NULL) continue;
-        g_string_append_printf(text, "  %-16s %s\n", command->name, command->summary);
+        g_string_append_printf(text, "  %-18s %s\n", command->name, command->summary);
     }
     g_string_append(text,
                     "\nOptions for all commands that contact a server:\n"

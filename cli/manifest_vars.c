@@ -112,9 +112,9 @@ bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *faul
 /* `spec` may be NULL. */
 static bool agent_sets(const cJSON *spec, const char *name)
 {
-    static const char *const always[] = {"BROOD_NAME",        "BROOD_FENCE",      "BROOD_EPOCH",
-                                         "BROOD_INCARNATION", "BROOD_GENERATION", "BROOD_NODE",
-                                         "BROOD_SUPERVISOR",  "BROOD_DATA_DIR",   NULL};
+    static const char *const always[] = {
+        "BROOD_NAME", "BROOD_FENCE",      "BROOD_EPOCH",    "BROOD_INCARNATION", "BROOD_GENERATION",
+        "BROOD_NODE", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "MAINPID",           NULL};
     if (strcmp(name, "BROOD_CHANNEL_FD") == 0) return json_true(spec, "channel");
     if (strcmp(name, "BROOD_ARTIFACTS") == 0)
         return cJSON_GetArraySize(json_member(spec, "artifacts")) > 0;
@@ -155,6 +155,7 @@ struct filling {
 static bool refuse_unfilled(const struct filling *filling, const char *name,
                             const struct json_path *at)
 {
+    if (g_strcmp0(at->parent->key, "secrets") == 0) name = "..."; /* it may be part of a password */
     g_autofree char *hint = suggestion(filling->vars, name);
     const char *why = g_str_has_prefix(name, "BROOD_")
                           ? "brood sets no such variable here"
@@ -198,7 +199,8 @@ static const ProtobufCFieldDescriptor *field_of(const ProtobufCMessageDescriptor
     const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(
         type, g_str_has_suffix(type->short_name, "Entry") ? "value" : key);
     if (field != NULL || type != &brood__apply_manifest__descriptor) return field;
-    return field_of(&brood__supervisor_spec__descriptor, key);
+    field = field_of(&brood__release__descriptor, key);
+    return field != NULL ? field : field_of(&brood__supervisor_spec__descriptor, key);
 }
 
 /* What is neither a number nor a boolean stays a string, for the schema to refuse. */

@@ -37,7 +37,8 @@ unsigned state_colour(const char *state)
 const char *name_of(const cJSON *object)
 {
     const cJSON *spec = json_member(object, "spec");
-    return json_text(spec != NULL ? spec : object, "name");
+    const char *name = json_text(spec != NULL ? spec : object, "name");
+    return name != NULL ? name : json_text(object, "id");
 }
 
 static int compare_items(const void *a, const void *b)
@@ -63,6 +64,23 @@ void show_table(struct table *table)
     g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
     fputs(text, stdout);
     table_free(table);
+}
+
+void show_json(const cJSON *json)
+{
+    g_autofree char *text = cJSON_PrintUnformatted(json);
+    puts(text);
+}
+
+void show_add_origin(struct table *table, const cJSON *deployment)
+{
+    /* `by` is only what the client claims, so the token is shown beside it. */
+    const char *by = json_text(deployment, "by"), *caller = json_text(deployment, "caller");
+    const char *message = json_text_or_empty(deployment, "message");
+    if (by != NULL && caller != NULL) table_add_format(table, "%s (%s)", by, caller);
+    else table_add(table, by != NULL ? by : caller);
+    table_add_format(table, "%.8s", json_text_or_empty(deployment, "git_sha"));
+    table_add_format(table, "%.*s", (int)strcspn(message, "\n"), message);
 }
 
 int show_list(const char *path, const char *key, void (*print)(const cJSON *items))
@@ -234,6 +252,7 @@ static void show_spec(const cJSON *spec)
     field("user", "%s", text_or(spec, "user", ""));
     field("description", "%s", text_or(spec, "description", ""));
     field("supervisor", "%s", text_or(spec, "supervisor", ""));
+    field("owner", "%s", text_or(spec, "owner", ""));
     words_field("groups", json_member(spec, "groups"));
     pairs_field("meta", json_member(spec, "meta"));
     pairs_field("limited to", json_member(spec, "limits"));

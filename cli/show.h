@@ -9,12 +9,16 @@
 
 /* Prints the table as wide and as coloured as the terminal allows, and frees it. */
 void show_table(struct table *table);
+/* Prints it on one line. */
+void show_json(const cJSON *json);
+/* Adds three cells: who has made a deployment (which may be NULL), its commit and its message. */
+void show_add_origin(struct table *table, const cJSON *deployment);
 /* A whole command: gets all pages of the list under `key` at `path`, and prints it as -o says, a
  * table by `print`. Returns the exit code. */
 int show_list(const char *path, const char *key, void (*print)(const cJSON *items));
 /* Pure. The children or nodes of a list, borrowed: problems first, then by name. */
 GPtrArray *problems_first(const cJSON *items);
-/* Pure. The name of any object of the API; a child has it in its spec. */
+/* Pure. The name of any object of the API; a child has it in its spec, a deployment an id. */
 const char *name_of(const cJSON *object);
 
 /* "web: running on n2, pid 4711". */

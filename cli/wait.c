@@ -148,14 +148,6 @@ static bool is_another(const cJSON *child, const struct wait *wait)
             (uint64_t)json_number(child, "create_index") > wait->index);
 }
 
-bool wait_was_only_stopped(const cJSON *child, const struct wait *wait)
-{
-    /* A removal looks like a stop, as long as the child has a node. */
-    bool may_be_removed = json_text(child, "node") != NULL &&
-                          (uint64_t)json_number(child, "modify_index") > wait->index;
-    return wait_stays_down(child) && !is_another(child, wait) && !may_be_removed;
-}
-
 static bool never(const char *name, const cJSON *child, const struct wait *wait,
                   struct reply *reply)
 {

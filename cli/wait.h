@@ -76,8 +76,6 @@ bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t 
 /* Waits by blocking queries. Then `reply` holds the child's last JSON, and the exit code with a
  * sentence when it is not EXIT_DONE; `wait->seen` is what it has seen. */
 bool wait_child(struct api *api, const char *name, struct wait *wait, struct reply *reply);
-/* Whether the child is stopped, and was neither replaced nor removed since `wait->index`. */
-bool wait_was_only_stopped(const cJSON *child, const struct wait *wait);
 /* Until a node has the state. */
 bool wait_node(struct api *api, const char *name, const char *state, int64_t timeout_ms,
                struct reply *reply);

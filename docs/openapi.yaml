@@ -2071,7 +2071,7 @@ components:
         prune: {"type": "boolean"}
         adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor or owner"}
         owner: {"type": "string", "description": "Set in each child. `prune` then covers this owner’s children in all supervisors", "example": "git:shop"}
-        keep_supervisors: {"type": "array", "description": "The supervisors of the owner’s other manifests: nothing is pruned there", "items": {"type": "string"}}
+        keep_supervisors: {"type": "array", "description": "The supervisors of the owner’s other manifests: nothing is pruned there. `*` is all but its own", "items": {"type": "string"}}
         allow_empty: {"type": "boolean", "description": "Allows `prune` with no children"}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
         message: {"type": "string", "maxLength": 1024}

@@ -64,7 +64,9 @@ bool release_check(const Brood__Release *release, struct fault *fault)
         return fault_set(fault, FAULT_INVALID, "/keep_supervisors", "%d are allowed",
                          LIMIT_SUPERVISORS);
     for (size_t i = 0; i < release->n_keep_supervisors; i++)
-        if (!name_check(release->keep_supervisors[i], "/keep_supervisors", fault)) return false;
+        if (strcmp(release->keep_supervisors[i], "*") != 0 &&
+            !name_check(release->keep_supervisors[i], "/keep_supervisors", fault))
+            return false;
     return update == NULL ||
            (is_within(update->max_parallel, 0, LIMIT_MANIFEST_CHILDREN, "/update/max_parallel",
                       fault) &&

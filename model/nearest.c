@@ -63,6 +63,12 @@ static const struct {
     {"programs", "children"},
     /* on the command line */
     {"scale", "apply"},
+    {"deploy", "apply"},
+    {"validate", "apply"},
+    {"plan", "diff"},
+    {"rollout", "deployments"},
+    {"revert", "rollback"},
+    {"undo", "rollback"},
     {"top", "status"},
     {"alerts", "status"},
     {"alarms", "status"},

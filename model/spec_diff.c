@@ -34,6 +34,14 @@ static void compare(cJSON *diff, const struct json_path *path, const cJSON *from
     cJSON_AddItemToArray(diff, change);
 }
 
+cJSON *json_diff(const cJSON *from, const cJSON *to)
+{
+    cJSON *diff = cJSON_CreateArray();
+    struct json_path path = json_path_start("");
+    compare(diff, &path, from, to);
+    return diff;
+}
+
 static cJSON *shown(const Brood__ChildSpec *spec)
 {
     message_autofree Brood__ChildSpec *whole = message_copy(&spec->base);
@@ -43,9 +51,7 @@ static cJSON *shown(const Brood__ChildSpec *spec)
 
 cJSON *spec_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to)
 {
-    cJSON *diff = cJSON_CreateArray(), *old = shown(from), *next = shown(to);
-    struct json_path path = json_path_start("");
-    compare(diff, &path, old, next);
+    cJSON *old = shown(from), *next = shown(to), *diff = json_diff(old, next);
     cJSON_Delete(old);
     cJSON_Delete(next);
     return diff;

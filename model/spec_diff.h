@@ -9,5 +9,7 @@
  * member by member and arrays as a whole; what is absent is null. It compares the specs' JSON, so
  * it holds nothing that a GET would not show. */
 cJSON *spec_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to);
+/* The same for any two JSON objects. */
+cJSON *json_diff(const cJSON *from, const cJSON *to);
 
 #endif

@@ -1,34 +1,38 @@
 /* apply: children from manifests. */
 #include "cli/command.h"
-#include "cli/manifest_file.h"
+#include "cli/job.h"
+#include "cli/manifest_set.h"
+#include "cli/plan_text.h"
+#include "cli/rollout.h"
 #include "cli/show.h"
-#include "cli/table.h"
 #include "cli/wait.h"
 #include <stdio.h>
-#include <string.h>
 
-#define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
+static char *option_timeout, *option_if_plan;
+static gboolean option_wait, option_no_wait, option_detach;
+static gboolean option_check, option_render, option_dry_run;
 
-static char **option_files;
-static char *option_timeout;
-static gboolean option_wait, option_no_wait, option_dry_run, option_prune, option_adopt;
-
-static const GOptionEntry options[] = {
-    {"file", 'f', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_files,
-     "JSON or YAML manifest, directory of manifests, or - for standard input", "FILE|DIR"},
+static const GOptionEntry own_options[] = {
+    {"check", 0, 0, G_OPTION_ARG_NONE, &option_check, "Only validate the files; needs no cluster",
+     NULL},
+    {"render", 0, 0, G_OPTION_ARG_NONE, &option_render,
+     "Only print the JSON for POST /v1/apply, one manifest a line; needs no cluster", NULL},
     {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run, "Show the plan without applying it",
      NULL},
-    {"prune", 0, 0, G_OPTION_ARG_NONE, &option_prune,
-     "Remove the supervisor's children that the manifest does not list", NULL},
-    {"adopt", 0, 0, G_OPTION_ARG_NONE, &option_adopt,
-     "Take over children that belong to another supervisor", NULL},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until all children are running", NULL},
+    {"if-plan", 0, 0, G_OPTION_ARG_FILENAME, &option_if_plan,
+     "Fail unless the plan_id of 'brood diff -o json' still holds", "ID"},
+    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait,
+     "Wait until the rollout has ended; with --wait=completed, also until all jobs have", NULL},
     {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait,
      "Return once the manifest is accepted (default)", NULL},
+    {"detach", 'd', 0, G_OPTION_ARG_NONE, &option_detach,
+     "The same, and print only the deployment's id", NULL},
     {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait (default: 5m)", "DURATION"},
+     "Maximum time to wait (default: the rollout's own deadline decides)", "DURATION"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
+
+/* ---------------------------------------------------------------- the plan */
 
 static unsigned action_colour(const cJSON *step)
 {
@@ -38,327 +42,264 @@ static unsigned action_colour(const cJSON *step)
                                                : 0;
 }
 
-/* "web: its placement forbids 'n1': …", for those that move, or would have to. */
-static void print_reasons(const cJSON *plan)
+static void print_plan(const cJSON *report)
 {
-    const cJSON *step = NULL;
-    cJSON_ArrayForEach(step, plan)
-    {
-        const char *reason = json_text(step, "reason"), *name = json_text(step, "name");
-        if (reason == NULL) continue;
-        printf("%s%s: %s\n", name, json_true(step, "moves") ? " moves" : "", reason);
-    }
-}
-
-/* The children that keep running although the manifest leaves them out. */
-static void print_left_over(const cJSON *left_over)
-{
-    int count = cJSON_GetArraySize(left_over);
-    if (count == 0) return;
-    g_autofree char *names = words_text(left_over);
-    printf(
-        "%d not in the manifest go%s on: %s ('--prune' removes what a manifest leaves out of its "
-        "supervisor, 'brood rm' one)\n",
-        count, count == 1 ? "es" : "", names);
-}
-
-static void print_plan(const cJSON *answer)
-{
-    const cJSON *plan = json_member(answer, "plan");
-    const char *supervisor_action = json_text(answer, "supervisor_action");
     static const char *const headings[] = {"NAME", "ACTION", "RESTARTS", "CHANGES", NULL};
     struct table *table = table_new(headings);
-    unsigned created = 0, updated = 0, deleted = 0, unchanged = 0;
-    const cJSON *step = NULL;
-    cJSON_ArrayForEach(step, plan)
+    g_autoptr(GString) remarks = g_string_new(NULL);
+    const cJSON *step = NULL, *manifest = NULL;
+    cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
-        created += json_is(step, "action", "create");
-        updated += json_is(step, "action", "update");
-        deleted += json_is(step, "action", "delete");
-        unchanged += json_is(step, "action", "none");
         g_autofree char *changes = words_text(json_member(step, "changes"));
         table_add(table, json_text(step, "name"));
         table_add_coloured(table, json_text(step, "action"), action_colour(step));
-        table_add(table, json_true(step, "restarts") ? "yes" : "no");
+        table_add(table, json_true(step, "restarts")  ? "yes"
+                         : json_true(step, "reloads") ? "reloads"
+                                                      : "no");
         table_add(table, changes);
+        if (json_text(step, "reason") == NULL) continue;
+        g_string_append_printf(remarks, "%s%s: %s\n", json_text(step, "name"),
+                               json_true(step, "moves") ? " moves" : "", json_text(step, "reason"));
     }
     show_table(table);
-    bool settled = supervisor_action == NULL || strcmp(supervisor_action, "none") == 0;
-    g_autofree char *settings =
-        settled ? NULL : g_strdup_printf("; the supervisor itself: %s", supervisor_action);
-    printf("%u created, %u updated, %u deleted, %u unchanged%s%s\n", created, updated, deleted,
-           unchanged, settled ? "" : settings,
-           option_dry_run ? " (dry run: nothing was changed)" : "");
-    print_reasons(plan);
-    print_left_over(json_member(answer, "left_over"));
+    printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
+           plan_count(report, "update"), plan_count(report, "delete"), plan_count(report, "none"));
+    cJSON_ArrayForEach(manifest, json_member(report, "manifests"))
+    {
+        if (json_is(manifest, "supervisor_action", "none")) continue;
+        printf("; supervisor %s: %s", json_text_or_empty(manifest, "supervisor"),
+               json_text_or_empty(manifest, "supervisor_action"));
+    }
+    g_autofree char *left_over = plan_left_over(report);
+    printf("%s\n%s%s", option_dry_run ? " (dry run: nothing was changed)" : "", remarks->str,
+           left_over);
     fflush(stdout);
 }
 
-static void print_answer(const struct reply *reply)
+/* ---------------------------------------------------------------- the wait */
+
+static void add_child(cJSON *children, const char *name, bool ok, const char *reason,
+                      const char *output)
 {
-    const cJSON *plan = json_member(reply->json, "plan");
+    cJSON *child = cJSON_CreateObject();
+    cJSON_Delete(cJSON_DetachItemViaPointer(children, json_named(children, name)));
+    cJSON_AddStringToObject(child, "name", name);
+    cJSON_AddBoolToObject(child, "ok", ok);
+    cJSON_AddStringToObject(child, "reason", reason);
+    cJSON_AddStringToObject(child, "last_output", output);
+    cJSON_AddItemToArray(children, child);
+}
+
+/* A child is not "ok" if it has failed, or if the rollout ended or timed out while it started. */
+static void add_children(cJSON *children, const cJSON *deployment)
+{
     const cJSON *step = NULL;
-    switch (global_options.output) {
-    case OUTPUT_JSON: printf("%s\n", reply->body); return;
-    case OUTPUT_NAME:
-        cJSON_ArrayForEach(step, plan) printf("%s\n", json_text(step, "name"));
-        return;
-    case OUTPUT_TABLE:
-    case OUTPUT_WIDE: print_plan(reply->json); return;
+    cJSON_ArrayForEach(step, json_member(deployment, "children"))
+    {
+        const char *name = json_text_or_empty(step, "name");
+        const cJSON *failure = json_named(json_member(deployment, "failing"), name);
+        bool stuck = json_is(step, "state", "failed") || json_is(step, "state", "starting");
+        add_child(children, name, failure == NULL && !stuck,
+                  json_text_or_empty(failure != NULL ? failure : step, "reason"),
+                  json_text_or_empty(failure, "log_tail"));
     }
 }
 
-static bool is_waiting(void)
+/* In turn: all have begun already, so it takes as long as the slowest. */
+static int await_rollouts(struct api *api, cJSON *report, int64_t deadline_ms)
 {
-    return option_wait && !option_no_wait && !option_dry_run;
-}
-
-static bool is_chatty(void)
-{
-    return global_options.output == OUTPUT_TABLE || global_options.output == OUTPUT_WIDE;
-}
-
-/* What a wait has found, beside the plan, for `-o json` and for the last sentence. */
-static void note_result(cJSON *step, const cJSON *child)
-{
-    const char *restart = json_text(json_member(child, "spec"), "restart");
-    const char *state = json_text(child, "state");
-    if (state == NULL) return; /* it is gone, or there was no answer */
-    bool runs = strcmp(state, "running") == 0;
-    cJSON *result = cJSON_CreateObject();
-    cJSON_AddStringToObject(result, "state", state);
-    cJSON_AddStringToObject(result, "reason", json_text(child, "reason"));
-    cJSON_AddBoolToObject(result, "has_readiness", wait_has_readiness(child));
-    cJSON_AddBoolToObject(result, "goes_on", runs && g_strcmp0(restart, "permanent") != 0);
-    cJSON_DeleteItemFromObjectCaseSensitive(step, "result");
-    cJSON_AddItemToObject(step, "result", result);
-}
-
-/* Waits for one step of a plan; says what is in the way. */
-static int await_step(struct api *api, cJSON *step, struct wait *wait)
-{
-    const char *name = json_text(step, "name");
-    reply_autoclear struct reply reply = {0};
-    int exit_code = EXIT_DONE;
-    if (!wait_child(api, name, wait, &reply)) {
-        if (reply.exit_code == EXIT_FAILED) reply.exit_code = EXIT_ROLLOUT_FAILED;
-        /* A child that somebody stopped stays so; that is no failure of this manifest. */
-        if (reply.exit_code != EXIT_CONFLICT || !wait_was_only_stopped(reply.json, wait))
-            exit_code = reply_fail(&reply);
-        else if (is_chatty()) printf("%s\n", reply.error);
-    }
-    note_result(step, reply.json);
-    return exit_code;
-}
-
-/* One step of the plans, and what has come of it. */
-struct awaited {
-    cJSON *step;
-    struct wait wait;
-    int exit_code;
-};
-
-static GArray *steps_of(GPtrArray *plans, GArray *indexes, int64_t timeout_ms)
-{
-    GArray *steps = g_array_new(FALSE, FALSE, sizeof(struct awaited));
-    for (guint i = 0; i < plans->len; i++) {
-        const cJSON *answer = g_ptr_array_index(plans, i);
-        cJSON *step = NULL;
-        cJSON_ArrayForEach(step, json_member(answer, "plan"))
-        {
-            bool goes = json_is(step, "action", "delete");
-            struct awaited awaited = {
-                step, wait_for(goes ? WAIT_REMOVED : WAIT_RUNNING, timeout_ms), EXIT_DONE};
-            awaited.wait.place_deadline_ms = INT64_MAX;
-            if (option_timeout == NULL) awaited.wait.patience_ms = timeout_ms;
-            awaited.wait.index = goes ? 0 : g_array_index(indexes, uint64_t, i);
-            awaited.wait.generation = (uint64_t)json_number(step, "generation");
-            g_array_append_val(steps, awaited);
-        }
-    }
-    return steps;
-}
-
-/* The summary, with its caveats: children without a readiness check, and jobs that still run. */
-static void print_end(const GArray *steps)
-{
-    unsigned bare = 0, jobs = 0;
-    for (guint i = 0; i < steps->len; i++) {
-        const cJSON *step = g_array_index(steps, struct awaited, i).step;
-        const cJSON *result = json_member(step, "result");
-        bool runs = json_is(result, "state", "running");
-        jobs += json_true(result, "goes_on");
-        bare += runs && !json_true(result, "has_readiness");
-    }
-    printf("all %u are as they should be\n", steps->len);
-    if (bare > 0)
-        printf("%u of them define%s no 'ready' check: running for a second counted as ready\n",
-               bare, bare == 1 ? "s" : "");
-    if (jobs > 0)
-        printf("jobs still running: %u ('brood run --wait' waits for a job to exit)\n", jobs);
-}
-
-/* One after the other: all of them have begun already, so it takes as long as the slowest. First
- * until each has run, then until each has done so for a while. */
-static int await_plans(struct api *api, GPtrArray *plans, GArray *indexes, int64_t timeout_ms)
-{
-    g_autoptr(GArray) steps = steps_of(plans, indexes, timeout_ms);
+    cJSON *deployments = cJSON_AddArrayToObject(report, "deployments");
+    cJSON *children = cJSON_AddArrayToObject(report, "children"), *manifest = NULL;
     int worst = EXIT_DONE;
-    unsigned failed = 0;
-    int64_t deadline_ms = 0;
-    for (guint i = 0; i < 2 * steps->len; i++) {
-        struct awaited *awaited = &g_array_index(steps, struct awaited, i % steps->len);
-        if (awaited->exit_code != EXIT_DONE) continue;
-        awaited->wait.stable_ms = i < steps->len ? 0 : WAIT_STABLE_MS;
-        awaited->wait.deadline_ms = MAX(awaited->wait.deadline_ms, deadline_ms);
-        awaited->exit_code = await_step(api, awaited->step, &awaited->wait);
-        if (awaited->exit_code == EXIT_DONE) deadline_ms = awaited->wait.deadline_ms;
-        failed += awaited->exit_code != EXIT_DONE;
-        if (awaited->exit_code == EXIT_NO_SERVER) return EXIT_NO_SERVER;
-        if (worst == EXIT_DONE || awaited->exit_code == EXIT_ROLLOUT_FAILED)
-            worst = MAX(worst, awaited->exit_code);
+    cJSON_ArrayForEach(manifest, json_member(report, "manifests"))
+    {
+        cJSON *deployment = NULL;
+        int exit_code = rollout_await(api, json_text_or_empty(manifest, "deployment"), deadline_ms,
+                                      false, &deployment);
+        add_children(children, deployment);
+        cJSON_AddItemToArray(deployments, deployment);
+        if (exit_code == EXIT_NO_SERVER) return exit_code;
+        worst = rollout_worse(worst, exit_code);
     }
-    if (is_chatty() && failed == 0) print_end(steps);
     return worst;
 }
 
-/* What the user gave: manifests, and where each was read. */
-struct given {
-    cJSON *manifests;
-    GHashTable *files;
-};
-
-static bool post_manifest(struct api *api, const cJSON *manifest, bool trial, struct reply *reply)
+static bool is_job(const cJSON *child)
 {
-    g_autofree char *body = cJSON_PrintUnformatted(manifest);
-    struct question question = {.method = "POST",
-                                .path = trial ? "/v1/apply?dry_run" : "/v1/apply",
-                                .body = body,
-                                .awaits_room = !option_dry_run};
-    return api_ask(api, &question, reply);
+    return !json_is(json_member(child, "spec"), "restart", "permanent");
 }
 
-/* Says what is wrong, and in which file, unless it is not the manifest's fault. */
-static int refuse(const struct given *given, const cJSON *manifest, const struct reply *reply)
+/* `reply` is the job before and afterwards. */
+static int await_job(struct api *api, const char *name, int64_t deadline_ms, cJSON *children,
+                     struct reply *reply)
 {
-    bool blamed = reply->status == 400 || reply->status == 404 || reply->status == 409 ||
-                  reply->status == 413;
-    if (!blamed) return reply_fail(reply);
-    const char *field = json_text(reply->json, "field");
-    g_autofree char *place = manifest_place(manifest, given->files, &field);
-    g_autofree char *sentence = problem_sentence(reply, field);
-    return command_fail(reply->exit_code, "%s: %s", place, sentence);
+    struct job job = {.name = name, .timeout_ms = deadline_ms};
+    if (deadline_ms != INT64_MAX) job.timeout_ms -= monotonic_ms();
+    int exit_code = job_await(api, &job, reply);
+    if (json_is(reply->json, "state", "completed")) return EXIT_DONE;
+    g_autofree char *output = rollout_show_output(api, name);
+    add_child(children, name, false, json_text_or_empty(reply->json, "reason"), output);
+    /* The job's own exit code could be taken for one of ours. */
+    bool ended =
+        json_is(reply->json, "state", "failed") || json_is(reply->json, "state", "stopped");
+    return ended ? EXIT_ROLLOUT_FAILED : exit_code;
+}
+
+static void note_result(cJSON *step, const cJSON *child)
+{
+    cJSON *result = cJSON_AddObjectToObject(step, "result");
+    cJSON_AddStringToObject(result, "state", json_text(child, "state"));
+    cJSON_AddStringToObject(result, "reason", json_text(child, "reason"));
+    cJSON_AddBoolToObject(result, "has_readiness", wait_has_readiness(child));
+    cJSON_AddBoolToObject(result, "goes_on", json_is(child, "state", "running") && is_job(child));
+}
+
+/* Adds to each step how its child is now; `until_completed`: after waiting for it, if it is a job.
+ */
+static int add_results(struct api *api, cJSON *report, bool until_completed, int64_t deadline_ms)
+{
+    int worst = EXIT_DONE;
+    cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(report, "plan"))
+    {
+        const char *name = json_text_or_empty(step, "name");
+        g_autofree char *path = api_path("/v1/children/", name, "");
+        reply_autoclear struct reply reply = {0};
+        if (json_is(step, "action", "delete")) continue;
+        if (!wait_for_change(api, path, 0, 0, &reply)) return reply_fail(&reply);
+        if (reply.status == 404) continue;
+        if (until_completed && is_job(reply.json))
+            worst = rollout_worse(
+                worst, await_job(api, name, deadline_ms, json_member(report, "children"), &reply));
+        note_result(step, reply.json);
+    }
+    return worst;
+}
+
+/* What a successful rollout has not shown. */
+static void print_caveats(const cJSON *report)
+{
+    unsigned unchecked = 0, jobs = 0;
+    const cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(report, "plan"))
+    {
+        const cJSON *result = json_member(step, "result");
+        const char *name = json_text_or_empty(step, "name");
+        jobs += json_true(result, "goes_on");
+        unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");
+        if (json_is(result, "state", "stopped"))
+            printf("%s is stopped, and stays so: brood start %s\n", name, name);
+        if (json_is(result, "state", "completed") && json_is(step, "action", "none"))
+            printf("%s is unchanged, and was not run again\n", name);
+    }
+    if (unchecked > 0)
+        printf("without a 'ready' check, and only seen to stay alive: %u\n", unchecked);
+    if (jobs > 0) printf("jobs still running: %u (--wait=completed waits for them)\n", jobs);
+}
+
+static int await_all(struct api *api, cJSON *report, bool until_completed, int64_t deadline_ms)
+{
+    int exit_code = await_rollouts(api, report, deadline_ms);
+    if (exit_code == EXIT_DONE) exit_code = add_results(api, report, until_completed, deadline_ms);
+    else if (exit_code != EXIT_NO_SERVER && global_options.output == OUTPUT_JSON)
+        add_results(api, report, false, deadline_ms);
+    if (exit_code == EXIT_DONE && output_is_for_people()) print_caveats(report);
+    return exit_code;
+}
+
+/* ---------------------------------------------------------------- the command */
+
+/* "d-17 d-18". */
+static char *deployment_ids(const cJSON *report)
+{
+    GString *ids = g_string_new(NULL);
+    const cJSON *manifest = NULL;
+    cJSON_ArrayForEach(manifest, json_member(report, "manifests")) g_string_append_printf(
+        ids, "%s%s", ids->len > 0 ? " " : "", json_text_or_empty(manifest, "deployment"));
+    return g_string_free(ids, FALSE);
 }
 
 /* One manifest is atomic, several are not. So all get a dry run before the first is applied. */
-static int try_manifests(struct api *api, const struct given *given)
+static int post(struct api *api, const struct manifest_set *set, cJSON **report)
 {
-    const cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, given->manifests)
-    {
-        reply_autoclear struct reply reply = {0};
-        if (!post_manifest(api, manifest, true, &reply)) return refuse(given, manifest, &reply);
-    }
-    return EXIT_DONE;
+    int count = cJSON_GetArraySize(set->manifests);
+    if (option_dry_run) return manifest_set_post(set, api, POST_PLAN, option_if_plan, report);
+    g_autoptr(cJSON) trial = NULL;
+    int exit_code =
+        count > 1 ? manifest_set_post(set, api, POST_TRIAL, option_if_plan, &trial) : EXIT_DONE;
+    if (exit_code != EXIT_DONE) return exit_code;
+    exit_code = manifest_set_post(set, api, POST_APPLY, option_if_plan, report);
+    int applied = cJSON_GetArraySize(json_member(*report, "manifests"));
+    if (exit_code == EXIT_DONE || applied == 0) return exit_code;
+    g_autofree char *ids = deployment_ids(*report);
+    return command_fail(exit_code, "before that, %d of %d manifests were applied: %s", applied,
+                        count, ids);
 }
 
-/* The answers, and the indexes at which they were true. */
-static int post_manifests(struct api *api, const struct given *given, GPtrArray *plans,
-                          GArray *indexes)
+static int apply(struct api *api, const struct manifest_set *set, bool until_completed,
+                 int64_t deadline_ms)
 {
-    const cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, given->manifests)
-    {
-        reply_autoclear struct reply reply = {0};
-        if (!post_manifest(api, manifest, option_dry_run, &reply)) {
-            int exit_code = refuse(given, manifest, &reply);
-            if (plans->len > 0 && !option_dry_run) {
-                command_fail(exit_code, "before that, %u of %d manifests were applied", plans->len,
-                             cJSON_GetArraySize(given->manifests));
-            }
-            return exit_code;
-        }
-        if (!is_waiting() || global_options.output != OUTPUT_JSON) print_answer(&reply);
-        g_ptr_array_add(plans, g_steal_pointer(&reply.json));
-        g_array_append_val(indexes, reply.index);
-    }
-    return EXIT_DONE;
-}
-
-/* What an option asks of all of them. */
-static void set_flag(cJSON *manifests, const char *flag)
-{
-    cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, manifests)
-    {
-        cJSON_DeleteItemFromObjectCaseSensitive(manifest, flag);
-        cJSON_AddTrueToObject(manifest, flag);
-    }
-}
-
-/* False: it has said what is wrong with them. */
-static bool read_manifests(const struct given *given)
-{
-    g_autoptr(GError) error = NULL;
-    bool good = true;
-    for (char **file = option_files; good && *file != NULL; file++)
-        good = manifests_read(given->manifests, given->files, *file, &error);
-    if (!good || !manifests_join(given->manifests, given->files, &error)) {
-        command_fail(EXIT_USAGE, "%s", error->message);
-        return false;
-    }
-    if (option_prune) set_flag(given->manifests, "prune");
-    if (option_adopt) set_flag(given->manifests, "adopt");
-    if (cJSON_GetArraySize(given->manifests) > 0) return true;
-    command_fail(EXIT_USAGE, "there is nothing in the manifest");
-    return false;
-}
-
-static int apply_manifests(struct api *api, const struct given *given, int64_t timeout_ms)
-{
-    g_autoptr(GPtrArray) plans = g_ptr_array_new_with_free_func((GDestroyNotify)cJSON_Delete);
-    g_autoptr(GArray) indexes = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    bool several = cJSON_GetArraySize(given->manifests) > 1;
-    int exit_code = several && !option_dry_run ? try_manifests(api, given) : EXIT_DONE;
-    if (exit_code == EXIT_DONE) exit_code = post_manifests(api, given, plans, indexes);
-    if (exit_code != EXIT_DONE || option_dry_run) return exit_code;
-    if (is_waiting()) {
-        api_learn_servers(api);
-        exit_code = await_plans(api, plans, indexes, timeout_ms);
-        for (guint i = 0; global_options.output == OUTPUT_JSON && i < plans->len; i++) {
-            g_autofree char *text = cJSON_PrintUnformatted(g_ptr_array_index(plans, i));
-            puts(text);
-        }
+    bool waits = option_wait && !option_no_wait && !option_dry_run;
+    g_autoptr(cJSON) report = NULL;
+    if (waits) api_learn_servers(api);
+    int exit_code = post(api, set, &report);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *ids = deployment_ids(report);
+    if (option_detach && global_options.output != OUTPUT_JSON) {
+        puts(g_strdelimit(ids, " ", '\n'));
         return exit_code;
     }
-    if (is_chatty())
-        puts("Not waiting for the children to start: check with brood ps, or use --wait.");
+    if (waits) rollout_catch_interrupts(ids);
+    if (output_is_for_people()) print_plan(report);
+    if (waits) exit_code = await_all(api, report, until_completed, deadline_ms);
+    else if (output_is_for_people() && !option_dry_run)
+        printf("Not waiting: check with brood ps, or brood deployments watch %s\n", ids);
+    cJSON_AddNumberToObject(report, "exit_code", exit_code);
+    const cJSON *step = NULL;
+    if (global_options.output == OUTPUT_JSON) show_json(report);
+    if (global_options.output == OUTPUT_NAME)
+        cJSON_ArrayForEach(step, json_member(report, "plan"))
+            puts(json_text_or_empty(step, "name"));
     return exit_code;
+}
+
+static void print_checked(const struct manifest_set *set)
+{
+    const cJSON *manifest = NULL;
+    if (global_options.output == OUTPUT_JSON && !option_render) puts("{\"exit_code\":0}");
+    else if (!option_render) puts("valid");
+    else cJSON_ArrayForEach(manifest, set->manifests) show_json(manifest);
 }
 
 int apply_command(int argc, char **argv)
 {
     int exit_code = EXIT_DONE;
-    int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
+    int64_t deadline_ms = 0;
+    g_autofree GOptionEntry *options = options_join(manifest_set_options, own_options);
     struct command_line line = {
         .usage = "-f FILE|DIR [OPTION...]",
         .summary =
             "Creates and updates children from manifests. A manifest is a child spec, a list\n"
-            "of specs, or {\"supervisor\": NAME, \"children\": [...]}. Each manifest is applied\n"
-            "atomically. Files for the same supervisor are merged into one manifest.\n\n"
-            "Manifests for several supervisors are all checked first; if one is rejected,\n"
-            "nothing changes. They are then applied in order. If one fails at that stage, the\n"
-            "earlier ones stay applied, and the error says how many.",
-        .options = options};
+            "of specs, or {\"supervisor\": NAME, \"children\": [...]}. Files for the same\n"
+            "supervisor are merged into one manifest, and each manifest is one deployment.\n"
+            "Several are all checked first; then each succeeds or fails by itself.\n\n"
+            "  brood apply -f deploy --var release=1.4.2 --rolling 1 --wait\n\n"
+            "With --wait the exit code is 0 if the release runs, 4 if another one superseded\n"
+            "it, 5 if a child fits on no node, 6 if it failed, 7 after --timeout, and 10 if it\n"
+            "was rolled back.",
+        .options = options,
+        .has_goal = true};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (option_files == NULL)
-        return command_fail(EXIT_USAGE, "no manifest given; usage: brood apply %s", line.usage);
-    if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
-    g_autoptr(cJSON) manifests = cJSON_CreateArray();
-    g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-    struct given given = {manifests, files};
-    if (!read_manifests(&given)) return EXIT_USAGE;
+    if (option_detach && (option_wait || option_dry_run))
+        return command_fail(EXIT_USAGE, "--detach goes with neither --wait nor --dry-run");
+    if (!rollout_deadline(option_timeout, &deadline_ms)) return EXIT_USAGE;
+    manifest_set_autoclear struct manifest_set set = {0};
+    exit_code = manifest_set_read(&set);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (option_check || option_render) {
+        print_checked(&set);
+        return exit_code;
+    }
     api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    return apply_manifests(api, &given, timeout_ms);
+    return api == NULL ? exit_code : apply(api, &set, line.until_completed, deadline_ms);
 }

@@ -98,6 +98,7 @@ static int offer_names(void)
     if (strcmp(what, "NAME") == 0) return list_command(3, children);
     char *others[] = {(char *)"list", (char *)"--output=name", NULL};
     if (strcmp(what, "NODE") == 0) return nodes_command(2, others);
+    if (strcmp(what, "DEPLOYMENT") == 0) return deployments_command(2, others);
     if (strcmp(what, "GROUP") == 0) return groups_command(2, others);
     return EXIT_DONE;
 }

@@ -41,7 +41,9 @@ static bool may_prune(const struct prune *prune, const struct child_record *chil
         return false;
     if (g_strcmp0(child->spec->supervisor, prune->command->supervisor) == 0) return true;
     for (size_t i = 0; i < release->n_keep_supervisors; i++)
-        if (strcmp(release->keep_supervisors[i], child->spec->supervisor) == 0) return false;
+        if (strcmp(release->keep_supervisors[i], "*") == 0 ||
+            strcmp(release->keep_supervisors[i], child->spec->supervisor) == 0)
+            return false;
     return true;
 }
 

@@ -13,6 +13,7 @@ Suite *spec_options_suite(void);
 Suite *exit_code_suite(void);
 Suite *wait_suite(void);
 Suite *job_suite(void);
+Suite *release_suite(void);
 Suite *dev_suite(void);
 Suite *config_file_suite(void);
 

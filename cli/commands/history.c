@@ -1,0 +1,234 @@
+/* history: the generations of a child; diff: between two of them, or manifests and the cluster. */
+#include "base/clock.h"
+#include "base/message.h"
+#include "cli/command.h"
+#include "cli/manifest_set.h"
+#include "cli/manifest_vars.h"
+#include "cli/plan_text.h"
+#include "cli/show.h"
+#include "cli/yaml.h"
+#include "model/json.h"
+#include "model/manifest.h"
+#include "model/spec.h"
+#include "model/spec_diff.h"
+#include <stdio.h>
+
+static bool get_generations(struct api *api, const char *name, struct reply *reply)
+{
+    g_autofree char *path = api_path("/v1/children/", name, "/generations");
+    return api_get(api, path, reply);
+}
+
+static const cJSON *newest(const struct reply *reply)
+{
+    return cJSON_GetArrayItem(json_member(reply->json, "items"), 0);
+}
+
+/* NULL: it has said that there is none. */
+static const cJSON *find_generation(const struct reply *reply, const char *name, uint64_t number)
+{
+    for (const cJSON *item = newest(reply); item != NULL; item = item->next)
+        if ((uint64_t)json_number(item, "generation") == number) return item;
+    command_fail(EXIT_NOT_FOUND,
+                 "generation %" G_GUINT64_FORMAT " of '%s' is not kept; see brood history %s",
+                 number, name, name);
+    return NULL;
+}
+
+static cJSON *diff_of(const cJSON *from, const cJSON *to)
+{
+    return json_diff(json_member(from, "spec"), json_member(to, "spec"));
+}
+
+/* ---------------------------------------------------------------- history */
+
+/* "command env/MODE": what differs from the generation before. */
+static char *changed_fields(const cJSON *generation)
+{
+    if (generation->next == NULL) return NULL;
+    g_autoptr(cJSON) diff = diff_of(generation->next, generation);
+    GString *text = g_string_new(NULL);
+    const cJSON *change = NULL;
+    cJSON_ArrayForEach(change, diff) g_string_append_printf(text, "%s%s", text->len > 0 ? " " : "",
+                                                            json_text(change, "field") + 1);
+    return g_string_free(text, FALSE);
+}
+
+static void print_history(struct api *api, const cJSON *generation)
+{
+    static const char *const headings[] = {"GENERATION", "AGE",     "DEPLOYMENT", "BY",
+                                           "COMMIT",     "MESSAGE", "CHANGES",    NULL};
+    struct table *table = table_new(headings);
+    for (; generation != NULL; generation = generation->next) {
+        const char *id = json_text(generation, "deployment");
+        g_autofree char *age = age_text(json_text(generation, "at"), (int64_t)clock_wall_ms());
+        g_autofree char *changes = changed_fields(generation);
+        g_autofree char *path = id == NULL ? NULL : api_path("/v1/deployments/", id, "");
+        reply_autoclear struct reply deployment = {0};
+        if (path != NULL) api_get(api, path, &deployment); /* it may no longer be kept */
+        table_add_format(table, "%.0f", json_number(generation, "generation"));
+        table_add(table, age);
+        table_add(table, id);
+        show_add_origin(table, deployment.json);
+        table_add(table, changes);
+    }
+    show_table(table);
+}
+
+int history_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    uint64_t number = 0;
+    struct command_line line = {
+        .usage = "NAME [GENERATION]",
+        .summary = "Lists the kept generations of a child's spec, newest first, or prints one of\n"
+                   "them as a manifest.",
+        .arguments_min = 1,
+        .arguments_max = 2};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (line.count > 1 && !option_number("generation", line.arguments[1], &number))
+        return EXIT_USAGE;
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    reply_autoclear struct reply reply = {0};
+    if (!get_generations(api, line.arguments[0], &reply)) return reply_fail(&reply);
+    const cJSON *shown =
+        line.count > 1 ? find_generation(&reply, line.arguments[0], number) : reply.json;
+    if (shown == NULL) return EXIT_NOT_FOUND;
+    if (global_options.output == OUTPUT_JSON) {
+        show_json(shown);
+    } else if (line.count == 1) {
+        print_history(api, newest(&reply));
+    } else {
+        manifest_vars_escape(json_member(shown, "spec"));
+        g_autofree char *text = yaml_write(json_member(shown, "spec"));
+        fputs(text, stdout);
+    }
+    return EXIT_DONE;
+}
+
+/* ---------------------------------------------------------------- diff */
+
+static int diff_generations(struct api *api, const struct command_line *line, cJSON **report)
+{
+    const char *name = line->arguments[0];
+    reply_autoclear struct reply reply = {0};
+    if (!get_generations(api, name, &reply)) return reply_fail(&reply);
+    uint64_t current = (uint64_t)json_number(newest(&reply), "generation");
+    uint64_t numbers[] = {MAX(current, 2) - 1, current};
+    const cJSON *ends[2];
+    for (int i = 0; i < 2; i++) {
+        if (line->count > i + 1 &&
+            !option_number("generation", line->arguments[i + 1], &numbers[i]))
+            return EXIT_USAGE;
+        ends[i] = find_generation(&reply, name, numbers[i]);
+        if (ends[i] == NULL) return EXIT_NOT_FOUND;
+    }
+    cJSON *step = cJSON_CreateObject(), *diff = diff_of(ends[0], ends[1]);
+    cJSON_AddStringToObject(step, "name", name);
+    cJSON_AddStringToObject(step, "action", diff->child != NULL ? "update" : "none");
+    cJSON_AddItemToObject(step, "diff", diff);
+    *report = cJSON_CreateObject();
+    cJSON_AddBoolToObject(*report, "changed", diff->child != NULL);
+    cJSON_AddItemToArray(cJSON_AddArrayToObject(*report, "plan"), step);
+    return EXIT_DONE;
+}
+
+/* What sets a new child apart from the defaults. */
+static cJSON *diff_of_new(const Brood__ChildSpec *spec)
+{
+    Brood__ChildSpec blank = BROOD__CHILD_SPEC__INIT;
+    blank.name = spec->name;
+    cJSON *diff = spec_diff(&blank, spec), *change = NULL;
+    cJSON_ArrayForEach(change, diff) cJSON_ReplaceItemInObject(change, "from", cJSON_CreateNull());
+    return diff;
+}
+
+/* NULL: it is not known. */
+static cJSON *diff_of_supervisor(struct api *api, const struct manifest *manifest)
+{
+    if (manifest->supervisor_spec == NULL) return NULL;
+    g_autofree char *path = api_path("/v1/supervisors/", manifest->supervisor, "");
+    reply_autoclear struct reply reply = {0};
+    struct fault fault;
+    if (!api_get(api, path, &reply)) return NULL;
+    message_autofree ProtobufCMessage *now =
+        json_decode_tolerant(&brood__supervisor_spec__descriptor, reply.body, reply.size, &fault);
+    message_autofree Brood__SupervisorSpec *next =
+        supervisor_canonical_copy(manifest->supervisor_spec);
+    if (now == NULL) return NULL;
+    g_autoptr(cJSON) from = json_encode(now), to = json_encode(&next->base);
+    return json_diff(from, to);
+}
+
+/* The servers' plan has values only for children that exist. A reviewer wants the others too. */
+static void add_values(struct api *api, const struct manifest_set *set, cJSON *report)
+{
+    cJSON *answer = json_member(report, "manifests")->child;
+    for (const cJSON *json = set->manifests->child; json != NULL;
+         json = json->next, answer = answer->next) {
+        struct manifest manifest;
+        struct fault fault;
+        if (!manifest_from_json(json, &manifest, &fault)) continue;
+        cJSON_AddItemToObject(answer, "supervisor_diff", diff_of_supervisor(api, &manifest));
+        for (size_t i = 0; i < manifest.count; i++) {
+            cJSON *step = json_named(json_member(report, "plan"), manifest.children[i]->name);
+            if (json_is(step, "action", "create"))
+                cJSON_ReplaceItemInObject(step, "diff", diff_of_new(manifest.children[i]));
+        }
+        manifest_clear(&manifest);
+    }
+}
+
+static int find_differences(const struct command_line *line, cJSON **report)
+{
+    int exit_code = EXIT_DONE;
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    if (line->count > 0) return diff_generations(api, line, report);
+    manifest_set_autoclear struct manifest_set set = {0};
+    exit_code = manifest_set_read(&set);
+    if (exit_code == EXIT_DONE) exit_code = manifest_set_post(&set, api, POST_PLAN, NULL, report);
+    if (exit_code == EXIT_DONE) add_values(api, &set, *report);
+    return exit_code;
+}
+
+static void print_differences(const cJSON *report)
+{
+    const cJSON *step = NULL;
+    if (global_options.output == OUTPUT_JSON) {
+        show_json(report);
+    } else if (global_options.output == OUTPUT_NAME) {
+        cJSON_ArrayForEach(step, json_member(report, "plan"))
+        {
+            if (!json_is(step, "action", "none")) puts(json_text_or_empty(step, "name"));
+        }
+    } else {
+        enum plan_style style = terminal_has_colours() ? PLAN_COLOURED : PLAN_PLAIN;
+        g_autofree char *text = plan_text(report, global_options.markdown ? PLAN_MARKDOWN : style);
+        fputs(text, stdout);
+    }
+}
+
+int diff_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {
+        .usage = "NAME [FROM [TO]] | -f FILE|DIR [OPTION...]",
+        .summary = "Shows what 'brood apply' would change, with old and new values; or how two\n"
+                   "generations of a child differ, by default the last two. -o markdown is for a\n"
+                   "pull request.\n\n"
+                   "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
+                   "and higher after an error.",
+        .options = manifest_set_options,
+        .has_markdown = true,
+        .arguments_max = 3};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (manifest_set_is_given() == (line.count > 0))
+        return command_fail(EXIT_USAGE, "usage: brood diff %s", line.usage);
+    g_autoptr(cJSON) report = NULL;
+    exit_code = find_differences(&line, &report);
+    if (exit_code != EXIT_DONE) return MAX(exit_code, EXIT_USAGE);
+    print_differences(report);
+    return json_true(report, "changed") ? EXIT_FAILED : EXIT_DONE;
+}

@@ -1,0 +1,30 @@
+"""replica.py PORT VERSION [FILE]: an HTTP server that takes a moment to start, and finishes the requests that it has accepted before
+it exits. Each answer takes 20 ms from its first byte to its last. While FILE exists, it crashes at its start."""
+
+import os
+import signal
+import socketserver
+import sys
+import threading
+import time
+
+
+class Answer(socketserver.StreamRequestHandler):
+    def handle(self):
+        while self.rfile.readline().strip():
+            pass
+        self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
+        time.sleep(0.02)
+        self.wfile.write(sys.argv[2].encode() + b"\n")
+
+
+class Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address, request_queue_size = True, 64
+
+
+if any(map(os.path.exists, sys.argv[3:])):
+    sys.exit(f"opening the database\nversion {sys.argv[2]}: no such column: price")
+time.sleep(0.1)
+with Server(("", int(sys.argv[1])), Answer) as server:
+    signal.signal(signal.SIGTERM, lambda *_: threading.Thread(target=server.shutdown).start())
+    server.serve_forever(0.02)

@@ -1,0 +1,139 @@
+/* A release from the command line: variables, the plan as text, and what a rollout's end means. */
+#include "cli/manifest_vars.h"
+#include "cli/plan_text.h"
+#include "cli/rollout.h"
+#include "tests/unit/cli/suites.h"
+#include <string.h>
+
+/* JSON with ' for ". */
+static cJSON *parse(const char *text)
+{
+    g_autofree char *quoted = g_strdelimit(g_strdup(text), "'", '"');
+    cJSON *json = cJSON_Parse(quoted);
+    ck_assert_msg(json != NULL, "no JSON: %s", text);
+    return json;
+}
+
+static const struct {
+    const char *vars, *assignment, *child;
+    const char *outcome; /* a part of the filled manifest, or of "FIELD: DETAIL" */
+} fillings[] = {
+    {"['v']", "v=1.10", "'command':['a-${v}-${v}']", "\"a-1.10-1.10\""},
+    {"['v']", "v=\",${v}", "'command':['${v}']", "[\"\\\",${v}\"]"},
+    {"{'n':3}", NULL, "'count':'${n}','ports':{'a':'80${n}'},'env':{'count':'${n}'}",
+     "\"count\":3,\"ports\":{\"a\":803},\"env\":{\"count\":\"3\"}"},
+    {"{'on':false}", "on=true", "'channel':'${on}'", "\"channel\":true"},
+    {"{'v':'x'}", "v=", "'command':['a${v}']", "[\"a\"]"},
+    {"[]", NULL, "'command':['$${A} $A $$ ${BROOD_NAME}']", "${A} $A $$ ${BROOD_NAME}"},
+    {"['v']", NULL, "", "'v' has no value"},
+    {"['v']", "v", "", "NAME=VALUE"},
+    {"['release']", "relaese=1", "", "declares 'relaese' under 'vars'; did you mean 'release'?"},
+    {"{'v':1.10}", NULL, "", "/vars: put the default of 'v' in quotes"},
+    {"{'v':1}", NULL, "'vars':{'v':2}", "another default"},
+    {"['BROOD_NAME']", NULL, "", "/vars: a variable's name"},
+    {"'v'", NULL, "", "/vars: a list of names"},
+    {"[]", NULL, "'command':['a','${V}']", "/children/0/command/1: nothing fills in ${V}"},
+    {"[]", NULL, "'command':['${BROOD_NAME']", "nothing fills in"},
+    {"[]", NULL, "'command':['${BROOD_VERSION}']", "brood sets no such variable"},
+    {"[]", NULL, "'command':['${BROOD_PORT_B}'],'ports':{'a':0}", "brood sets no such variable"},
+    {"[]", NULL, "'command':[],'meta':{'a':'${BROOD_NAME}'}", "/meta/a: nothing fills in"},
+    {"[]", NULL, "'secrets':{'A':'hunt${er2}'}", "/secrets/A: nothing fills in ${...}"},
+};
+
+START_TEST(a_variable_is_filled_in_or_named_in_an_error)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'vars':%s,'children':[{%s}]}", fillings[_i].vars, fillings[_i].child);
+    g_autoptr(cJSON) manifest = parse(text), vars = cJSON_CreateObject();
+    char *assignments[] = {(char *)fillings[_i].assignment, NULL};
+    struct fault fault;
+    bool good = manifest_vars_declare(vars, manifest, &fault) &&
+                manifest_vars_set(vars, assignments, &fault) &&
+                manifest_vars_fill(vars, manifest, &fault);
+    g_autofree char *outcome = good ? cJSON_PrintUnformatted(manifest)
+                                    : g_strconcat(fault.field, ": ", fault.detail, NULL);
+    ck_assert_msg(strstr(outcome, fillings[_i].outcome) != NULL, "%s: %s", text, outcome);
+}
+END_TEST
+
+/* Every text of up to six of these parts. */
+START_TEST(what_was_escaped_comes_back_unchanged)
+{
+    static const char *const parts[] = {"$", "{", "}", "v", "${BROOD_NAME}", ""};
+    g_autoptr(cJSON) vars = parse("{'v':'filled'}");
+    for (unsigned number = 0; number < 6 * 6 * 6 * 6 * 6 * 6; number++) {
+        g_autoptr(GString) text = g_string_new(NULL);
+        for (unsigned i = 0, rest = number; i < 6; i++, rest /= 6)
+            g_string_append(text, parts[rest % 6]);
+        g_autoptr(cJSON) spec = cJSON_CreateObject(), manifest = cJSON_CreateObject();
+        cJSON *word = cJSON_CreateString(text->str);
+        cJSON_AddItemToArray(cJSON_AddArrayToObject(spec, "command"), word);
+        cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(manifest, "children"), spec);
+        manifest_vars_escape(manifest);
+        if (!manifest_vars_fill(vars, manifest, NULL) || strcmp(word->valuestring, text->str) != 0)
+            ck_abort_msg("%s has become %s", text->str, word->valuestring);
+    }
+}
+END_TEST
+
+START_TEST(replicas_are_shown_together_and_no_value_leaves_its_line)
+{
+#define UPDATE                                                                                     \
+    "'action':'update','restarts':true,'diff':[{'field':'/env/A','from':1,'to':'\\n```'}]"
+    g_autoptr(cJSON) report =
+        parse("{'manifests':[],'plan':[{'name':'a'," UPDATE "},{'name':'b'," UPDATE "},"
+              "{'name':'c','action':'none'},{'name':'d','action':'delete'}]}");
+    g_autofree char *text = plan_text(report, PLAN_MARKDOWN);
+    ck_assert_str_eq(
+        text, "```diff\n! a, b: update, restart\n-     env/A: 1\n+     env/A: \"\\n```\"\n"
+              "- d: delete\n```\n\n**0 to create, 2 to update, 1 to delete, 1 unchanged**\n");
+}
+END_TEST
+
+static const struct {
+    const char *deployment;
+    int exit_code;
+} ends[] = {
+    {"{'state':'succeeded'}", EXIT_DONE},
+    {"{'state':'running','rolling_back':true,'failing':[{}]}", ROLLOUT_GOES_ON},
+    {"{'state':'paused','failing':[]}", ROLLOUT_GOES_ON},
+    {"{'state':'paused','failing':[{}]}", EXIT_ROLLOUT_FAILED},
+    {"{'state':'rolled_back','failing':[{'unplaced':true}]}", EXIT_ROLLED_BACK},
+    {"{'state':'failed','failing':[{'unplaced':true}]}", EXIT_NOT_PLACED},
+    {"{'state':'failed','failing':[{'unplaced':true},{}]}", EXIT_ROLLOUT_FAILED},
+    {"{'state':'failed','rolling_back':true}", EXIT_ROLLOUT_FAILED},
+    {"{'state':'aborted'}", EXIT_ROLLOUT_FAILED},
+    {"{'state':'aborted','superseded_by':'d-9'}", EXIT_CONFLICT},
+    {"{'state':'of a later release'}", EXIT_ROLLOUT_FAILED},
+};
+
+START_TEST(only_a_rollout_that_succeeded_exits_with_0)
+{
+    g_autoptr(cJSON) deployment = parse(ends[_i].deployment);
+    ck_assert_int_eq(rollout_exit_code(deployment, false), ends[_i].exit_code);
+}
+END_TEST
+
+START_TEST(a_child_s_output_cannot_drive_the_terminal)
+{
+    g_autoptr(cJSON) deployment =
+        parse("{'failing':[{'name':'a','reason':'why','log_tail':'one\\r\\n\\u001b[1mtwo'}]}");
+    g_autofree char *text = rollout_failures(deployment);
+    ck_assert_str_eq(text, "a failed: why\n  | one\n  | \uFFFD[1mtwo\n");
+}
+END_TEST
+
+Suite *release_suite(void)
+{
+    Suite *suite = suite_create("release");
+    TCase *all = tcase_create("all");
+    tcase_set_timeout(all, 60);
+    tcase_add_loop_test(all, a_variable_is_filled_in_or_named_in_an_error, 0,
+                        G_N_ELEMENTS(fillings));
+    tcase_add_test(all, what_was_escaped_comes_back_unchanged);
+    tcase_add_test(all, replicas_are_shown_together_and_no_value_leaves_its_line);
+    tcase_add_loop_test(all, only_a_rollout_that_succeeded_exits_with_0, 0, G_N_ELEMENTS(ends));
+    tcase_add_test(all, a_child_s_output_cannot_drive_the_terminal);
+    suite_add_tcase(suite, all);
+    return suite;
+}
