@@ -4,6 +4,7 @@ import {act, childPath, nodePath, remove} from './api.js';
 import {ChildDrawer} from './child.js';
 import {ChildrenTable, commandLine} from './children.js';
 import {ClusterView} from './cluster.js';
+import {DeploymentsView} from './deployments.js';
 import {confirmAction, toast} from './dialogs.js';
 import {element, formatDuration, formatNumber, plural, serverNow, setText} from './format.js';
 import {findProblems, healthOf, nodesFact} from './problems.js';
@@ -35,6 +36,7 @@ const table = new ChildrenTable(store, {
   },
 });
 const cluster = new ClusterView(store, {drain, undrain, commandLine});
+const deployments = new DeploymentsView(perform);
 const drawer = new ChildDrawer(store, {
   child: childAction,
   closeDrawer: () => {
@@ -374,6 +376,7 @@ store.addEventListener('change', ({detail}) => {
     cluster.drawServers();
     cluster.drawNodes();
   }
+  if (detail.has('deployments')) deployments.refresh();
   if (detail.has('events')) {
     cluster.drawEvents();
     const news =
@@ -405,6 +408,7 @@ setInterval(() => {
   if (document.hidden) return;
   table.draw();
   drawer.tick();
+  deployments.tick();
   drawProblems();
   drawConnection();
 }, 1000);

@@ -104,6 +104,11 @@ const levels = {
   draining: 'busy',
   drained: 'quiet',
   left: 'quiet',
+  'rolling out': 'busy',
+  'rolling back': 'warn',
+  'rolled back': 'warn',
+  paused: 'warn',
+  succeeded: 'good',
 };
 export const stateLevel = (state) => levels[state] ?? 'quiet';
 

@@ -196,12 +196,13 @@ export class Store extends EventTarget {
       this.#retryMs = retry_min_ms;
       this.#gone = false;
       this.#connectionIs('live');
+      this.#changed('deployments');
     });
     const receive = (message) => this.#receive(message);
-    for (const type of ['message', 'child', 'node', 'cluster', 'supervisor'])
+    for (const type of ['message', 'child', 'node', 'cluster', 'supervisor', 'deployment'])
       source.addEventListener(type, receive);
-    // The browser would try again by itself, but cannot tell a 410 or 409 from a lost server; so this does
-    // it.
+    // The browser would try again by itself, but cannot tell a 410 or 409 from a lost server; so
+    // this does it.
     source.addEventListener('error', () => {
       if (this.#source !== source) return;
       this.#closeStream();
@@ -274,6 +275,7 @@ export class Store extends EventTarget {
     this.#changed('events');
     if (event.index <= this.#loadedIndex) return;
     if (event.topic === 'child') this.#childChanged(event);
+    else if (event.topic === 'deployment') this.#changed('deployments');
     else this.#pollLater(150);
     if (placements.has(event.type)) this.#pollLater(poll_soon_ms); // the nodes' counts have changed
   }
@@ -338,7 +340,8 @@ export class Store extends EventTarget {
   async #fetchChild(name) {
     try {
       const answer = await read(childPath(name));
-      if ((this.#removedAt.get(name) ?? -1) < answer.body.modify_index) this.children.set(name, answer.body);
+      if ((this.#removedAt.get(name) ?? -1) < answer.body.modify_index)
+        this.children.set(name, answer.body);
     } catch (error) {
       if (error.status !== 404) throw error;
       this.children.delete(name);

@@ -361,6 +361,45 @@ def remove_takes_a_child_off_the_table(trial):
     )
 
 
+def roll_out(trial, script, **update):
+    """Returns the deployment's id, and the selector of its card."""
+    manifest = {"supervisor": "dash", "message": "Faster <b>checkout</b>", "git_sha": "4f2a9c1e77", "by": "ann", "update": update,
+                "children": [{"name": "dash-web", "count": 3, "command": ["/bin/sh", "-c", script + "; exec sleep 100000"]}]}
+    deployment = trial.api.ask("POST", "/v1/apply", manifest)["deployment"]
+    return deployment, f'#deployment-list [data-id="{deployment}"]'
+
+
+@check
+def a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
+    trial.go("#/children")
+    trial.wait_text(roll_out(trial, "echo 1", stable_ms=0)[1], "succeeded", seconds=30)
+    deployment, card = roll_out(trial, "echo 2", stable_ms=100000)
+    trial.wait_text(f"{card} .deployment-steps", "dash-web-0")
+    trial.shot("rollout")
+    for action, shown, state in (("pause", "paused", "paused"), ("resume", "rolling out", "running"), ("rollback", " back", None)):
+        trial.browser.click(f"{card} [data-action={action}]")
+        if action == "rollback":
+            trial.confirm()
+        trial.wait_text(f"{card} .state", shown)
+        found = trial.api.ask("GET", f"/v1/deployments/{deployment}")
+        expect(state in (None, found["state"]), f"after {action}: {found}")
+    expect("echo 1" in trial.api.child("dash-web-0")["spec"]["command"][2], "the former spec is not back")
+
+
+@check
+def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
+    crash = f"if [ $BROOD_NAME = dash-web-1 ]; then echo '{MARKUP}'; echo no such column: price; exit 3; fi"
+    card = roll_out(trial, crash, stable_ms=1000, on_failure="pause")[1]
+    trial.wait_text(f"{card} .state", "paused", seconds=30)
+    trial.wait_text(f"{card} .deployment-count", "1 of 3")
+    trial.wait_text(f"{card} .deployment-failing p", "dash-web-1 failed")
+    trial.wait_text(f"{card} pre", MARKUP + "\nno such column: price")
+    trial.browser.click("#deployments-more")
+    trial.wait_text("#deployment-list", "succeeded")
+    expect(trial.browser.run("return document.querySelector('#deployments :is(img, script, b)') === null;"), "markup became elements")
+    trial.shot("rollout-failing")
+
+
 @check
 def it_fits_a_phone_and_both_schemes(trial):
     browser = trial.browser
@@ -464,7 +503,7 @@ def main():
                     print(f"FAILED {name}: {error}", flush=True)
                     trial.shot("failed-" + function.__name__)
     finally:
-        for name in ("dash-ticker", "dash-sleeper", "dash-broken", "dash-later"):
+        for name in ("dash-ticker", "dash-sleeper", "dash-broken", "dash-later", "dash-web-0", "dash-web-1", "dash-web-2"):
             api.remove(name)
     print(f"# detail: {len(CHECKS) - failed} of {len(CHECKS)} checks hold")
     return 1 if failed else 0

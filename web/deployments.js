@@ -1,0 +1,178 @@
+// deployments.js — rollouts: how far each is, what fails and why, and the buttons that steer it.
+
+import {act, read} from './api.js';
+import {confirmAction} from './dialogs.js';
+import {element, formatNumber, setText, stateElement, tickTimes, timeElement} from './format.js';
+
+const listed_max = 20;
+const detailed_max = 5; // each costs a request a second while it is under way
+const under_way_max = 6; // children that are named
+const refresh_ms = 1000;
+
+const pathOf = (id) => `/v1/deployments/${encodeURIComponent(id)}`;
+const isActive = (deployment) => ['running', 'paused'].includes(deployment.state);
+
+const actions = {
+  pause: {label: 'Pause', done: 'is paused', fits: (one) => one.state === 'running'},
+  resume: {label: 'Resume', done: 'goes on', fits: (one) => one.state === 'paused'},
+  abort: {
+    label: 'Abort…',
+    done: 'is aborted',
+    fits: isActive,
+    warning: 'It ends where it is. Each child keeps the spec that it has now, old or new.'
+  },
+  rollback: {
+    label: 'Roll back…',
+    done: 'is being rolled back',
+    fits: (one) => one.state !== 'rolled_back' && !one.rolling_back && !one.superseded_by,
+    warning: 'Its children return to the specs that they had before, and those that it has ' +
+        'created are removed. What its jobs have done stays done.'
+  },
+};
+
+export class DeploymentsView {
+  #deployments = []; // newest first
+  #opened = new Set(); // ids that the user has asked the details of
+  #showsAll = false;
+  #timer = null;
+  #stale = false;
+
+  // `perform(request, done)` runs a request and tells the user its outcome.
+  constructor(perform) {
+    this.perform = perform;
+    document.getElementById('deployments-more').addEventListener('click', () => {
+      this.#showsAll = !this.#showsAll;
+      this.#draw();
+    });
+  }
+
+  // Reads them again soon, one read at a time. Between rollouts it asks for nothing.
+  refresh(delayMs = 100) {
+    this.#stale = true;
+    this.#timer ??= setTimeout(async () => {
+      this.#stale = document.hidden;
+      try {
+        if (!document.hidden) await this.#load();
+      } catch (error) {
+        this.#stale ||= error.status === 0 || error.status >= 500; // the header tells of these
+      }
+      this.#timer = null;
+      if (this.#stale || this.#deployments.some(isActive)) this.refresh(refresh_ms);
+    }, delayMs);
+  }
+
+  tick() {
+    tickTimes(document.getElementById('deployments'));
+  }
+
+  async #load() {
+    const pages = await Promise.all(['', '&state=running', '&state=paused'].map(
+        (filter) => read(`/v1/deployments?limit=${listed_max}${filter}`)));
+    const byId = new Map(pages.flatMap((page) => page.body.items).map((one) => [one.id, one]));
+    const listed = [...byId.values()]
+                       .filter((one) => one.total > 0 || one.state !== 'succeeded')
+                       .sort((a, b) => b.create_index - a.create_index);
+    const detailed = listed.filter((one, at) => at === 0 || isActive(one)).slice(0, detailed_max);
+    this.#deployments = await Promise.all(listed.map(async (one) => {
+      if (!detailed.includes(one) && !this.#opened.has(one.id)) return one;
+      return {...(await read(pathOf(one.id))).body, detailed: true};
+    }));
+    this.#draw();
+  }
+
+  #draw() {
+    const current = this.#deployments.filter((one, at) => at === 0 || isActive(one));
+    const shown = this.#showsAll ? this.#deployments : current;
+    const list = document.getElementById('deployment-list');
+    const known = new Map([...list.children].map((card) => [card.dataset.id, card]));
+    const cards = shown.map((one) => this.#fill(known.get(one.id) ?? newCard(one.id), one));
+    redraw(list, shown.map((one) => one.id), () => cards);
+    document.getElementById('deployments').hidden = shown.length === 0;
+    const more = document.getElementById('deployments-more');
+    const earlier = this.#deployments.length - current.length;
+    more.hidden = earlier === 0;
+    setText(more, this.#showsAll ? 'Show fewer' : `Show ${earlier} earlier`);
+  }
+
+  #fill(card, one) {
+    const part = (name) => card.querySelector(`.deployment-${name}`);
+    const state = stateElement(stateOf(one));
+    card.dataset.level = state.dataset.level;
+    redraw(part('title'), stateOf(one), () => titleOf(one, state));
+    const fitting = Object.keys(actions).filter((name) => actions[name].fits(one));
+    if (!one.detailed && one.failing.length > 0) fitting.unshift('details');
+    redraw(part('buttons'), fitting, () => fitting.map((name) => this.#button(name, one.id)));
+    part('progress').hidden = !isActive(one);
+    Object.assign(card.querySelector('progress'), {max: one.total || 1, value: one.done});
+    setText(part('count'), `${formatNumber(one.done)} of ${formatNumber(one.total)}`);
+    setText(part('reason'), one.reason);
+    const underWay =
+        one.children
+            .filter((child) => isActive(one) && ['starting', 'watching'].includes(child.state))
+            .slice(0, under_way_max);
+    redraw(part('steps'), underWay, () => underWay.map(stepItem));
+    const failing = one.detailed ? one.failing : [];
+    redraw(part('failing'), failing, () => failing.map(failingItem));
+    return card;
+  }
+
+  #button(name, id) {
+    const onclick = async () => {
+      if (name === 'details') this.#opened.add(id);
+      else await this.#steer(name, id);
+      this.refresh(0);
+    };
+    return element('button', {type: 'button', class: 'button small', 'data-action': name, onclick},
+        actions[name]?.label ?? 'Show output');
+  }
+
+  async #steer(name, id) {
+    const {label, done, warning} = actions[name];
+    const confirm = label.replace('…', '');
+    const question = {title: `${confirm} ${id}?`, text: warning, confirm, danger: true};
+    if (warning && !(await confirmAction(question))) return;
+    await this.perform(() => act(`${pathOf(id)}/${name}`), `${id} ${done}.`);
+  }
+}
+
+// Only when `facts` have changed: a redraw loses the focus, a selection and a click under way.
+function redraw(node, facts, content) {
+  const text = JSON.stringify(facts);
+  if (node.drawn !== text) node.replaceChildren(...content());
+  node.drawn = text;
+}
+
+function newCard(id) {
+  const part = (tag, name, ...content) => element(tag, {class: `deployment-${name}`}, ...content);
+  return element('li', {class: 'card deployment', 'data-id': id},
+      part('div', 'head', part('p', 'title'), part('div', 'buttons')),
+      part('div', 'progress', element('progress', {'aria-label': `Progress of ${id}`}),
+          part('span', 'count')),
+      part('p', 'reason'), part('ul', 'steps'), part('ul', 'failing'));
+}
+
+function stateOf(one) {
+  if (one.state === 'running') return one.rolling_back ? 'rolling back' : 'rolling out';
+  return one.state === 'aborted' && one.superseded_by ? 'superseded' : one.state.replace('_', ' ');
+}
+
+function titleOf(one, state) {
+  const message = one.message?.split('\n')[0];
+  const who = one.by && one.caller ? `${one.by} (${one.caller})` : one.by ?? one.caller;
+  return [
+    element('strong', {}, one.supervisor ? `${one.supervisor} ${one.id}` : one.id), state,
+    message && element('span', {}, message),
+    one.git_sha && element('span', {class: 'label', title: one.git_sha}, one.git_sha.slice(0, 8)),
+    element('span', {class: 'card-detail'}, who ? `${who}, ` : '', timeElement(one.created_at))
+  ].filter(Boolean);
+}
+
+const childLink = (name) => element('a', {href: `#/child/${encodeURIComponent(name)}`}, name);
+const stepItem = (child) =>
+    element('li', {}, childLink(child.name), ` ${child.reason || child.state}`);
+
+function failingItem(child) {
+  const words = ` failed${child.node ? ` on ${child.node}` : ''}: ${child.reason}`;
+  return element('li', {}, element('p', {}, childLink(child.name), words),
+      child.log_tail ? element('pre', {tabindex: '0'}, child.log_tail) : null);
+}
