@@ -85,7 +85,8 @@ static struct step *add_step(const struct state *state, struct deployment *deplo
     if (spec != NULL) step->target = spec_new(spec);
     if (child != NULL) step->before = last_good_spec(state, child);
     if (step->action == STEP_ACTION(UPDATE))
-        step->disrupts = planned->restarts || change_disrupts(child->spec, step->target);
+        step->disrupts =
+            planned->restarts || planned->reloads || change_disrupts(child->spec, step->target);
     /* It was being replaced when its deployment was superseded, and keeps its turn. */
     if (step->action == STEP_ACTION(NONE))
         step->disrupts = change_disrupts(step->before, step->target);

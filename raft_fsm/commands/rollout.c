@@ -97,6 +97,14 @@ static char *failure_of(const struct child_record *child)
     return g_strconcat(end, child->reason[0] != '\0' ? "; now " : "", child->reason, NULL);
 }
 
+/* A rollback cannot put the files back, but the process still has what it had read before. */
+static bool reload_has_failed(const struct step *step, const struct child_record *child)
+{
+    const Brood__Deployment *head = step->deployment->head;
+    return child->reload_trouble != NULL && child->reloaded_index == child->reload_index &&
+           child->reload_index >= head->create_index && !head->rolling_back;
+}
+
 static void judge_starting(struct state *state, struct step *step, const struct child_record *child)
 {
     const struct deployment *deployment = step->deployment;
@@ -131,7 +139,9 @@ static void judge(struct state *state, struct step *step)
     if (given_up || step->failures >= step->deployment->head->update->max_failures) {
         g_autofree char *reason = failure_of(child);
         step_fail(state, step, child, reason);
-    } else if (step->state == STEP(STARTING)) {
+    } else if (reload_has_failed(step, child)) {
+        step_fail(state, step, child, child->reload_trouble);
+    } else if (step->state == STEP(STARTING) && child->reloaded_index >= child->reload_index) {
         judge_starting(state, step, child);
     }
 }
@@ -156,13 +166,14 @@ static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
 static void retry(struct state *state, const struct step *step)
 {
     const struct child_record *child = subject_of(state, step);
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
-        (child->state != BROOD__CHILD_STATE__FAILED && child->state != BROOD__CHILD_STATE__BACKOFF))
-        return;
+    bool is_down =
+        child->state == BROOD__CHILD_STATE__FAILED || child->state == BROOD__CHILD_STATE__BACKOFF;
+    bool is_stale = child->reload_trouble != NULL && child->reloaded_index == child->reload_index;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || (!is_down && !is_stale)) return;
     Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
     struct apply_result result = {0};
     request.name = step->name;
-    request.kind = BROOD__CHILD_REQUEST__KIND__START;
+    request.kind = is_down ? BROOD__CHILD_REQUEST__KIND__START : BROOD__CHILD_REQUEST__KIND__RELOAD;
     apply_child_request(state, &request, &result);
     apply_result_clear(&result);
 }

@@ -183,6 +183,27 @@ def a_reload_keeps_the_process_and_tells_when_it_fails(cluster):
 
 
 @scenario(servers=1, agents=1)
+def a_rollout_reloads_one_replica_at_a_time_and_ends_at_a_reload_that_fails(cluster):
+    web = Child(cluster, "web")
+
+    def roll(version):
+        reload = {"config_version": version, "commands": [hook("echo $BROOD_NAME >>diary; cat config")]}
+        spec = {"name": "web", "count": 2, "cwd": str(web.home), "command": SLEEP, "reload": reload}
+        path = "/v1/deployments/" + cluster.apply([spec], update={"stable_ms": 0})["deployment"]
+        wait_until("the rollout ends", lambda: cluster.ask("GET", path)["state"] != "running", 20 * cluster.slow)
+        return cluster.ask("GET", path)
+
+    roll("1")
+    pids = [child["pid"] for child in cluster.wait_all_running(2)]
+    broken = roll("2")
+    expect(broken["state"] == "rolled_back" and "config: No such file" in broken["failing"][0]["reason"], broken)
+    expect_equal(len(set(web.diary())), 1, "replicas that were reloaded")
+    web.allow("config")
+    expect_equal((roll("2")["state"], len(set(web.diary()))), ("succeeded", 2), "the second try")
+    expect_equal([child["pid"] for child in cluster.children()], pids, "their pids")
+
+
+@scenario(servers=1, agents=1)
 def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
     def forking(name, script, pid_file=True, **fields):
         child = Child(cluster, name)
