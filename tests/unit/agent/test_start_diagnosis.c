@@ -1,3 +1,4 @@
+#include "agent/decide/start_failure.h"
 #include "agent/start_diagnosis.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
@@ -39,6 +40,16 @@ START_TEST(a_limit_that_the_node_does_not_allow_is_named_with_what_it_does)
 }
 END_TEST
 
+START_TEST(an_older_warden_is_not_asked_for_a_runner)
+{
+    const Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    struct start_failure failure;
+    ck_assert(!start_failure_of_node(&spec, WARDEN_PROTOCOL, true, &failure));
+    ck_assert(start_failure_of_node(&spec, 1, false, &failure));
+    ck_assert(!failure.retry && strstr(failure.reason, "before an upgrade") != NULL);
+}
+END_TEST
+
 Suite *suite_start_diagnosis(void)
 {
     Suite *suite = suite_create("start_diagnosis");
@@ -46,6 +57,7 @@ Suite *suite_start_diagnosis(void)
     tcase_set_timeout(all, 60);
     tcase_add_test(all, a_script_whose_interpreter_is_missing_says_so);
     tcase_add_test(all, a_limit_that_the_node_does_not_allow_is_named_with_what_it_does);
+    tcase_add_test(all, an_older_warden_is_not_asked_for_a_runner);
     suite_add_tcase(suite, all);
     return suite;
 }
