@@ -39,7 +39,9 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'meta':{},'placement':{'require':[],'prefer':[],'apart_from':[],'strategy':'spread'},"
         "'partition':'fence','retain_ms':3600000,'channel':false,"
         "'handoff_timeout_ms':5000,'limits':null,"
-        "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[]}");
+        "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],'owner':null,"
+        "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"
+        "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main'}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST
