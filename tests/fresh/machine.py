@@ -1,0 +1,167 @@
+"""A minimal Debian in namespaces of its own. Of the network it has only what leads to its apt mirror."""
+
+import contextlib
+import ctypes
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+import urllib.parse
+
+import harness
+from harness import call, expect
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+CLONE_NEWNET, PR_SET_PDEATHSIG = 0x40000000, 1
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def why_not():
+    """Why there cannot be such machines here, in a sentence; None when there can."""
+    if os.geteuid() != 0:
+        return "a machine in namespaces of its own needs root"
+    for program in ("debootstrap", "unshare", "nsenter", "git", "ip"):
+        if shutil.which(program) is None:
+            return f"the program {program} is not installed"
+    return None
+
+
+def mirror():
+    """The first address in this machine's own apt sources that has Debian itself."""
+    addresses = re.findall(r"^'(\S+/debian)/dists/", call("apt-get", "--print-uris", "update"), re.MULTILINE)
+    return addresses[0] if addresses else "http://deb.debian.org/debian"
+
+
+# ---------------------------------------------------------------- the way to the mirror
+
+
+def pass_on(source, sink):
+    with contextlib.suppress(OSError):
+        while data := source.recv(1 << 16):
+            sink.sendall(data)
+        sink.shutdown(socket.SHUT_WR)
+
+
+def relay(listener, address):
+    """Forwards each connection at `listener` to `address`."""
+    while True:
+        inside, _ = listener.accept()
+        try:
+            outside = socket.create_connection(address)
+        except OSError:
+            inside.close()
+            continue
+        for pair in ((inside, outside), (outside, inside)):
+            threading.Thread(target=pass_on, args=pair, daemon=True).start()
+
+
+# ---------------------------------------------------------------- a machine
+
+
+class Cgroups:
+    """A cgroup below ours in each hierarchy that allows one, so that all cgroups which a machine makes can be removed."""
+
+    def __init__(self, name):
+        with open("/proc/self/cgroup", encoding="utf-8") as file:
+            own = {controllers: path for _, controllers, path in (line.strip().split(":", 2) for line in file)}
+        with open("/proc/self/mountinfo", encoding="utf-8") as file:
+            mounts = [line.split() for line in file if " - cgroup" in line]
+        self.directories = []
+        for fields in mounts:
+            controllers = "" if "cgroup2" in fields else os.path.basename(fields[4])
+            directory = os.path.join(fields[4] + own.get(controllers, ""), name)
+            with contextlib.suppress(OSError):
+                os.mkdir(directory)
+                self.directories.append(directory)
+
+    def enter(self):
+        """Called between fork and exec. Some hierarchies (cpuset) refuse processes until they are configured."""
+        for directory in self.directories:
+            with contextlib.suppress(OSError), open(f"{directory}/cgroup.procs", "w", encoding="utf-8") as file:
+                file.write("0")
+
+    def remove(self):
+        for directory in self.directories:
+            for place, _, _ in os.walk(directory, topdown=False):
+                harness.wait_until(f"{place} is empty", lambda place=place: os.rmdir(place) is None)
+
+
+class Machine:
+    """Of one release. No process and no mount of it outlives this process, in whatever way that ends."""
+
+    def __init__(self, directory, release, address):
+        self.base, self.address = os.path.join(directory, release), urllib.parse.urlsplit(address)
+        if not os.path.exists(self.base):
+            self.install(release, address)
+        self.directory = tempfile.mkdtemp(prefix=f"{release}.", dir=directory)
+        self.cgroups = Cgroups(os.path.basename(self.directory))
+        self.shell = None
+        try:
+            self.boot(os.path.join(directory, f"{release}.packages"))
+        except BaseException:
+            self.close()
+            raise
+
+    def install(self, release, address):
+        unfinished = f"{self.base}.unfinished"
+        shutil.rmtree(unfinished, ignore_errors=True)
+        scripts = "/usr/share/debootstrap/scripts"
+        script = release if os.path.exists(f"{scripts}/{release}") else "sid"  # newer than this machine's debootstrap
+        call("debootstrap", "--variant=minbase", "--include=git,ca-certificates,sudo", release, unfinished, address, f"{scripts}/{script}")
+        call("chroot", unfinished, "useradd", "--create-home", "--shell", "/bin/bash", "ann")
+        for path, text in {
+                "sudoers.d/ann": "ann ALL=(ALL) NOPASSWD: ALL\n",
+                "hosts": f"127.0.0.1 localhost fresh {self.address.hostname}\n::1 localhost\n",
+                "resolv.conf": "",
+                # A mirror may be stale, and testing's package lists expire after a week.
+                "apt/apt.conf.d/valid": 'Acquire::Check-Valid-Until "false";\n'}.items():
+            with open(f"{unfinished}/etc/{path}", "w", encoding="utf-8") as file:
+                file.write(text)
+        os.rename(unfinished, self.base)
+
+    def boot(self, packages):
+        port = self.address.port or {"http": 80, "https": 443}[self.address.scheme]
+        with open("/proc/self/ns/net", encoding="utf-8") as own:
+            expect(libc.unshare(CLONE_NEWNET) == 0, f"make a network namespace: {os.strerror(ctypes.get_errno())}")
+            try:
+                call("ip", "link", "set", "lo", "up")
+                listener = socket.create_server(("127.0.0.1", port))
+                self.shell = subprocess.Popen(
+                    ["unshare", "--mount", "--pid", "--ipc", "--uts", "--fork", "--kill-child", f"{HERE}/boot", self.base, self.directory, packages],
+                    stdout=subprocess.PIPE, text=True, preexec_fn=self.enter)
+            finally:
+                libc.setns(own.fileno(), CLONE_NEWNET)
+        threading.Thread(target=relay, args=(listener, (self.address.hostname, port)), daemon=True).start()
+        expect(self.shell.stdout.readline() == "up\n", "the machine did not start")
+        with open(f"/proc/{self.shell.pid}/task/{self.shell.pid}/children", encoding="utf-8") as file:
+            self.first = file.read().strip()
+
+    def enter(self):
+        """Between fork and exec: what is started belongs to the machine, and ends with this process."""
+        libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+        self.cgroups.enter()
+
+    def run(self, user, command, **options):
+        inside = ["nsenter", "--target", self.first, "--mount", "--pid", "--ipc", "--uts", "--net", "--root", "--wd=/"]
+        return subprocess.run([*inside, "su", "-", user, "-c", command], preexec_fn=self.enter, check=False, **options)
+
+    def processes(self):
+        """What runs there besides the machine's own shell and its `sleep`."""
+        found, place = [], os.readlink(f"/proc/{self.first}/ns/pid")
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError):
+                if os.readlink(f"/proc/{pid}/ns/pid") == place and pid != self.first:
+                    with open(f"/proc/{pid}/cmdline", encoding="utf-8") as file:
+                        found.append(file.read().replace("\0", " ").strip())
+        return [command for command in found if command not in ("sleep 1d", "")]
+
+    def close(self):
+        if self.shell is not None:
+            self.shell.kill()
+            self.shell.wait()
+        self.cgroups.remove()
+        shutil.rmtree(self.directory)
