@@ -368,8 +368,9 @@ static bool open_session(struct agent *agent, GError **error)
         .left = agent_left,
         .servers = on_servers,
     };
-    agent->session = session_open(&agent->loop, servers, agent->options->tls, agent->options->name,
-                                  find_lease_socket(), agent->reports, &hooks, error);
+    agent->session =
+        session_open(&agent->loop, servers, agent->options->tls, agent->options->token,
+                     agent->options->name, find_lease_socket(), agent->reports, &hooks, error);
     return agent->session != NULL;
 }
 

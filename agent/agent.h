@@ -17,6 +17,7 @@ struct agent_options {
     int64_t stop_within_ms;    /* how long a child may take to stop when the agent leaves */
     const char *version;
     struct tls_watch *tls;    /* to the servers, and on `http`; NULL: plain HTTP */
+    const char *token;        /* the node's, for the servers alone; NULL: it has none */
     const char *pid_file;     /* NULL: <data_dir>/agent.pid */
     char *const *warden_argv; /* replaces a warden that dies; NULL: exit instead */
 };

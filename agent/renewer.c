@@ -305,8 +305,8 @@ static void renewer_free(uv_handle_t *handle)
 }
 
 struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_watch *tls,
-                             const char *node, int socket, const struct renewer_hooks *hooks,
-                             GError **error)
+                             const char *token, const char *node, int socket,
+                             const struct renewer_hooks *hooks, GError **error)
 {
     struct loop_thread *thread = loop_thread_new();
     struct client *client = client_open(loop_thread_loop(thread), error);
@@ -319,6 +319,7 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
     renewer->thread = thread;
     renewer->client = client;
     client_set_tls(client, tls);
+    client_set_token(client, token);
     renewer->node = g_strdup(node);
     renewer->servers = endpoints_new(servers);
     endpoints_spread(renewer->servers, node);

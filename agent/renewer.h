@@ -29,8 +29,8 @@ struct renewer;
 /* `servers`: as endpoints_new takes them; `socket`: WARDEN_LEASE_FD, which stays the caller's, or
  * -1. */
 struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_watch *tls,
-                             const char *node, int socket, const struct renewer_hooks *hooks,
-                             GError **error);
+                             const char *token, const char *node, int socket,
+                             const struct renewer_hooks *hooks, GError **error);
 /* Ends the thread; freed by the owner's loop. No hook is called any more. Accepts NULL. */
 void renewer_close(struct renewer *renewer);
 

@@ -14,3 +14,10 @@ char *random_token_new(GError **error)
         g_string_append_printf(token, "%02x", bytes[i]);
     return g_string_free(token, FALSE);
 }
+
+char *random_secret_new(GError **error)
+{
+    g_autofree char *first = random_token_new(error);
+    g_autofree char *second = first != NULL ? random_token_new(error) : NULL;
+    return second != NULL ? g_strconcat("brood_", first, second, NULL) : NULL;
+}

@@ -6,5 +6,7 @@
 
 /* 128 random bits from the kernel, in hexadecimal; the caller frees them. NULL with an error. */
 char *random_token_new(GError **error);
+/* The secret of an API token: "brood_", by which a scanner finds a leaked one, and 256 bits. */
+char *random_secret_new(GError **error);
 
 #endif

@@ -1,6 +1,7 @@
 #include "cli/api.h"
 #include "base/message.h"
 #include "cli/command.h"
+#include "cli/token.h"
 #include "client/client.h"
 #include "client/endpoints.h"
 #include "model/json.h"
@@ -68,28 +69,15 @@ static bool open_tls(struct api *api, const char *authority, int *exit_code)
     return false;
 }
 
-/* Flags come before variables. */
-static bool read_token(struct api *api, int *exit_code)
+struct api *api_open(int *exit_code)
 {
-    const char *file = setting(global_options.token_file, "BROOD_TOKEN_FILE");
-    g_autoptr(GError) error = NULL;
-    api->token =
-        g_strdup(global_options.token_file != NULL ? global_options.token
-                                                   : setting(global_options.token, "BROOD_TOKEN"));
-    if (api->token == NULL && file == NULL) return true;
-    if (api->token == NULL && !g_file_get_contents(file, &api->token, NULL, &error)) {
-        *exit_code = command_fail(EXIT_USAGE, "--token-file: %s", error->message);
-        return false;
-    }
-    const char *end = g_strstrip(api->token);
-    while (g_ascii_isgraph(*end))
-        end++;
-    if (end > api->token && *end == '\0') return true;
-    *exit_code = command_fail(EXIT_USAGE, "a token is one word of printable ASCII characters");
-    return false;
+    g_autofree char *token = NULL;
+    if (token_find(&token)) return api_open_as(token, exit_code);
+    *exit_code = EXIT_DENIED;
+    return NULL;
 }
 
-struct api *api_open(int *exit_code)
+struct api *api_open_as(const char *token, int *exit_code)
 {
     const char *servers = setting(global_options.server, "BROOD_ADDR");
     const char *authority = setting(global_options.cacert, "BROOD_CACERT");
@@ -110,7 +98,7 @@ struct api *api_open(int *exit_code)
     api->by_default = by_default;
     api->deadline_ms = INT64_MAX;
     g_autoptr(GError) error = NULL;
-    if (!read_token(api, exit_code) || !open_tls(api, authority, exit_code)) goto free_endpoints;
+    if (!open_tls(api, authority, exit_code)) goto free_endpoints;
     int code = uv_loop_init(&api->loop);
     if (code != 0) {
         *exit_code = command_fail(EXIT_FAILED, "start the event loop: %s", uv_strerror(code));
@@ -122,14 +110,14 @@ struct api *api_open(int *exit_code)
         goto close_loop;
     }
     client_set_tls(api->client, api->tls);
-    client_set_token(api->client, api->token);
+    client_set_token(api->client, token);
+    api->token = g_strdup(token);
     uv_timer_init(&api->loop, &api->timer);
     api->timer.data = api;
     return api;
 close_loop:
     uv_loop_close(&api->loop);
 free_endpoints:
-    g_free(api->token);
     tls_watch_close(api->tls);
     endpoints_free(endpoints);
     g_free(api);
@@ -157,6 +145,11 @@ void api_cleanup(struct api **api)
 struct tls_watch *api_tls(const struct api *api)
 {
     return api->tls;
+}
+
+const char *api_token(const struct api *api)
+{
+    return api->token;
 }
 
 char *api_url_of(const struct api *api, const char *address)

@@ -18,6 +18,8 @@ struct api;
 /* For the servers of --server, BROOD_ADDR, or the default. NULL: it has said why, and `*exit_code`
  * is set. */
 struct api *api_open(int *exit_code);
+/* The same with this token instead of the user's own. NULL: with none. */
+struct api *api_open_as(const char *token, int *exit_code);
 void api_close(struct api *api);
 /* As g_autofree, for a local `struct api *`. */
 #define api_autoclose __attribute__((cleanup(api_cleanup)))
@@ -66,6 +68,8 @@ bool api_get_cluster(struct api *api, bool stale, struct reply *reply);
 
 /* The credentials of --cacert, --cert and --key; borrowed. NULL: there are none. */
 struct tls_watch *api_tls(const struct api *api);
+/* Borrowed; NULL: there is none. */
+const char *api_token(const struct api *api);
 /* The URL of another server of the same cluster, at host:port; for g_free. */
 char *api_url_of(const struct api *api, const char *address);
 /* Asks each of `servers` ("http://host:port") itself, all at the same time and once: `replies[i]`,

@@ -21,7 +21,7 @@ const GOptionEntry global_entries[] = {
     {"token", 0, 0, G_OPTION_ARG_FILENAME, &global_options.token,
      "Token; other users can see it here, but not in $BROOD_TOKEN", "TOKEN"},
     {"token-file", 0, 0, G_OPTION_ARG_FILENAME, &global_options.token_file,
-     "File with the token (default: $BROOD_TOKEN_FILE)", "FILE"},
+     "File with the token (default: $BROOD_TOKEN_FILE, or ~/.config/brood/token)", "FILE"},
     {"cacert", 0, 0, G_OPTION_ARG_FILENAME, &global_options.cacert,
      "CA certificate of the cluster (default: $BROOD_CACERT)", "FILE"},
     {"cert", 0, 0, G_OPTION_ARG_FILENAME, &global_options.cert,

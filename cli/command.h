@@ -36,6 +36,9 @@ command_function events_command, cluster_command, supervisors_command, groups_co
 command_function snapshot_command, snapshot_save_command, snapshot_inspect_command,
     snapshot_restore_command;
 command_function tls_command, tls_ca_command, tls_cert_command;
+command_function token_list_command, token_create_command, token_join_command, token_revoke_command,
+    token_self_command, token_bootstrap_command, token_generate_command;
+command_function node_revoke_command, server_recover_token_command;
 command_function manual_command, complete_command;
 
 enum output_format { OUTPUT_TABLE, OUTPUT_WIDE, OUTPUT_JSON, OUTPUT_NAME };

@@ -6,14 +6,19 @@
 char *config_file;
 bool option_insecure;
 
+bool option_switch_parse(const char *name, const char *value, bool *on, GError **error)
+{
+    *on = value == NULL || strcmp(value, "true") == 0;
+    if (*on || strcmp(value, "false") == 0) return true;
+    g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE, "%s is true or false, not '%s'",
+                name, value);
+    return false;
+}
+
 gboolean option_insecure_parse(const char *name, const char *value, void *data, GError **error)
 {
     (void)data;
-    option_insecure = value == NULL || strcmp(value, "true") == 0;
-    if (option_insecure || strcmp(value, "false") == 0) return TRUE;
-    g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE, "%s is true or false, not '%s'",
-                name, value);
-    return FALSE;
+    return option_switch_parse(name, value, &option_insecure, error);
 }
 
 char **config_file_merge(const char *file_text, int argc, char *const *argv, GError **error)

@@ -32,5 +32,7 @@ gboolean option_insecure_parse(const char *name, const char *value, void *data, 
 #define INSECURE_OPTION(help)                                                                      \
     {"insecure", 0,   G_OPTION_FLAG_OPTIONAL_ARG, G_OPTION_ARG_CALLBACK, option_insecure_parse,    \
      help,       NULL}
+/* For the callback of any option that is given bare, or as true or false. */
+bool option_switch_parse(const char *name, const char *value, bool *on, GError **error);
 
 #endif

@@ -12,6 +12,7 @@ cli_libcli_a_SOURCES = \
 	cli/manifest_file.c cli/manifest_file.h \
 	cli/manifest_set.c cli/manifest_set.h \
 	cli/manifest_vars.c cli/manifest_vars.h \
+	cli/node_join.c cli/node_join.h \
 	cli/pages.c cli/pages.h \
 	cli/plan_text.c cli/plan_text.h \
 	cli/rollout.c cli/rollout.h \
@@ -19,6 +20,7 @@ cli_libcli_a_SOURCES = \
 	cli/spec_options.c cli/spec_options.h \
 	cli/status.c cli/status.h \
 	cli/table.c cli/table.h \
+	cli/token.c cli/token.h \
 	cli/wait.c cli/wait.h \
 	cli/yaml.c cli/yaml.h \
 	cli/commands/api.c \
@@ -51,7 +53,8 @@ brood_SOURCES = cli/main.c \
 	cli/commands/server_check.c \
 	cli/commands/server.c \
 	cli/commands/server_recover.c \
-	cli/commands/snapshot.c
+	cli/commands/snapshot.c \
+	cli/commands/token.c
 brood_LDADD = $(CLI_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
 # The program says itself what its man pages have, and what a shell may complete.

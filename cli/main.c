@@ -39,6 +39,8 @@ const struct command commands[] = {
     {"groups", groups_command, "List, join or leave groups"},
     {"nodes", nodes_command, "List the nodes"},
     {"nodes rm", nodes_remove_command, "Remove a node that is permanently gone"},
+    {"nodes revoke", node_revoke_command, "Revoke a node's token and certificates"},
+    {"node revoke", node_revoke_command, NULL},
     {"drain", drain_command, "Move all children off a node"},
     {"undrain", undrain_command, "Allow children on a drained node again"},
     {"events", events_command, "Print cluster events"},
@@ -51,11 +53,21 @@ const struct command commands[] = {
     {"tls", tls_command, "Create the certificates of a cluster"},
     {"tls ca", tls_ca_command, "Create a certificate authority"},
     {"tls cert", tls_cert_command, "Create a server's, an agent's or a client's certificate"},
+    {"token", token_list_command, "List the API tokens"},
+    {"token list", token_list_command, NULL},
+    {"token create", token_create_command, "Create a token for a person or a pipeline"},
+    {"token join", token_join_command, "Create a token with which one node joins"},
+    {"token revoke", token_revoke_command, "Revoke a token"},
+    {"token self", token_self_command, "Show the token in use and its rights"},
+    {"token bootstrap", token_bootstrap_command, "Create a cluster's first admin token"},
+    {"token generate", token_generate_command, "Make a secret for --admin-token-file"},
     {"api", api_command, "Send any request to the REST API"},
     {"dev", dev_command, "Run a development cluster on this machine"},
     {"server", server_command, "Run a control plane server"},
     {"server check", server_check_command, "Check a stopped server's data directory"},
     {"server recover", server_recover_command, "Recover from the permanent loss of quorum"},
+    {"server recover-token", server_recover_token_command,
+     "Create an admin token when all are lost"},
     {"agent", agent_command, "Run children on this machine"},
     {"agent-worker", agent_worker_command, NULL},
     {"manual", manual_command, NULL},     /* for the build: writes the man pages */
@@ -70,16 +82,16 @@ static char *help_text(void)
                      "A distributed supervisor: processes with names, kept running.\n\n");
     for (const struct command *command = commands; command->name != NULL; command++) {
         if (command->summary == NULL) continue;
-        g_string_append_printf(text, "  %-18s %s\n", command->name, command->summary);
+        g_string_append_printf(text, "  %-20s %s\n", command->name, command->summary);
     }
     g_string_append(text,
                     "\nOptions for all commands that contact a server:\n"
                     "  -s, --server URL[,URL]   Servers to try in turn\n"
                     "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
-                    "      --token TOKEN        Token ($BROOD_TOKEN)\n"
-                    "      --token-file FILE    File with the token ($BROOD_TOKEN_FILE)\n"
                     "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
                     "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_KEY)\n"
+                    "      --token TOKEN        API token; safer: $BROOD_TOKEN\n"
+                    "      --token-file FILE    ($BROOD_TOKEN_FILE, or ~/.config/brood/token)\n"
                     "  -o, --output FORMAT      table (default), wide, json or name\n"
                     "  -h, --help               Help on a command: brood COMMAND --help\n"
                     "      --version            Print the version\n");

@@ -342,6 +342,11 @@ char *event_line(const cJSON *event)
     if (json_number(event, "pid") > 0)
         g_string_append_printf(text, ", pid %.0f", json_number(event, "pid"));
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
+    /* What a node reports of itself or its children names the node already. */
+    const char *by = text_or(event, "by", NULL);
+    if (by != NULL && !g_str_has_prefix(by, "node:"))
+        g_string_append_printf(text, "  [%s from %s, request %s]", by, text_or(event, "from", "-"),
+                               text_or(event, "request_id", "-"));
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);
 }

@@ -1,4 +1,5 @@
 #include "controlplane/shared_state.h"
+#include "raft_fsm/access.h"
 
 #include "controlplane/consensus/raft_node.h"
 #include <pthread.h>
@@ -25,7 +26,9 @@ void shared_state_done(struct shared_state *shared)
 void shared_state_try(struct shared_state *shared, const Brood__Command *command,
                       struct apply_result *result)
 {
-    state_try(shared_state_read(shared), command, result);
+    const struct state *state = shared_state_read(shared);
+    *result = (struct apply_result){.revision = state_revision(state)};
+    if (access_command(state, command, &result->fault)) state_try(state, command, result);
     shared_state_done(shared);
 }
 

@@ -5,6 +5,7 @@ info:
   title: brood
   version: "1"
   description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors."
+security: [{"token": []}, {}]
 tags:
   - name: children
     description: "Named processes"
@@ -22,6 +23,8 @@ tags:
     description: "The servers"
   - name: events
     description: "The cluster’s event history"
+  - name: tokens
+    description: "Who may do what"
   - name: health
     description: "Health checks and metrics"
   - name: agents
@@ -1341,6 +1344,228 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/tokens/bootstrap:
+    post:
+      tags: ["tokens"]
+      operationId: bootstrapToken
+      summary: "Create the first admin token"
+      description: "Works once, from the server’s own machine or with a client certificate."
+      parameters:
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      requestBody:
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/TokenHash"}
+            example: {}
+      responses:
+        "201":
+          description: "Created. The secret is never shown again"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "204":
+          description: "With `dry_run`: it would be created"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/tokens/recover:
+    post:
+      tags: ["tokens"]
+      operationId: recoverToken
+      summary: "Create an admin token as a server"
+      description: "Used by `brood server recover-token`. Needs a server’s certificate, or the token in its data directory."
+      parameters:
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      requestBody:
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/TokenHash"}
+            example: {}
+      responses:
+        "201":
+          description: "Created. The secret is never shown again"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "204":
+          description: "With `dry_run`: it would be created"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/tokens/self:
+    get:
+      tags: ["tokens"]
+      operationId: getOwnToken
+      summary: "Show the caller’s token"
+      description: "An open server shows a request without a token as `anonymous`, with admin for all."
+      parameters:
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The token, and `enforced`"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/tokens:
+    get:
+      tags: ["tokens"]
+      operationId: listTokens
+      summary: "List tokens"
+      description: "Those that the caller may manage, expired ones included."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+      responses:
+        "200":
+          description: "Sorted by id"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/TokenList"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+    post:
+      tags: ["tokens"]
+      operationId: createToken
+      summary: "Create a token"
+      description: "Only the hash of its secret is stored. To repeat this request under one Idempotency-Key, make the secret yourself and send its `sha256`; otherwise the repetition is a 409."
+      parameters:
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      requestBody:
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/TokenRequest"}
+            example: {"name": "ci", "ttl_ms": 7776000000, "rules": [{"right": "deploy", "scope": "supervisor:shop", "users": ["www-data"]}]}
+      responses:
+        "201":
+          description: "Created. The secret is never shown again"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "204":
+          description: "With `dry_run`: it would be created"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/tokens/{id}:
+    get:
+      tags: ["tokens"]
+      operationId: getToken
+      summary: "Show a token"
+      description: "Without its secret."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "t-17"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The token"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      tags: ["tokens"]
+      operationId: revokeToken
+      summary: "Revoke a token"
+      description: "Its blocking queries end with 401, and its streams are closed."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "t-17"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "204":
+          description: "Revoked"
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/routes:
+    get:
+      tags: ["tokens"]
+      operationId: listRoutes
+      summary: "List the routes and the right that each needs"
+      description: "The table by which this server admits requests."
+      parameters:
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "All routes"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RouteList"}}}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/agents/{name}/join:
+    post:
+      tags: ["agents"]
+      operationId: joinNode
+      summary: "Exchange a join token for the node’s own token"
+      description: "Uses the join token up, and replaces the node’s earlier token."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      requestBody:
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/TokenHash"}
+            example: {}
+      responses:
+        "201":
+          description: "Created. The secret is never shown again"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "204":
+          description: "With `dry_run`: it would be created"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/nodes/{name}/revoke:
+    post:
+      tags: ["nodes"]
+      operationId: revokeNode
+      summary: "Revoke a node’s credentials"
+      description: "Revokes its token, its unused join tokens, and its certificates so far. Its lease then runs out."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "force", "in": "query", "description": "Also if no node has this name", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "204":
+          description: "Revoked"
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/rebalance:
     post:
       tags: ["nodes"]
@@ -1621,6 +1846,8 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
 components:
+  securitySchemes:
+    token: {"type": "http", "scheme": "bearer", "description": "Required by a server with TLS or `--tokens`. `GET /v1/routes` lists the right that each operation needs."}
   parameters:
     stale:
       name: stale
@@ -1690,6 +1917,12 @@ components:
   responses:
     BadRequest:
       description: "The request is invalid; `field` says where"
+      content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+    Unauthorized:
+      description: "The token or certificate is missing, malformed, unknown, expired or revoked"
+      content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+    Forbidden:
+      description: "The caller lacks a right; `detail` says which"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     NotFound:
       description: "The object does not exist"
@@ -2000,6 +2233,61 @@ components:
         http: {"type": "string"}
         role: {"type": "string", "enum": ["voter", "standby", "spare"]}
         reachable: {"type": "boolean", "nullable": true}
+    Rule:
+      type: object
+      required: ["right", "scope"]
+      additionalProperties: false
+      properties:
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin"], "description": "Each includes those before it"}
+        scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
+        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For deploy, and admin for less than all: the values of `user` that its specs may have. `root` allows any spec"}
+    Token:
+      type: object
+      properties:
+        id: {"type": "string", "nullable": true}
+        name: {"type": "string"}
+        kind: {"type": "string", "enum": ["user", "join", "node", "server", "anonymous"]}
+        rules: {"type": "array", "items": {"$ref": "#/components/schemas/Rule"}}
+        expires_at: {"type": "string", "format": "date-time", "nullable": true}
+        created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a revoked node that has not joined again"}
+        created_by: {"type": "string", "nullable": true}
+        revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Of a node: certificates that were valid before this time are refused"}
+        secret: {"type": "string", "nullable": true, "description": "Only when it is created, and only if the request had no `sha256`"}
+        enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens"}
+    TokenList:
+      type: object
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Token"}}
+        next_cursor: {"type": "string", "nullable": true}
+    TokenRequest:
+      type: object
+      required: ["name"]
+      additionalProperties: false
+      properties:
+        name: {"type": "string", "description": "Shown in events. For a join token, the node’s name"}
+        kind: {"type": "string", "enum": ["user", "join"], "default": "user"}
+        rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token"}
+        ttl_ms: {"type": "integer", "minimum": 1, "description": "Default: it never expires. For a join token one hour, and at most 24"}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "Of a random secret of 32 to 256 characters that the client has made. Default: the server makes one"}
+    TokenHash:
+      type: object
+      additionalProperties: false
+      properties:
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "As in TokenRequest"}
+    RouteList:
+      type: object
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}}
+        next_cursor: {"type": "string", "nullable": true}
+    Route:
+      type: object
+      properties:
+        method: {"type": "string"}
+        path: {"type": "string"}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "public", "known", "agent", "join", "server", "bootstrap"]}
+        scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
+        nodes: {"type": "boolean", "description": "Any node may ask too"}
+        servers: {"type": "boolean", "description": "Any server may ask too"}
     ServerRelease:
       type: object
       properties:
@@ -2019,13 +2307,16 @@ components:
       properties:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
-        topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "deployment", "name"]}
+        topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "deployment", "name", "token"]}
         type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
         node: {"type": "string", "nullable": true}
         previous_node: {"type": "string", "nullable": true}
+        by: {"type": "string", "nullable": true, "description": "Who asked: token:NAME, node:NAME, join:NAME, server:ID, client:NAME, local or anonymous. Null for a decision of the leader"}
+        from: {"type": "string", "nullable": true, "description": "The caller’s IP address"}
+        request_id: {"type": "string", "nullable": true, "description": "The request’s X-Request-Id"}
         previous_supervisor: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event"}
         reason: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "nullable": true}

@@ -3,6 +3,8 @@
 #include "http/http_thread.h"
 #include "http/request.h"
 
+#include <arpa/inet.h>
+#include <string.h>
 #include <sys/socket.h>
 
 void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
@@ -43,6 +45,37 @@ struct connection *connections_find(struct MHD_Connection *handle)
 static int descriptor_of(struct MHD_Connection *handle)
 {
     return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
+
+static void format_address(const void *address, char text[INET6_ADDRSTRLEN])
+{
+    const struct sockaddr_in *four = address;
+    const struct sockaddr_in6 *six = address;
+    if (four->sin_family == AF_INET) inet_ntop(AF_INET, &four->sin_addr, text, INET6_ADDRSTRLEN);
+    else if (IN6_IS_ADDR_V4MAPPED(&six->sin6_addr))
+        inet_ntop(AF_INET, six->sin6_addr.s6_addr + 12, text, INET6_ADDRSTRLEN);
+    else inet_ntop(AF_INET6, &six->sin6_addr, text, INET6_ADDRSTRLEN);
+}
+
+const char *connections_address(struct MHD_Connection *handle)
+{
+    char *text = connections_find(handle)->address;
+    if (*text == '\0')
+        format_address(
+            MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr, text);
+    return text;
+}
+
+bool connections_is_local(struct MHD_Connection *handle)
+{
+    struct sockaddr_storage address;
+    socklen_t size = sizeof address;
+    char own[INET6_ADDRSTRLEN];
+    if (getsockname(descriptor_of(handle), (struct sockaddr *)&address, &size) != 0) return false;
+    format_address(&address, own);
+    /* The kernel gives a local client the address that it dials, or 127.0.0.1. */
+    const char *client = connections_address(handle);
+    return strcmp(client, own) == 0 || strcmp(client, "127.0.0.1") == 0;
 }
 
 void connections_sweep(struct http_thread *thread)

@@ -7,6 +7,7 @@
 #define BROOD_HTTP_CONNECTIONS_H
 
 #include <microhttpd.h>
+#include <netinet/in.h>
 #include <stdbool.h>
 
 struct request;
@@ -14,14 +15,20 @@ struct request;
 struct connection {
     struct connection *previous, *next;
     struct MHD_Connection *handle;
-    struct tls_connection *tls; /* NULL: plain HTTP */
-    struct request *request;    /* the one that is being read or answered; NULL: none */
+    char address[INET6_ADDRSTRLEN]; /* the client's; "" until it is asked for */
+    struct tls_connection *tls;     /* NULL: plain HTTP */
+    struct request *request;        /* the one that is being read or answered; NULL: none */
 };
 
 /* libmicrohttpd's callback; `cls` is the thread, whose list of connections it keeps. */
 void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
                         enum MHD_ConnectionNotificationCode code);
 struct connection *connections_find(struct MHD_Connection *handle);
+
+/* The client's IP address; it belongs to the connection. */
+const char *connections_address(struct MHD_Connection *handle);
+/* Is the client on this machine? */
+bool connections_is_local(struct MHD_Connection *handle);
 
 struct http_thread;
 /* Closes the connections whose client has gone. Called periodically. */

@@ -23,8 +23,11 @@ static const char *const request_headers[] = {
     "Accept", "Content-Type", "If-Match", "If-None-Match", "Idempotency-Key", "Authorization",
 };
 static const char *const answer_headers[] = {
-    "Content-Type",  "ETag",           "Cache-Control",           "Retry-After",  "Allow",
-    "X-Brood-Index", "X-Brood-Leader", "X-Brood-Last-Contact-Ms", "X-Request-Id",
+    "Content-Type",   "ETag",
+    "Cache-Control",  "Retry-After",
+    "Allow",          "X-Brood-Index",
+    "X-Brood-Leader", "X-Brood-Last-Contact-Ms",
+    "X-Request-Id",   "WWW-Authenticate",
 };
 
 static bool is_passed_on(const char *line)
@@ -163,21 +166,28 @@ static uint64_t longest_ms(const struct request *request)
     return FORWARD_MS + MAX(wait_ms + wait_ms / 16, timeout_ms);
 }
 
-static void send_on(struct request *request, const char *leader)
+static bool another_leads(struct request *request)
 {
-    struct forwarded *forwarded = g_new0(struct forwarded, 1);
-    g_autoptr(GPtrArray) headers = g_ptr_array_new_with_free_func(g_free);
-    const char *target =
-        request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
-    g_autofree char *url =
-        g_strdup_printf("%s://%s%s", client_scheme(request->thread->client), leader, target);
+    const struct server_status *status = http_thread_status(request->thread);
+    return status->leader_http[0] != '\0' && status->leader_id != 0 &&
+           status->leader_id != request->thread->server->options.server_id;
+}
 
+/* "Name: value", and NULL at the end. */
+static GPtrArray *headers_for_leader(struct request *request)
+{
+    GPtrArray *headers = g_ptr_array_new_with_free_func(g_free);
     for (size_t i = 0; i < G_N_ELEMENTS(request_headers); i++) {
         const char *value = request_header(request, request_headers[i]);
         if (value == NULL) continue;
-        g_ptr_array_add(headers, g_strdup_printf("%s: %s", request_headers[i], value));
+        if (request->caller.by_local_token && strcmp(request_headers[i], "Authorization") == 0)
+            continue;
+        /* The leader believes this connection's headers, so a client must not add a line. */
+        g_ptr_array_add(headers, g_strdelimit(g_strdup_printf("%s: %s", request_headers[i], value),
+                                              "\r\n", ' '));
     }
     g_ptr_array_add(headers, g_strdup_printf("X-Request-Id: %s", request->id));
+    g_ptr_array_add(headers, g_strdup_printf(GATE_FROM_HEADER ": %s", request->caller.from));
     g_ptr_array_add(headers, g_strdup_printf("X-Brood-Forwarded: %" G_GUINT64_FORMAT,
                                              request->thread->server->options.server_id));
     g_ptr_array_add(headers, g_strdup_printf(TERM_HEADER ": %" G_GUINT64_FORMAT,
@@ -193,11 +203,23 @@ static void send_on(struct request *request, const char *leader)
         g_ptr_array_add(headers, g_strconcat(SENDER_CERTIFICATE_HEADER ": ", certificate, NULL));
     }
     g_ptr_array_add(headers, NULL);
+    return headers;
+}
+
+static void send_on(struct request *request, const char *leader)
+{
+    struct forwarded *forwarded = g_new0(struct forwarded, 1);
+    g_autoptr(GPtrArray) headers = headers_for_leader(request);
+    const char *target =
+        request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
+    g_autofree char *url =
+        g_strdup_printf("%s://%s%s", client_scheme(request->thread->client), leader, target);
 
     forwarded->headers = g_ptr_array_new_with_free_func(g_free);
     forwarded->leader_id = http_thread_status(request->thread)->leader_id;
     request_set_data(request, forwarded, free_forwarded);
     request->waited = true;
+    request->caller.audited = request->route->where != HERE_CAUGHT_UP; /* by the leader */
     request->call = client_send(request->thread->client,
                                 &(struct client_request){
                                     .method = http_method_name(request->method),
@@ -210,6 +232,25 @@ static void send_on(struct request *request, const char *leader)
                                     .on_header = on_header,
                                     .done = forward_done,
                                 });
+}
+
+bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
+                             void (*done)(const struct client_answer *answer, void *request))
+{
+    const struct server_status *status = http_thread_status(request->thread);
+    if (!another_leads(request)) return false;
+    struct client *client = request->thread->client;
+    g_autofree char *url =
+        g_strdup_printf("%s://%s/v1/tokens/self", client_scheme(client), status->leader_http);
+    g_autoptr(GPtrArray) headers = headers_for_leader(request);
+    request->call =
+        client_send(client, &(struct client_request){.method = "GET",
+                                                     .url = url,
+                                                     .headers = (const char *const *)headers->pdata,
+                                                     .timeout_ms = timeout_ms,
+                                                     .data = request,
+                                                     .done = done});
+    return true;
 }
 
 void forward_on_leader(struct http_thread *thread)
@@ -257,10 +298,7 @@ static void forward_to_leader(struct request *request)
 {
     const struct server_status *status = http_thread_status(request->thread);
 
-    bool known = status->leader_http[0] != '\0' && status->leader_id != 0 &&
-                 status->leader_id != request->thread->server->options.server_id;
-
-    if (!known && !status->failed && wait_for_leader(request)) return;
+    if (!another_leads(request) && !status->failed && wait_for_leader(request)) return;
     if (status->leader_http[0] == '\0' || status->leader_id == 0) {
         response_problem(request, FAULT_NO_LEADER, "",
                          status->failed ? "this server has failed and knows no leader: %s"

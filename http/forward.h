@@ -2,6 +2,7 @@
 #ifndef BROOD_HTTP_FORWARD_H
 #define BROOD_HTTP_FORWARD_H
 
+#include "client/client.h"
 #include "http/request.h"
 
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"  /* by the client, before it was forwarded */
@@ -14,5 +15,9 @@ bool forward_unless_leader(struct request *request);
 /* The leader has changed: sends pending reads to the new one. A leader that lost power or is cut
  * off would never answer them, and many of them wait for just that failover. */
 void forward_on_leader(struct http_thread *thread);
+/* Asks the leader for GET /v1/tokens/self with the request's token, as request->call. False: no
+ * other server is known to lead. */
+bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
+                             void (*done)(const struct client_answer *answer, void *request));
 
 #endif

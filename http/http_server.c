@@ -1,6 +1,7 @@
 #include "http/http_server.h"
 #include "base/clock.h"
 
+#include "http/audit.h"
 #include "http/http_thread.h"
 
 #include <errno.h>
@@ -132,6 +133,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->plane = plane;
     server->opened_ms = clock_wall_ms();
     server->port = port;
+    server->audit = audit_open(options->audit ? STDERR_FILENO : -1);
     server->threads = g_new0(struct http_thread, count);
     for (; server->thread_count < count; server->thread_count++) {
         unsigned i = server->thread_count;
@@ -167,6 +169,7 @@ void http_server_free(struct http_server *server)
     g_free(server->threads);
     agent_certificates_free(server->agent_certificates);
     g_strfreev((char **)server->options.hosts);
+    audit_close(server->audit);
     g_free((char *)server->options.listen);
     g_free((char *)server->options.advertise);
     g_free((char *)server->options.version);

@@ -134,7 +134,7 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
 /* What has changed since the waiters were last told. */
 struct news {
     GPtrArray *events;
-    uint64_t revision, cluster_index;
+    uint64_t revision, cluster_index, tokens_index;
     bool missed; /* some events have gone from the ring unseen */
 };
 
@@ -146,6 +146,7 @@ static bool take_news(struct http_thread *thread, struct news *news)
     uint64_t first = events_first_position(ring), end = events_end_position(ring);
 
     news->revision = state_revision(state);
+    news->tokens_index = state_tokens_index(state);
     news->cluster_index = state_cluster_index(state);
     /* A snapshot brings another ring, whose positions are its own. */
     news->missed = thread->events_ring != ring || thread->events_position < first;
@@ -190,6 +191,8 @@ static void tell_waiters(struct http_thread *thread)
     wake_cluster(thread, news.cluster_index, woken);
     waiters_wake_revision(thread->waiters, news.revision, woken);
     wake(woken, WAKE_EVENT);
+    if (thread->told_tokens_index != news.tokens_index) gate_review(thread);
+    thread->told_tokens_index = news.tokens_index;
     http_thread_arm_waiters(thread);
 }
 
@@ -199,6 +202,7 @@ static void on_sweep_timer(uv_timer_t *timer)
 {
     struct http_thread *thread = timer->data;
     connections_sweep(thread);
+    gate_review(thread); /* tokens expire, and children leave scopes */
     http_thread_arm_waiters(thread);
 }
 

@@ -43,7 +43,7 @@ struct http_thread {
     struct waiters *waiters;
     uint64_t events_position;         /* in the ring: what waiters have been told */
     const struct events *events_ring; /* never dereferenced */
-    uint64_t told_cluster_index, told_leader;
+    uint64_t told_cluster_index, told_leader, told_tokens_index;
     struct connection *connections; /* all that are open */
     struct request *requests;       /* all that exist */
     bool closing, turning, turn_wanted;
@@ -77,6 +77,7 @@ struct http_server {
     struct agent_certificates *agent_certificates;
     unsigned port, thread_count;
     struct http_thread *threads;
+    struct audit *audit;
 };
 
 /* Takes the listening socket over, also when it fails. */

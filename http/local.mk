@@ -2,8 +2,10 @@
 noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
 	http/agent_certificates.c http/agent_certificates.h \
+	http/audit.c http/audit.h \
 	http/connections.c http/connections.h \
 	http/forward.c http/forward.h \
+	http/gate.c http/gate.h \
 	http/http_server.c http/http_server.h \
 	http/http_thread.c http/http_thread.h \
 	http/metrics.c http/metrics.h \
@@ -34,7 +36,8 @@ http_libhttp_a_SOURCES = \
 	http/api/nodes.c \
 	http/api/render.c http/api/render.h \
 	http/api/snapshot.c \
-	http/api/supervisors.c
+	http/api/supervisors.c \
+	http/api/tokens.c
 http_libhttp_a_SOURCES += docs/openapi.h
 nodist_http_libhttp_a_SOURCES = docs/openapi.c
 HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(CONTROLPLANE_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)

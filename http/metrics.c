@@ -4,6 +4,7 @@
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
 #include "http/api/render.h"
+#include "http/audit.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 
@@ -64,6 +65,18 @@ static void append_seconds(GString *out, const char *name, const char *help, uin
     append_head(out, name, "gauge", help);
     g_string_append_printf(out, "%s %" G_GUINT64_FORMAT ".%06u\n", name, us / 1000000,
                            (unsigned)(us % 1000000));
+}
+
+static void append_audit(GString *out, struct audit *audit)
+{
+    struct audit_counts counts = audit_get_counts(audit);
+    append_head(out, "brood_refusals_total", "counter", "Requests refused for their credentials.");
+    g_string_append_printf(out,
+                           "brood_refusals_total{code=\"unauthorized\"} %" G_GUINT64_FORMAT "\n"
+                           "brood_refusals_total{code=\"forbidden\"} %" G_GUINT64_FORMAT "\n",
+                           counts.unauthorized, counts.forbidden);
+    append_value(out, "brood_audit_dropped_total", "counter",
+                 "Audit lines that the journal was too slow for.", counts.dropped);
 }
 
 struct tally {
@@ -370,6 +383,7 @@ void metrics_get(struct request *request)
     append_value(out, "brood_queue_length", "gauge", "Proposals that wait for the loop.",
                  proposals_waiting(request->thread->plane->proposals));
     append_answers(out, request->thread->server);
+    append_audit(out, request->thread->server->audit);
     append_durations(out, request->thread->server);
     size_t size = out->len;
     response_text(request, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",

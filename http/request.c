@@ -135,8 +135,10 @@ static void examine(struct request *request, const char *method)
     char allow[64] = "";
 
     set_id(request);
-    if (!find_route(request, method, &fault, allow)) {
-        refuse(request, &fault);
+    if (find_route(request, method, &fault, allow)) {
+        gate_enter(request);
+    } else {
+        gate_refuse(request, &fault);
         if (allow[0] != '\0')
             MHD_add_response_header(request->response, MHD_HTTP_HEADER_ALLOW, allow);
     }
@@ -199,6 +201,8 @@ void request_dispatch(struct request *request)
 {
     const struct route *route = request->route;
     request->begun = true;
+    request->caller.audited = false; /* it may have been forwarded in vain */
+    if (request->method != HTTP_GET && !gate_check_again(request)) return; /* a body takes time */
     if (request->thread->closing) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the server is stopping");
     } else if (route->interest != NULL || route->where == HERE_CAUGHT_UP) {
@@ -240,8 +244,11 @@ enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, con
     struct request *request = *state;
     (void)cls, (void)connection, (void)url, (void)version;
 
-    if (request->id[0] == '\0') { /* the headers are complete */
-        examine(request, method);
+    if (!request->examined) { /* the headers are complete */
+        if (request->id[0] == '\0') examine(request, method);
+        request->refused = request->response != NULL;
+        request->examined = request->refused || request->caller.admitted;
+        if (!request->examined) request_suspend(request); /* this call comes again */
         return refuse_at_once(request) ? queue(request) : MHD_YES;
     }
     if (*upload_size > 0) {
@@ -349,6 +356,7 @@ const struct state *request_read_lock(struct request *request)
 {
     const struct state *state = shared_state_read(request->thread->plane->state);
     request->shown_index = state_revision(state);
+    gate_watch(request, state);
     return state;
 }
 
@@ -369,6 +377,14 @@ uint64_t request_revision(struct request *request)
 void request_answer(struct request *request, unsigned status, struct MHD_Response *response)
 {
     g_assert(request->response == NULL);
+    if (request->caller.denial != NULL && !request->answered_with_stream) {
+        g_autofree struct fault *denial = g_steal_pointer(&request->caller.denial);
+        MHD_destroy_response(response);
+        request->caller.admitted = false;
+        request->etag = 0;
+        response_fault(request, denial);
+        return;
+    }
     request->status = status;
     request->response = response;
     request_resume(request);
@@ -507,14 +523,37 @@ static void finish_write(struct request *request, struct apply_result *result)
 
 static void on_applied(struct request *request, struct operation *operation)
 {
+    enum fault_code code = operation->result.fault.code;
+    gate_audit(request, code == FAULT_NONE ? "done" : fault_code_name(code),
+               operation->result.revision);
     finish_write(request, &operation->result);
+}
+
+/* False after answering with a problem. */
+static bool may_write(struct request *request, const Brood__Command *command)
+{
+    struct fault fault;
+    if (token_allows_all(request->caller.rules, BROOD__RULE__RIGHT__ADMIN)) return true;
+    bool allowed =
+        access_command(shared_state_read(request->thread->plane->state), command, &fault);
+    shared_state_done(request->thread->plane->state);
+    return allowed || gate_refuse(request, &fault);
 }
 
 void request_write(struct request *request, Brood__Command *command, write_done done)
 {
     g_assert(request->route->where == ON_LEADER && request->route->right != RIGHT_READ);
     request->written = done;
-    command->idempotency_key = (char *)request->idempotency_key;
+    Brood__Caller caller = gate_caller(request);
+    Brood__Command own = *command;
+    command = &own;
+    command->caller = &caller;
+    if (!may_write(request, command)) return;
+    /* Each token has its own keys: it can neither take another's, nor be given its answer. */
+    g_autofree char *key = caller.token != NULL && request->idempotency_key != NULL
+                               ? g_strconcat(caller.token, "/", request->idempotency_key, NULL)
+                               : g_strdup(request->idempotency_key);
+    command->idempotency_key = key;
     command->has_taken_revision = request->idempotency_key != NULL;
     command->taken_revision = request->taken_revision;
     if (request->dry_run) {
@@ -535,8 +574,7 @@ void request_cancel_call(struct request *request)
     if (request->call != NULL) client_cancel(g_steal_pointer(&request->call));
 }
 
-/* Cancels everything that would call back. */
-static void stop_waiting(struct request *request)
+void request_stop_waiting(struct request *request)
 {
     waiters_remove(request->thread->waiters, &request->waiter);
     request->woken = NULL;
@@ -557,9 +595,9 @@ void request_abort(struct request *request)
     /* A pending write may yet be applied, and one that waits for its child already was. */
     bool begun = request->pending != NULL || request->call != NULL || request->woken != NULL ||
                  request->cancel != NULL;
-    bool unknown = begun && request->method != HTTP_GET;
+    bool unknown = begun && request->begun && request->method != HTTP_GET;
 
-    stop_waiting(request);
+    request_stop_waiting(request);
     if (request->answered_with_stream) {
         request_resume(request);
     } else if (request->suspended && request->response == NULL) {
@@ -579,7 +617,7 @@ void request_client_gone(struct request *request)
         request_resume(request);
     } else if ((request->call != NULL && (request->endless || request->method == HTTP_GET)) ||
                request->cancel != NULL) {
-        stop_waiting(request);
+        request_stop_waiting(request);
         response_problem(request, FAULT_UNAVAILABLE, "", "the client has gone");
     } else if (request->woken != NULL) {
         void (*woken)(struct request *, enum wake_reason) = request->woken;
@@ -599,7 +637,7 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     if (request == NULL) return;
     *state = NULL;
     connections_find(connection)->request = NULL;
-    stop_waiting(request);
+    request_stop_waiting(request);
     if (request->status != 0) {
         metrics_count(&thread->metrics, request->route, request->status,
                       request->waited ? UINT64_MAX : (uv_hrtime() - request->started_ns) / 1000);
@@ -607,6 +645,7 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     request_clear_data(request);
     if (request->response != NULL) MHD_destroy_response(request->response);
     if (request->body != NULL) g_string_free(request->body, TRUE);
+    gate_leave(request);
     g_free(request->owned_name);
     if (request->next != NULL) request->next->previous = request->previous;
     if (request->previous != NULL) request->previous->next = request->next;

@@ -7,6 +7,7 @@
 
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/waiters.h"
+#include "http/gate.h"
 #include "http/routes.h"
 #include "http/target.h"
 #include "model/fault.h"
@@ -44,6 +45,7 @@ struct request {
     /* Who sent it (sender.h). */
     struct tls_identity certificate; /* verified; of a forwarded request the first client's */
     bool from_server;                /* the connection itself has a server's certificate */
+    struct caller caller;            /* and what follows from that and its token (gate.h) */
 
     /* The common parameters. */
     bool pretty, dry_run, stale, consistent, redirect, forwarded;
@@ -61,6 +63,7 @@ struct request {
     bool answered_with_stream;
 
     /* Progress. */
+    bool examined;  /* it has passed the gate, or was refused */
     bool refused;   /* the answer is a refusal that waits for the rest of the body */
     bool begun;     /* the body is complete, the handler has been called */
     bool suspended; /* libmicrohttpd leaves the connection alone */
@@ -169,6 +172,8 @@ void request_resume(struct request *request);
 
 /* Cancels request->call, if any. Its `done` callback then finds request->call NULL. */
 void request_cancel_call(struct request *request);
+/* Cancels everything that would call back. */
+void request_stop_waiting(struct request *request);
 /* The server is closing: ends whatever the request waits for. */
 void request_abort(struct request *request);
 /* The client has closed its side while the request was answered or waited. */

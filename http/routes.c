@@ -79,9 +79,9 @@ const struct route routes[] = {
     ROUTE(DELETE, GROUP "/members/{name}", DEPLOY, EACH, .where = ON_LEADER,
           .handle = groups_leave),
 
-    ROUTE(POST, GROUP "/messages", OPERATE, EACH, .where = ON_LEADER_OR_STALE,
+    ROUTE(POST, GROUP "/messages", OPERATE, GROUP, .where = ON_LEADER_OR_STALE,
           .handle = groups_send, .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
-    ROUTE(POST, GROUP "/call", OPERATE, EACH, .where = ON_LEADER_OR_STALE, .handle = groups_call,
+    ROUTE(POST, GROUP "/call", OPERATE, GROUP, .where = ON_LEADER_OR_STALE, .handle = groups_call,
           .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
 
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, .where = ON_LEADER, .handle = manifests_apply,
@@ -89,15 +89,15 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/deployments", READ, EACH, .where = ON_LEADER_OR_STALE,
           .handle = deployments_list, .interest = deployments_interest,
           .parameters = {PAGES, "owner", "supervisor", "state"}),
-    ROUTE(GET, "/v1/deployments/{id}", READ, EACH, .where = ON_LEADER_OR_STALE,
+    ROUTE(GET, "/v1/deployments/{id}", READ, DEPLOYMENT, .where = ON_LEADER_OR_STALE,
           .handle = deployments_get, .interest = deployment_interest),
-    ROUTE(POST, "/v1/deployments/{id}/pause", DEPLOY, EACH, .where = ON_LEADER,
+    ROUTE(POST, "/v1/deployments/{id}/pause", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_pause),
-    ROUTE(POST, "/v1/deployments/{id}/resume", DEPLOY, EACH, .where = ON_LEADER,
+    ROUTE(POST, "/v1/deployments/{id}/resume", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_resume),
-    ROUTE(POST, "/v1/deployments/{id}/abort", DEPLOY, EACH, .where = ON_LEADER,
+    ROUTE(POST, "/v1/deployments/{id}/abort", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_abort),
-    ROUTE(POST, "/v1/deployments/{id}/rollback", DEPLOY, EACH, .where = ON_LEADER,
+    ROUTE(POST, "/v1/deployments/{id}/rollback", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_rollback),
 
     ROUTE(GET, "/v1/nodes", READ, ANY, .where = ON_LEADER_OR_STALE, .handle = nodes_list,
@@ -108,6 +108,8 @@ const struct route routes[] = {
     ROUTE(DELETE, NODE, ADMIN, ALL, .where = ON_LEADER, .handle = nodes_delete),
     ROUTE(POST, NODE "/drain", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_drain),
     ROUTE(POST, NODE "/undrain", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_undrain),
+    ROUTE(POST, NODE "/revoke", ADMIN, ALL, .where = ON_LEADER, .handle = nodes_revoke,
+          .parameters = {"force"}),
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, .where = ON_LEADER, .handle = nodes_confirm_dead),
 
     ROUTE(POST, "/v1/rebalance", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_rebalance),
@@ -131,6 +133,19 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/events", READ, EACH, .where = HERE, .handle = events_get,
           .parameters = {"after", "topic", "name", "follow"}),
 
+    ROUTE(GET, "/v1/tokens/self", KNOWN, NONE, .where = HERE, .handle = tokens_self),
+    ROUTE(POST, "/v1/tokens/bootstrap", BOOTSTRAP, NONE, .where = ON_LEADER,
+          .handle = tokens_bootstrap),
+    ROUTE(POST, "/v1/tokens/recover", SERVER, NONE, .where = ON_LEADER, .handle = tokens_recover),
+    ROUTE(GET, "/v1/tokens", ADMIN, EACH, .where = ON_LEADER_OR_STALE, .handle = tokens_list,
+          .interest = tokens_interest, .parameters = {PAGES}),
+    ROUTE(POST, "/v1/tokens", ADMIN, EACH, .where = ON_LEADER, .handle = tokens_create),
+    ROUTE(GET, "/v1/tokens/{id}", ADMIN, EACH, .where = ON_LEADER_OR_STALE, .handle = tokens_get,
+          .interest = tokens_interest),
+    ROUTE(DELETE, "/v1/tokens/{id}", ADMIN, EACH, .where = ON_LEADER, .handle = tokens_delete),
+    ROUTE(GET, "/v1/routes", KNOWN, NONE, .where = HERE, .handle = routes_list),
+
+    ROUTE(POST, "/v1/agents/{name}/join", JOIN, NONE, .where = ON_LEADER, .handle = agents_join),
     ROUTE(PUT, "/v1/agents/{name}", AGENT, NONE, .where = ON_LEADER, .handle = agents_register),
     ROUTE(POST, "/v1/agents/{name}/lease", AGENT, NONE, .where = ON_LEADER, .handle = agents_lease),
     ROUTE(GET, "/v1/agents/{name}/assignments", AGENT, NONE, .where = HERE,
@@ -168,8 +183,28 @@ const char *http_method_name(enum http_method method)
     return method_names[method];
 }
 
+const char *route_right_name(enum route_right right)
+{
+    static const char *const names[] = {
+        [RIGHT_READ] = "read",          [RIGHT_OPERATE] = "operate", [RIGHT_DEPLOY] = "deploy",
+        [RIGHT_ADMIN] = "admin",        [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
+        [RIGHT_AGENT] = "agent",        [RIGHT_JOIN] = "join",       [RIGHT_SERVER] = "server",
+        [RIGHT_BOOTSTRAP] = "bootstrap"};
+    return names[right];
+}
+
+const char *route_scope_name(enum route_scope scope)
+{
+    static const char *const names[] = {[SCOPE_NONE] = "none",   [SCOPE_ALL] = "all",
+                                        [SCOPE_ANY] = "any",     [SCOPE_EACH] = "each",
+                                        [SCOPE_CHILD] = "child", [SCOPE_SUPERVISOR] = "supervisor",
+                                        [SCOPE_GROUP] = "group", [SCOPE_DEPLOYMENT] = "deployment"};
+    return names[scope];
+}
+
 static void allow_method(char allow[64], enum http_method method)
 {
+    if (strstr(allow, method_names[method]) != NULL) return; /* two patterns match */
     if (allow[0] != '\0') g_strlcat(allow, ", ", 64);
     g_strlcat(allow, method == HTTP_GET ? "GET, HEAD" : method_names[method], 64);
 }

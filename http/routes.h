@@ -44,11 +44,16 @@ enum route_scope {
     SCOPE_NONE = 1,   /* the right is not a token's */
     SCOPE_ALL,        /* the whole cluster */
     SCOPE_ANY,        /* anything: the answer belongs to no scope */
-    SCOPE_EACH,       /* each thing that is listed, called or written; here, anything will do */
+    SCOPE_EACH,       /* each thing that is listed or written; here, anything will do */
     SCOPE_CHILD,      /* the child or registered name in the path */
     SCOPE_SUPERVISOR, /* the supervisor in the path */
+    SCOPE_GROUP,      /* the group in the path, or all of its members */
     SCOPE_DEPLOYMENT, /* all that the deployment in the path changes */
 };
+
+/* In lower case, without the prefix; static. */
+const char *route_right_name(enum route_right right);
+const char *route_scope_name(enum route_scope scope);
 
 /* Who may ask besides those with the right. */
 enum { FOR_NODES = 1, FOR_SERVERS = 2 };

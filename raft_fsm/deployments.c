@@ -216,7 +216,7 @@ void deployment_announce(struct state *state, struct deployment *deployment, con
     event->reason = head->reason[0] != '\0' ? g_strdup(head->reason) : NULL;
     event->state = (int)head->state;
     event->previous_state = -1;
-    events_add(state->events, event);
+    state_emit(state, event);
     head->modify_index = state->revision;
     deployment->changed = false;
 }

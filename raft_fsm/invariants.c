@@ -2,6 +2,7 @@
 #include "model/limits.h"
 #include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
+#include "raft_fsm/tokens.h"
 #include <string.h>
 
 const char *child_check_invariants(const struct child_record *child)
@@ -169,6 +170,7 @@ const char *state_check_invariants(const struct state *state)
 {
     struct audit audit = {.state = state};
     state_each_child(state, NULL, audit_child, &audit);
+    if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
     if (audit.broken == NULL) state_each_node(state, NULL, audit_node, &audit);
     if (audit.broken == NULL) state_each_supervisor(state, NULL, audit_supervisor, &audit);
     if (audit.broken == NULL) state_each_refreshed(state, 0, audit_name, &audit);

@@ -1,6 +1,7 @@
 # raft_fsm: the replicated state machine. Pure; fsm.c joins it to libraft.
 noinst_LIBRARIES += raft_fsm/libraft_fsm.a
 raft_fsm_libraft_fsm_a_SOURCES = \
+	raft_fsm/access.c raft_fsm/access.h \
 	raft_fsm/child_map.c raft_fsm/child_map.h \
 	raft_fsm/deployment_snapshot.c \
 	raft_fsm/deployments.c raft_fsm/deployments.h \
@@ -22,6 +23,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/state_internal.h \
 	raft_fsm/state_servers.c \
 	raft_fsm/state_store.c \
+	raft_fsm/tokens.c raft_fsm/tokens.h \
 	raft_fsm/commands/apply.c raft_fsm/commands/apply.h \
 	raft_fsm/commands/apply_internal.h \
 	raft_fsm/commands/assignments.c \
@@ -44,5 +46,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/sibling_restart.c \
 	raft_fsm/commands/spec_change.c \
 	raft_fsm/commands/start_elsewhere.c \
-	raft_fsm/commands/supervisors.c
+	raft_fsm/commands/supervisors.c \
+	raft_fsm/commands/tokens.c
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(GNUTLS_LIBS)

@@ -4,6 +4,7 @@
 #include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/history.h"
 #include "raft_fsm/state_internal.h"
+#include "raft_fsm/tokens.h"
 #include <string.h>
 
 struct kept_name {
@@ -24,7 +25,7 @@ struct snapshot {
     GPtrArray *strays;                      /* Brood__Stray *, of the era */
     struct child_map *children;
     GPtrArray *deployments;
-    GPtrArray *servers, *supervisors, *events;
+    GPtrArray *servers, *supervisors, *tokens, *events;
     GArray *nodes; /* kept_node */
     GArray *proposers;
     GPtrArray *idempotency; /* Brood__SnapshotIdempotency * */
@@ -65,6 +66,14 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
         MESSAGE_SET(copy, revision, record->revision);
         g_ptr_array_add(snapshot->idempotency, copy);
     }
+}
+
+static void keep_tokens(struct snapshot *snapshot, const struct state *state)
+{
+    snapshot->tokens = g_ptr_array_new_with_free_func((GDestroyNotify)token_unref);
+    for (GTreeNode *at = g_tree_node_first(state->tokens->by_id); at != NULL;
+         at = g_tree_node_next(at))
+        g_ptr_array_add(snapshot->tokens, token_ref(g_tree_node_value(at)));
 }
 
 static gboolean keep_stray(gpointer key, gpointer value, gpointer data)
@@ -116,6 +125,7 @@ static void keep_header(struct snapshot *snapshot, const struct state *state)
     MESSAGE_SET(header, at_ms, state->at_ms);
     MESSAGE_SET(header, stamp_ms, state->stamp_ms);
     MESSAGE_SET(header, steady_ms, state->steady_ms);
+    if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
     MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
     header->cluster_id = g_strdup(state->cluster_id);
     MESSAGE_SET(header, lease_ms, state->lease_ms);
@@ -151,6 +161,7 @@ struct snapshot *snapshot_take(const struct state *state)
     for (size_t i = 0; i < state_server_count(state); i++)
         g_ptr_array_add(snapshot->servers, server_record_copy(state_server(state, i)));
     keep_header(snapshot, state);
+    keep_tokens(snapshot, state);
     keep_idempotency(snapshot, state);
     snapshot->names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
     g_array_set_clear_func(snapshot->names, clear_kept_name);
@@ -191,6 +202,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_ptr_array_unref(snapshot->events);
     g_ptr_array_unref(snapshot->idempotency);
     g_ptr_array_unref(snapshot->servers);
+    g_ptr_array_unref(snapshot->tokens);
     g_ptr_array_unref(snapshot->strays);
     g_free(snapshot->header.cluster_id);
     g_free(snapshot->header.removed_servers);
@@ -423,6 +435,7 @@ static void append_name(GByteArray *bytes, const GArray *names, guint i)
 enum part {
     PART_HEADER,
     PART_SUPERVISORS,
+    PART_TOKENS,
     PART_NODES,
     PART_CHILDREN,
     PART_DEPLOYMENTS,
@@ -438,6 +451,7 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
     switch ((enum part)part) {
     case PART_HEADER: return 1;
     case PART_SUPERVISORS: return snapshot->supervisors->len;
+    case PART_TOKENS: return snapshot->tokens->len;
     case PART_NODES: return snapshot->nodes->len;
     case PART_CHILDREN: return child_map_count(snapshot->children);
     case PART_DEPLOYMENTS: return snapshot->deployments->len;
@@ -455,6 +469,14 @@ static void append_event(GByteArray *bytes, const struct event *event)
     Brood__Event message;
     event_to_message(event, &message);
     append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_EVENT, &message);
+}
+
+static void append_token(GByteArray *bytes, struct token_record *record)
+{
+    Brood__SnapshotToken message = BROOD__SNAPSHOT_TOKEN__INIT;
+    message.token = record->token;
+    message.sha256 = record->hash[0] != '\0' ? record->hash : NULL;
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_TOKEN, &message);
 }
 
 static void append_proposer(GByteArray *bytes, const struct proposer *proposer)
@@ -492,6 +514,7 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
     case PART_SUPERVISORS:
         append_supervisor(run->bytes, g_ptr_array_index(snapshot->supervisors, at));
         break;
+    case PART_TOKENS: append_token(run->bytes, g_ptr_array_index(snapshot->tokens, at)); break;
     case PART_NODES:
         append_node(run->bytes, &g_array_index(snapshot->nodes, struct kept_node, at));
         break;

@@ -7,6 +7,7 @@
 #include "raft_fsm/history.h"
 #include "raft_fsm/snapshot.h"
 #include "raft_fsm/state_internal.h"
+#include "raft_fsm/tokens.h"
 #include <string.h>
 
 G_DEFINE_QUARK(brood_snapshot_error, snapshot_error)
@@ -37,6 +38,8 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->at_ms = header->at_ms;
     state->stamp_ms = header->stamp_ms;
     state->steady_ms = header->steady_ms;
+    state->tokens->bootstrapped = header->tokens_bootstrapped;
+    state->tokens->index = header->revision;
     state->forgotten_revision = header->forgotten_revision;
     string_set(&state->cluster_id, header->cluster_id != NULL ? header->cluster_id : "");
     state->lease_ms = header->lease_ms;
@@ -245,6 +248,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_HEADER: return restore_header(state, record->header);
     case BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR:
         return restore_supervisor(state, record->supervisor);
+    case BROOD__SNAPSHOT_RECORD__KIND_TOKEN: return state_restore_token(state, record->token);
     case BROOD__SNAPSHOT_RECORD__KIND_NODE: return restore_node(state, record->node);
     case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);
     case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:

@@ -5,6 +5,7 @@
 #include "model/limits.h"
 #include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
+#include "raft_fsm/tokens.h"
 #include <glib.h>
 #include <string.h>
 
@@ -61,6 +62,7 @@ struct state *state_new(void)
     state->groups = groups_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
+    state->tokens = tokens_new();
     state->external = external_names_new();
     state->era.number = 1;
     state->strays = strays_new();
@@ -81,6 +83,7 @@ void state_free(struct state *state)
     groups_free(state->groups);
     deployments_free(state->deployments);
     g_tree_unref(state->owned);
+    tokens_free(state->tokens);
     external_names_free(state->external);
     g_hash_table_unref(state->names);
     child_map_free(state->children);

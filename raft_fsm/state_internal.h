@@ -161,6 +161,8 @@ void state_store_supervision(struct state *state, struct supervisor_record *next
 /* Adds an event about `shown` without storing anything. */
 void state_note_child(struct state *state, const struct child_record *shown, const char *type,
                       const char *reason);
+/* Adds the event, with the caller of the command under way. Takes ownership. */
+void state_emit(struct state *state, struct event *event);
 /* Pass -1 for no state, and NULL for no reason. */
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
                      const char *name, int node_state, int previous_state, const char *reason);

@@ -6,6 +6,13 @@
 
 #include <string.h>
 
+void state_emit(struct state *state, struct event *event)
+{
+    const Brood__Caller *caller = state->caller;
+    if (caller != NULL) event_set_caller(event, caller->name, caller->from, caller->request_id);
+    events_add(state->events, event);
+}
+
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
                      const char *name, int node_state, int previous_state, const char *reason)
 {
@@ -13,7 +20,7 @@ void state_add_event(struct state *state, Brood__Event__Topic topic, const char 
     event->reason = reason != NULL && reason[0] != '\0' ? g_strdup(reason) : NULL;
     event->state = node_state;
     event->previous_state = previous_state;
-    events_add(state->events, event);
+    state_emit(state, event);
 }
 
 void place_touch(struct state *state, const char *node, enum place_change change)
@@ -170,7 +177,7 @@ void state_note_child(struct state *state, const struct child_record *shown, con
     struct event *event = child_event(state, type, shown, shown);
     g_free(event->reason);
     event->reason = g_strdup(reason);
-    events_add(state->events, event);
+    state_emit(state, event);
 }
 
 /* Marks the nodes on which this change can make a child misplaced, or end that. */
@@ -202,7 +209,7 @@ void state_store_child(struct state *state, struct child_record *next, const cha
     state->children_index = state->revision;
     if (old == NULL || old->generation != next->generation || old->removing != next->removing)
         state->specs_index = state->revision;
-    if (type != NULL) events_add(state->events, child_event(state, type, old, next));
+    if (type != NULL) state_emit(state, child_event(state, type, old, next));
     touch_places(state, old, next);
     deployments_note_child(state, old, next);
     state_load_child(state, next);
@@ -215,7 +222,7 @@ void state_remove_child(struct state *state, const char *name)
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
     state->children_index = state->revision;
     state->specs_index = state->revision;
-    events_add(state->events, child_event(state, "removed", old, NULL));
+    state_emit(state, child_event(state, "removed", old, NULL));
     deployments_note_child(state, old, NULL);
     unindex_child(state, g_hash_table_lookup(state->names, old->name));
     g_hash_table_remove(state->names, old->name);

@@ -194,3 +194,10 @@ void ask_server_to_note(struct asker *asker, const char *address, uint64_t id,
         g_strdup_printf("/v1/cluster/servers/%" G_GUINT64_FORMAT "/release", id);
     ask(asker, address, (struct question){"PUT", path, .body = &release->base});
 }
+
+void ask_server_to_bootstrap(struct asker *asker, const char *address, const char *hash)
+{
+    Brood__TokenRequest body = BROOD__TOKEN_REQUEST__INIT;
+    body.sha256 = (char *)hash;
+    ask(asker, address, (struct question){"POST", "/v1/tokens/bootstrap", .body = &body.base});
+}

@@ -55,5 +55,7 @@ void ask_server_to_add(struct asker *asker, const char *address, const Brood__Se
 /* Reports the release that server `id` runs. No reply: the state shows whether it arrived. */
 void ask_server_to_note(struct asker *asker, const char *address, uint64_t id,
                         const Brood__ServerRelease *release);
+/* Asks that the token with this hash become the first admin's. No reply either. */
+void ask_server_to_bootstrap(struct asker *asker, const char *address, const char *hash);
 
 #endif

@@ -103,6 +103,17 @@ static bool check_exposure(const struct config *config, GError **error)
                "give --tls-cert, --tls-key and --tls-ca (brood tls makes them), or --insecure");
 }
 
+static bool check_tokens(struct config *config, GError **error)
+{
+    bool closed = config_is_closed(config);
+    const char *flag = config->tokens ? "tokens" : "admin-token-file";
+    if (closed || (config->admin_token_file != NULL && !config->insecure)) config->tokens = true;
+    return !config->tokens || closed || (config->bootstrap_expect == 1 && !config->joins) ||
+           refuse(error, flag,
+                  "needs TLS where there are several servers, which know each other by their "
+                  "certificates");
+}
+
 /* Takes the spaces beside the commas away, and refuses what is no address or is repeated. */
 static bool tidy_join(struct config *config, int *count, GError **error)
 {
@@ -170,7 +181,7 @@ bool config_check(struct config *config, GError **error)
             error, "advertise-http",
             "must name an address that others can reach, when --http listens on all of them");
     }
-    if (!check_exposure(config, error)) return false;
+    if (!check_exposure(config, error) || !check_tokens(config, error)) return false;
     return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
                        error) &&
            check_range("election-ms", config->election_ms, 100, 60000, error) &&

@@ -26,6 +26,8 @@ struct config {
     int64_t snapshot_every_ms;
     int keep; /* copies */
     int http_threads;
+    bool tokens; /* they are enforced; config_check sets it where other flags imply it */
+    char *admin_token_file;
     char *pid_file;
     char *peer_secret_file;            /* authenticates the servers to each other */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */

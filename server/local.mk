@@ -8,5 +8,6 @@ server_libserver_a_SOURCES = \
 	server/main.c server/main.h \
 	server/readmission.c server/readmission.h \
 	server/removal_watch.c server/removal_watch.h \
-	server/server.c server/server.h
+	server/server.c server/server.h \
+	server/token_files.c server/token_files.h
 SERVER_LIBS = server/libserver.a $(HTTP_LIBS)

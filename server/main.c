@@ -24,6 +24,7 @@ struct run {
     struct server *server;
     struct server_identity *identity;
     struct tls_watch *https; /* NULL: the API is plain */
+    struct server_tokens tokens;
     struct http_server *http;
     struct removal_watch *removal_watch;
 };
@@ -112,6 +113,9 @@ static char **hosts_of(const struct config *config)
 
 static bool open_http(struct run *run, GError **error)
 {
+    const Brood__ServerSelf *self = run->identity->self;
+    bool first_start = strcmp(self->phase, BOOTSTRAP_INITIALISED) != 0 && self->token == NULL;
+    if (!server_tokens_load(&run->tokens, run->config, first_start, error)) return false;
     g_auto(GStrv) hosts = hosts_of(run->config);
     const struct http_options options = {.listen = run->config->http,
                                          .threads = (unsigned)run->config->http_threads,
@@ -120,6 +124,10 @@ static bool open_http(struct run *run, GError **error)
                                          .version = PACKAGE_VERSION,
                                          .tls = run->https,
                                          .insecure = run->config->insecure,
+                                         .tokens = run->config->tokens,
+                                         .local_token_hash = run->tokens.local_hash,
+                                         .admin_token_hash = run->tokens.admin_hash,
+                                         .audit = true,
                                          .hosts = (const char *const *)hosts,
                                          .self_json = server_identity_json,
                                          .self_data = run->identity,
@@ -172,7 +180,8 @@ static int open_and_serve(struct run *run, GError **error)
     brood_notify("STATUS=takes part in its cluster");
     g_message("server %" G_GUINT64_FORMAT " serves %s://%s", run->options.id,
               tls_scheme(run->https), run->config->http);
-    run->removal_watch = removal_watch_open(run->server, run->identity, PACKAGE_VERSION, error);
+    run->removal_watch =
+        removal_watch_open(run->server, run->identity, &run->tokens, PACKAGE_VERSION, error);
     return run->removal_watch != NULL ? server_run(run->server) : EXIT_FAILURE;
 }
 
@@ -205,6 +214,7 @@ int server_main(const struct config *config, GError **error)
         http_server_free(run.http);
         server_identity_close(run.identity);
         tls_watch_close(run.https);
+        g_free(run.tokens.local);
     } while (exit_code == START_AGAIN);
     return exit_code;
 }

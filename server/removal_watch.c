@@ -2,6 +2,7 @@
 
 #include "controlplane/decide/bootstrap.h"
 #include "raft_fsm/format.h"
+#include "raft_fsm/tokens.h"
 #include "server/ask_servers.h"
 
 #define ROUND_MS 500
@@ -15,6 +16,7 @@ struct removal_watch {
     struct server *server;
     struct controlplane *plane;
     struct server_identity *identity;
+    const struct server_tokens *tokens;
     uint64_t id;
     const char *version;
     char **addresses;       /* known at the start; asked besides those in the state */
@@ -75,6 +77,7 @@ static void on_round(void *data)
     struct removal_watch *watch = data;
     const struct state *state = shared_state_read(watch->plane->state);
     const Brood__ServerRecord *self = state_find_server(state, watch->id);
+    bool first_token = watch->tokens->admin_hash[0] != '\0' && !state_tokens_bootstrapped(state);
     bool member = self != NULL && !self->leaving;
     bool new_release = self != NULL && (self->format != STATE_FORMAT ||
                                         g_strcmp0(self->version, watch->version) != 0);
@@ -95,6 +98,8 @@ static void on_round(void *data)
     if (watch->release_pause > 0) watch->release_pause -= 1;
     else if (new_release && status.leader_http[0] != '\0')
         report_release(watch, status.leader_http);
+    if (first_token && status.leader_http[0] != '\0')
+        ask_server_to_bootstrap(&watch->asker, status.leader_http, watch->tokens->admin_hash);
 
     bool in_doubt = !status.leads && (!member || status.last_contact_ms > SILENCE_MS);
     if (!in_doubt || watch->asker.pending > 0) return;
@@ -116,7 +121,8 @@ static void watch_free(struct removal_watch *watch)
 }
 
 struct removal_watch *removal_watch_open(struct server *server, struct server_identity *identity,
-                                         const char *version, GError **error)
+                                         const struct server_tokens *tokens, const char *version,
+                                         GError **error)
 {
     struct removal_watch *watch = g_new(struct removal_watch, 1);
     *watch = (struct removal_watch){.asker = {.round = on_round,
@@ -128,11 +134,15 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
                                     .server = server,
                                     .plane = server_controlplane(server),
                                     .identity = identity,
+                                    .tokens = tokens,
                                     .id = identity->self->id,
                                     .version = version,
                                     .addresses = server_identity_other_addresses(identity),
                                     .cluster_id = g_strdup(identity->self->cluster_id)};
     if (asker_open(&watch->asker, error)) {
+        /* Without a certificate it is the only server, and asks itself. */
+        if (strcmp(client_scheme(watch->asker.client), "http") == 0)
+            client_set_token(watch->asker.client, tokens->local);
         if (pthread_create(&watch->thread, NULL, run, &watch->asker) == 0) return watch;
         g_set_error_literal(error, G_THREAD_ERROR, G_THREAD_ERROR_AGAIN, "cannot start a thread");
         asker_close(&watch->asker);

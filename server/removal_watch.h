@@ -3,18 +3,21 @@
  * no leader for a while, asks the others for the members.
  *
  * The same thread keeps the servers' addresses in server.json, which may wait for the disk, and
- * reports this server's release to the leader (raft_fsm/format.h). */
+ * reports this server's release to the leader (raft_fsm/format.h), and the first admin token of
+ * --admin-token-file. */
 #ifndef BROOD_SERVER_REMOVAL_WATCH_H
 #define BROOD_SERVER_REMOVAL_WATCH_H
 
 #include "server/identity_file.h"
 #include "server/server.h"
+#include "server/token_files.h"
 
 struct removal_watch;
 /* Starts the thread, which ends the server by server_end_removed. `identity` is the thread's until
- * the watch is closed; `version` is borrowed. */
+ * the watch is closed; `tokens` and `version` are borrowed. */
 struct removal_watch *removal_watch_open(struct server *server, struct server_identity *identity,
-                                         const char *version, GError **error);
+                                         const struct server_tokens *tokens, const char *version,
+                                         GError **error);
 /* Joins the thread. Accepts NULL. */
 void removal_watch_close(struct removal_watch *watch);
 

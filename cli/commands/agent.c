@@ -5,6 +5,7 @@
 #include "base/address.h"
 #include "cli/command.h"
 #include "cli/config_file.h"
+#include "cli/node_join.h"
 #include "client/endpoints.h"
 #include "model/constraint.h"
 #include "model/limits.h"
@@ -20,6 +21,7 @@
 static char *option_name, *option_servers, *option_data_dir, *option_http, *option_advertise;
 static char **option_labels;
 static char *option_tls_ca, *option_tls_cert, *option_tls_key;
+static char *option_join_token_file;
 static int option_weight = 1;
 static char *option_stop_within;
 static int64_t stop_within_ms = STOP_WITHIN_DEFAULT_MS;
@@ -41,6 +43,10 @@ static const GOptionEntry entries[] = {
     {"tls-cert", 0, 0, G_OPTION_ARG_FILENAME, &option_tls_cert,
      "This node's certificate (brood tls cert --agent NAME)", "FILE"},
     {"tls-key", 0, 0, G_OPTION_ARG_FILENAME, &option_tls_key, "Private key for --tls-cert", "FILE"},
+    {"join-token-file", 0, 0, G_OPTION_ARG_FILENAME, &option_join_token_file,
+     "File with a token from 'brood token join', instead of a certificate; needed once (default: "
+     "the token in $BROOD_JOIN_TOKEN)",
+     "FILE"},
     INSECURE_OPTION("Allow --http beyond loopback without TLS"),
     {"weight", 0, 0, G_OPTION_ARG_INT, &option_weight,
      "This node's relative share of children, 1 to 1000 (default: 1)", "N"},
@@ -271,6 +277,10 @@ int agent_command(int argc, char **argv)
     tls_watch_close(tls);
     if (g_mkdir_with_parents(option_data_dir, 0711) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", option_data_dir, g_strerror(errno));
+    global_options.server = option_servers;
+    global_options.cacert = option_tls_ca;
+    exit_code = node_join(option_name, option_data_dir, option_join_token_file);
+    if (exit_code != EXIT_DONE) return exit_code;
     if (!make_warden_arguments(&arguments)) return EXIT_FAILED;
     execv(arguments[0], arguments);
     exit_code = command_fail(EXIT_FAILED, "start %s: %s", arguments[0], g_strerror(errno));
@@ -283,6 +293,8 @@ int agent_worker_command(int argc, char **argv)
     int exit_code = EXIT_DONE;
     char **warden = NULL;
     if (!parse(argc, argv, &exit_code)) return exit_code;
+    g_autofree char *token = NULL;
+    if (!node_token_read(option_data_dir, &token)) return EXIT_FAILED;
     if (!make_warden_arguments(&warden)) return EXIT_FAILED;
     signal(SIGPIPE, SIG_IGN);
     struct agent_options options = {.name = option_name,
@@ -294,6 +306,7 @@ int agent_worker_command(int argc, char **argv)
                                     .weight = (unsigned)option_weight,
                                     .stop_within_ms = stop_within_ms,
                                     .version = PACKAGE_VERSION,
+                                    .token = token,
                                     .pid_file = option_agent_pid_file,
                                     .warden_argv = warden};
     exit_code = open_tls(&options.tls) ? agent_main(&options) : EXIT_FAILED;

@@ -7,6 +7,12 @@
 static struct config config = CONFIG_DEFAULTS;
 static char *disk_reserve, *snapshot_every;
 
+static gboolean parse_tokens(const char *name, const char *value, void *data, GError **error)
+{
+    (void)data;
+    return option_switch_parse(name, value, &config.tokens, error);
+}
+
 static const GOptionEntry options[] = {
     {"id", 0, 0, G_OPTION_ARG_INT64, &config.id, "Server id; never reuse one within a cluster",
      "N"},
@@ -54,6 +60,10 @@ static const GOptionEntry options[] = {
     INSECURE_OPTION("Serve the API without TLS and tokens, even beyond loopback"),
     {"allow-host", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &config.allow_hosts,
      "Another DNS name by which clients reach the API, such as a proxy's (repeatable)", "NAME"},
+    {"tokens", 0, G_OPTION_FLAG_OPTIONAL_ARG, G_OPTION_ARG_CALLBACK, parse_tokens,
+     "Require tokens on a single server without TLS; with TLS they always are", NULL},
+    {"admin-token-file", 0, 0, G_OPTION_ARG_FILENAME, &config.admin_token_file,
+     "File with the first admin token of a new cluster; see 'brood token generate'", "FILE"},
     {"pid-file", 0, 0, G_OPTION_ARG_FILENAME, &config.pid_file,
      "Write the process id here (default: DIR/server.pid)", "FILE"},
     CONFIG_FILE_OPTION,

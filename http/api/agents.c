@@ -1,4 +1,5 @@
 /* agents.c — the agents' own routes: register, renew, what to run, and how it goes. */
+#include "base/address.h"
 #include "base/message.h"
 #include "controlplane/decide/agent_answers.h"
 #include "http/api/handlers.h"
@@ -60,6 +61,12 @@ static bool check_registration(const Brood__AgentRegistration *registration, str
         return fault_set(fault, FAULT_INVALID, registration->id == NULL ? "/id" : "/boot_id",
                          "an agent must say its id and its boot_id");
     }
+    /* Servers put it into URLs, and must not be sent to a path of the agent's choice. */
+    const char *http = registration->http != NULL ? registration->http : "",
+               *port = strrchr(http, ':');
+    if (*http != '\0' && (port == NULL || !address_is_host(http, (size_t)(port - http)) ||
+                          address_read_port(port + 1) == 0))
+        return fault_set(fault, FAULT_INVALID, "/http", "'http' must be host:port");
     if (registration->n_former > LIMIT_AGENT_STARTS) {
         return fault_set(fault, FAULT_INVALID, "/former", "'former' has at most %d starts",
                          LIMIT_AGENT_STARTS);

@@ -74,6 +74,7 @@ void children_get(struct request *request)
 struct scan {
     const struct state *state;
     const struct waiter_interest *filter;
+    const Brood__Token *token;
     GArray *found; /* struct child_view */
     size_t looked_at;
     const char *last; /* borrowed from the state; copied before the lock is given up */
@@ -100,6 +101,7 @@ static bool scan_child(const struct child_record *child, void *data)
         (filter->group != NULL && !child_in_group(child, filter->group))) {
         return true;
     }
+    if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view view = child_view_take(scan->state, child);
     g_array_append_val(scan->found, view);
     return true;
@@ -165,6 +167,7 @@ void children_list(struct request *request)
     for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
         GArray *found = child_views_new();
         scan = (struct scan){.filter = &filter, .found = found, .end = true};
+        scan.token = request->caller.rules;
         scan.state = request_read_lock(request);
         if (first) index = request->shown_index;
         state_each_child(scan.state, after, scan_child, &scan);

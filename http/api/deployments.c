@@ -202,13 +202,22 @@ static bool passes(const struct request *request, const char *filter, const char
     return wanted == NULL || g_strcmp0(wanted, value) == 0;
 }
 
+struct listing {
+    struct list *list;
+    const struct state *state;
+};
+
 static bool list_one(const struct deployment *deployment, void *data)
 {
-    struct list *list = data;
+    const struct listing *listing = data;
+    struct list *list = listing->list;
     const Brood__Deployment *head = deployment->head;
     if (!passes(list->request, "owner", head->owner) ||
         !passes(list->request, "supervisor", head->supervisor) ||
         !passes(list->request, "state", state_text((int)head->state)))
+        return true;
+    if (!access_deployment(listing->state, list->request->caller.rules, BROOD__RULE__RIGHT__READ,
+                           head->create_index, NULL))
         return true;
     if (!list_has_room(list)) return false;
     size_t size;
@@ -231,9 +240,10 @@ void deployments_list(struct request *request)
 {
     struct list list;
     if (!check_state_filter(request) || !list_open(&list, request)) return;
-    state_each_deployment(request_read_lock(request),
+    struct listing listing = {&list, request_read_lock(request)};
+    state_each_deployment(listing.state,
                           list.after != NULL ? deployment_number(list.after) : UINT64_MAX, list_one,
-                          &list);
+                          &listing);
     request_read_unlock(request);
     list_answer(&list);
 }

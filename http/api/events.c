@@ -35,8 +35,10 @@ static bool take_events(struct request *request, struct stream *stream, GPtrArra
 {
     struct waiter_interest interest = {WAITER_EVENTS, .name = stream->name,
                                        .topics = stream->topics};
-    const struct events *ring = state_events(shared_state_read(request->thread->plane->state));
-    bool whole = events_reach_back_to(ring, stream->index);
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    const struct events *ring = state_events(state);
+    gate_watch(request, state);
+    bool whole = request->caller.denial == NULL && events_reach_back_to(ring, stream->index);
     uint64_t end = events_end_position(ring);
 
     for (uint64_t position = events_after(ring, stream->index); whole && position < end;
@@ -44,7 +46,8 @@ static bool take_events(struct request *request, struct stream *stream, GPtrArra
         const struct event *event = events_at(ring, position);
         if (events->len >= EVENTS_AT_ONCE && event->index != stream->index) break;
         stream->index = event->index;
-        if (waiter_interest_matches(&interest, event, NULL))
+        if (waiter_interest_matches(&interest, event, NULL) &&
+            access_event(state, request->caller.rules, event))
             g_ptr_array_add(events, event_ref(event));
     }
     shared_state_done(request->thread->plane->state);
@@ -112,6 +115,7 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
 
     if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (stream->sent == stream->out->len && !stream->over) fill(request, stream);
+    if (request->caller.denial != NULL) return MHD_CONTENT_READER_END_WITH_ERROR;
     size_t size = MIN(size_max, stream->out->len - stream->sent);
     if (size > 0) {
         memcpy(out, stream->out->str + stream->sent, size);
@@ -128,8 +132,8 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
 static bool parse_topics(const char *text, unsigned *topics, struct fault *fault)
 {
     /* In the order of Event.Topic. */
-    static const char *const names[] = {"child",      "node",       "cluster",
-                                        "supervisor", "deployment", "name"};
+    static const char *const names[] = {"child",      "node", "cluster", "supervisor",
+                                        "deployment", "name", "token"};
 
     if (text == NULL || *text == '\0') {
         *topics = ~0u;
@@ -143,7 +147,7 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
         if (i == G_N_ELEMENTS(names)) {
             return fault_set(fault, FAULT_INVALID, "/topic",
                              "query parameter 'topic' takes child, node, cluster, supervisor, "
-                             "deployment and name, not '%s'",
+                             "deployment, name and token, not '%s'",
                              *word);
         }
         *topics |= 1u << i;
@@ -250,7 +254,8 @@ void children_events(struct request *request)
     for (uint64_t end = events_end_position(ring), first = events_after(ring, after);
          end > first && events->len < limit; end--) {
         const struct event *event = events_at(ring, end - 1);
-        if (event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0)
+        if (event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0 &&
+            access_event(state, request->caller.rules, event))
             g_ptr_array_add(events, event_ref(event));
     }
     request_read_unlock(request);

@@ -19,9 +19,18 @@ bool groups_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
-static bool count_running(const struct child_record *child, void *data)
+/* The members that the token may see. */
+struct tally {
+    const Brood__Token *token;
+    size_t members, running;
+};
+
+static bool count_member(const struct child_record *child, void *data)
 {
-    *(size_t *)data += child->state == BROOD__CHILD_STATE__RUNNING;
+    struct tally *tally = data;
+    if (!access_child(tally->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
+    tally->members += 1;
+    tally->running += child->state == BROOD__CHILD_STATE__RUNNING;
     return true;
 }
 
@@ -34,11 +43,14 @@ struct listing {
 static bool list_one(const char *group, size_t members, void *data)
 {
     struct listing *listing = data;
-    size_t running = 0, size = 0;
+    struct tally tally = {.token = listing->list->request->caller.rules};
+    size_t size = 0;
+    (void)members;
 
+    state_each_member(listing->state, group, NULL, count_member, &tally);
+    if (tally.members == 0) return true;
     if (!list_has_room(listing->list)) return false;
-    state_each_member(listing->state, group, NULL, count_running, &running);
-    g_autofree char *text = render_group(group, members, running, &size);
+    g_autofree char *text = render_group(group, tally.members, tally.running, &size);
     list_add(listing->list, group, text, size);
     return true;
 }
@@ -65,6 +77,7 @@ bool group_interest(struct request *request, struct waiter_interest *interest)
 
 struct scan {
     const struct state *state;
+    const Brood__Token *token;
     GArray *found; /* struct child_view */
     int wanted;    /* Brood__ChildState, -1: any */
     size_t room;   /* with one more, which tells that there are more */
@@ -75,6 +88,7 @@ static bool scan_member(const struct child_record *child, void *data)
     struct scan *scan = data;
 
     if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
+    if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view member = child_view_take(scan->state, child);
     g_array_append_val(scan->found, member);
     return scan->found->len < scan->room;
@@ -84,7 +98,7 @@ void groups_get(struct request *request)
 {
     const char *group = request->arguments[0];
     g_autoptr(GArray) found = child_views_new();
-    struct scan scan = {.found = found};
+    struct scan scan = {.token = request->caller.rules, .found = found};
     struct list list;
     if (!children_parse_state(request, &scan.wanted) || !list_open(&list, request)) return;
     list_set_key(&list, "members", group);

@@ -41,6 +41,10 @@ route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_t
 route_interest cluster_interest;
 /* snapshot.c */
 route_handler snapshot_get;
+/* tokens.c */
+route_handler tokens_list, tokens_get, tokens_self, tokens_create, tokens_delete, tokens_bootstrap,
+    tokens_recover, agents_join, nodes_revoke, routes_list;
+route_interest tokens_interest;
 /* events.c */
 route_handler events_get, children_events;
 /* agents.c */

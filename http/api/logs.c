@@ -412,6 +412,11 @@ static void ask_first(struct request *request, const struct log_question *questi
     /* ?from may point into the output of an earlier child of the same name. */
     bool known =
         child != NULL && (question->from_epoch == 0 || question->from_epoch > child->create_index);
+    /* So may ?epoch, and that child may have been in another scope. */
+    if (known && question->epoch > 0 && question->epoch <= child->create_index)
+        known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
+                             &(struct subject){.name = name});
+    known = known && request->caller.denial == NULL;
     uint64_t epoch = question->from_epoch > 0 ? question->from_epoch : question->epoch;
     const char *node_name = known ? log_place_of(state, child, epoch) : NULL;
 

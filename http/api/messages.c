@@ -330,6 +330,10 @@ static void delivery_start(struct delivery *delivery, void (*finished)(struct de
 {
     struct request *request = delivery->request;
 
+    if (request->caller.denial != NULL) {
+        response_fault(request, request->caller.denial);
+        return;
+    }
     delivery->finished = finished;
     make_batches(delivery);
     delivery->awaited = delivery->batches->len;

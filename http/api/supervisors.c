@@ -34,6 +34,9 @@ static bool list_one(const struct supervisor_record *supervisor, void *data)
     struct listing *listing = data;
     size_t size = 0;
 
+    if (!access_supervisor(listing->list->request->caller.rules, BROOD__RULE__RIGHT__READ,
+                           supervisor->name, NULL))
+        return true;
     if (!list_has_room(listing->list)) return false;
     struct supervisor_counts counts = state_supervisor_counts(listing->state, supervisor->name);
     g_autofree char *text = render_supervisor(supervisor, &counts, &size);

@@ -5,6 +5,7 @@
 #include "model/arena.h"
 #include "model/limits.h"
 #include "model/message_check.h"
+#include "raft_fsm/access.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/commands/rollout.h"
 #include "raft_fsm/state_internal.h"
@@ -45,6 +46,12 @@ static void apply_kind(struct state *state, const Brood__Command *command,
     case BROOD__COMMAND__KIND_PUT_CLUSTER:
         apply_put_cluster(state, command->put_cluster, result);
         return;
+    case BROOD__COMMAND__KIND_CREATE_TOKEN:
+        apply_create_token(state, command->create_token, result);
+        return;
+    case BROOD__COMMAND__KIND_REVOKE_TOKEN:
+        apply_revoke_token(state, command->revoke_token, result);
+        return;
     case BROOD__COMMAND__KIND_ADD_SERVER:
         apply_add_server(state, command->add_server, result);
         return;
@@ -83,6 +90,7 @@ static uint64_t command_digest(const Brood__Command *command)
 {
     Brood__Command bare = *command;
     bare.has_at_ms = bare.has_taken_revision = false;
+    bare.caller = NULL;
     size_t size;
     g_autofree uint8_t *packed = message_pack(&bare.base, &size);
     return hash_bytes(HASH_INIT, packed, size);
@@ -127,6 +135,12 @@ static bool answer_again(struct state *state, const Brood__Command *command, uin
         result->left_over = g_steal_pointer(&now.left_over);
         apply_result_clear(&now);
     }
+    if (command->kind_case == BROOD__COMMAND__KIND_CREATE_TOKEN &&
+        command->create_token->token->sha256 != NULL) {
+        const struct token_record *token =
+            state_token_by_hash(state, command->create_token->token->sha256);
+        result->token = token != NULL ? token_ref(token) : NULL;
+    }
     record->revision = state->revision;
     record->at_ms = state->steady_ms;
     state_remember_key(state, record);
@@ -166,16 +180,19 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     pass_time(state, command->at_ms);
     result->revision = state->revision;
     if (!message_check(&command->base, &result->fault)) return;
+    if (!access_command(state, command, &result->fault)) return;
     if (command->idempotency_key != NULL) {
         digest = command_digest(command);
         if (answer_again(state, command, digest, result)) return;
     }
     state->caller = command->caller;
     apply_kind(state, command, result);
-    state->caller = NULL;
+    /* What merely follows from an agent's report is not that node's doing. */
+    if (command->kind_case != BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST) state->caller = NULL;
     sibling_restarts_advance(state);
     deployments_advance(state);
     places_review(state);
+    state->caller = NULL;
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);
 }
@@ -209,6 +226,12 @@ void state_try(const struct state *state, const Brood__Command *command,
         check_node_change(state, command->node_change, result);
         return;
     case BROOD__COMMAND__KIND_REPORT: check_report(state, command->report, result); return;
+    case BROOD__COMMAND__KIND_CREATE_TOKEN:
+        check_create_token(state, command->create_token, result);
+        return;
+    case BROOD__COMMAND__KIND_REVOKE_TOKEN:
+        check_revoke_token(state, command->revoke_token, result);
+        return;
     case BROOD__COMMAND__KIND_ADD_SERVER:
         check_add_server(state, command->add_server, result);
         return;
@@ -264,6 +287,7 @@ void apply_result_clear(struct apply_result *result)
 {
     child_unref(result->child);
     node_unref(result->node);
+    token_unref(result->token);
     supervisor_unref(result->supervisor);
     name_unref(result->name);
     message_free(result->registered);

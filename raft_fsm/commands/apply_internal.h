@@ -221,6 +221,18 @@ void apply_add_server(struct state *state, const Brood__AddServer *command,
 void apply_remove_server(struct state *state, const Brood__RemoveServer *command,
                          struct apply_result *result);
 
+/* ---- tokens.c */
+bool check_create_token(const struct state *state, const Brood__CreateToken *command,
+                        struct apply_result *result);
+bool check_revoke_token(const struct state *state, const Brood__RevokeToken *command,
+                        struct apply_result *result);
+void apply_create_token(struct state *state, const Brood__CreateToken *command,
+                        struct apply_result *result);
+void apply_revoke_token(struct state *state, const Brood__RevokeToken *command,
+                        struct apply_result *result);
+/* The node is being removed. That it was once revoked is kept. */
+void node_remove_token(struct state *state, const char *node);
+
 /* ---- groups.c */
 bool check_put_member(const struct state *state, const Brood__PutMember *command,
                       struct apply_result *result);

@@ -121,6 +121,7 @@ Brood__Deployment *deployment_head_new(const struct state *state, const Brood__U
     head->id = deployment_id(state->revision);
     head->reason = g_strdup("");
     head->update = message_copy(&update->base);
+    head->caller = g_strdup(state->caller != NULL ? state->caller->name : NULL);
     head->created_at = state->at_ms;
     head->create_index = state->revision;
     return head;

@@ -310,6 +310,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {
         overlaps_end(state, command->name, NULL, 0);
         state_end_strays(state, command->name);
+        node_remove_token(state, command->name);
         state_remove_node(state, command->name);
         return;
     }

@@ -54,7 +54,7 @@ class ClosedCluster(Cluster):
     def new_server(self, number):
         server = super().new_server(number)
         server.arguments += [*self.authority.flags("server", number), "--lease-ms", str(self.lease_ms),
-                             "--pid-file", f"{self.data}/server-{number}.pid"]
+                             "--admin-token-file", self.token_file, "--pid-file", f"{self.data}/server-{number}.pid"]
         programs.CLOSED[server.http] = self
         return server
 
@@ -63,6 +63,10 @@ class ClosedCluster(Cluster):
         agent.arguments += [*self.authority.flags("agent", node), "--agent-pid-file", f"{self.data}/agent-{node}.pid",
                             "--warden-pid-file", f"{self.data}/warden-{node}.pid"]
         return agent
+
+    def use_token(self, token):
+        self.token = self.environment["BROOD_TOKEN"] = token
+        self._local.__dict__.clear()  # kept connections have the former one
 
     def url(self, server=1):
         return f"https://{self.address(server)}"

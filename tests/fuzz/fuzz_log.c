@@ -6,6 +6,10 @@
 /* A small cluster: nodes, children that run, wait and are being removed. */
 static void build(struct state *state)
 {
+    fuzz_apply(state,
+               create_token(
+                   "{'name':'a','rules':[{'right':'admin','scope':'prefix:w','users':['root']}]}"));
+    fuzz_apply(state, create_token("{'name':'n1','kind':'join'}"));
     fuzz_run_child(state, "web", "n1");
     fuzz_run_child(state, "db", "n2");
     fuzz_apply(state, put_supervisor("shop", 4));
@@ -61,6 +65,13 @@ void fuzz_seed(GPtrArray *corpus)
          kind++) {
         add(corpus, child_request("web", (Brood__ChildRequest__Kind)kind, "n2"));
     }
+    add(corpus, by_token("t-1", put_child("web", "/bin/false")));
+    add(corpus,
+        by_token("t-1",
+                 create_token("{'name':'b','rules':[{'right':'read','scope':'prefix:we'}]}")));
+    add(corpus, by_token("t-2", create_token("{'name':'n1','kind':'node'}")));
+    add(corpus, by_token("t-1", revoke_token("t-1")));
+    add(corpus, revoke_token("node-n1"));
     add(corpus, put_supervisor("shop", 1));
     add(corpus, delete_supervisor("shop"));
     add(corpus, register_node("n1", "another", "boot"));

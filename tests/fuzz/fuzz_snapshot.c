@@ -69,6 +69,8 @@ void fuzz_seed(GPtrArray *corpus)
     add_file(corpus, state);
     fuzz_run_child(state, "web", "n1");
     add(corpus, state);
+    fuzz_apply(state, create_token("{'name':'a','rules':[{'right':'read','scope':'group:g'}]}"));
+    fuzz_apply(state, revoke_token("node-n9"));
     fuzz_apply(state, put_supervisor("shop", 4));
     fuzz_apply(state, put_child("waiting", "/bin/true"));
     fuzz_run_child(state, "db", "n2");

@@ -9,6 +9,11 @@ tests_fuzz_fuzz_json_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_CORPUS=\"json\"
 tests_fuzz_fuzz_json_LDADD = $(MODEL_LIBS)
 tests_fuzz_fuzz_json_DEPENDENCIES = model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_token
+tests_fuzz_fuzz_token_SOURCES = tests/fuzz/fuzz_token.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_token_LDADD = $(MODEL_LIBS)
+tests_fuzz_fuzz_token_DEPENDENCIES = model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_peer
 tests_fuzz_fuzz_peer_SOURCES = tests/fuzz/fuzz_peer.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_peer_LDADD = controlplane/libcontrolplane.a $(MODEL_LIBS)

@@ -161,7 +161,7 @@ static void open_session(const char *servers)
 {
     struct session_hooks hooks = {NULL,           describe,       on_registered, on_lease,
                                   on_assignments, on_ended_known, on_left,       on_servers};
-    session = session_open(&loop, servers, NULL, "n1", -1, reports, &hooks, NULL);
+    session = session_open(&loop, servers, NULL, NULL, "n1", -1, reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     session_start(session, &(struct lease){.end_ms = 0});
 }
@@ -430,7 +430,8 @@ START_TEST(a_list_of_servers_must_make_sense)
 {
     g_autoptr(GError) error = NULL;
     struct session_hooks hooks = {.describe = describe};
-    ck_assert_ptr_null(session_open(&loop, "nonsense", NULL, "n1", -1, reports, &hooks, &error));
+    ck_assert_ptr_null(
+        session_open(&loop, "nonsense", NULL, NULL, "n1", -1, reports, &hooks, &error));
     ck_assert_ptr_nonnull(error);
     session = NULL;
 }

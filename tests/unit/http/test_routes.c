@@ -45,6 +45,9 @@ START_TEST(every_route_says_where_it_runs_and_whom_it_is_for)
         ck_assert_msg((route->right == RIGHT_AGENT || route->right == RIGHT_JOIN) ==
                           g_str_has_prefix(path, "/v1/agents/"),
                       "%s", path);
+        ck_assert_msg(route->scope != 0 &&
+                          (route->scope == SCOPE_NONE) == (route->right > RIGHT_ADMIN),
+                      "%s", path);
         if (route->right == RIGHT_PUBLIC)
             ck_assert_msg(route->where == HERE && !g_str_has_prefix(path, "/v1/"), "%s", path);
         if (route->method == HTTP_GET) {

@@ -1,4 +1,6 @@
 #include "tests/unit/raft_fsm/build.h"
+#include "base/message.h"
+#include "model/json.h"
 #include <string.h>
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)
@@ -35,6 +37,41 @@ Brood__Command *child_request(const char *name, Brood__ChildRequest__Kind kind, 
     request->kind = kind;
     request->node = g_strdup(node);
     if (kind == BROOD__CHILD_REQUEST__KIND__SIGNAL) request->signal = g_strdup("SIGHUP");
+    return command;
+}
+
+void *message_of(const ProtobufCMessageDescriptor *type, const char *text)
+{
+    g_autofree char *json = g_strdelimit(g_strdup(text), "'", '"');
+    struct fault fault;
+    void *message = json_decode_text(type, json, strlen(json), &fault);
+    if (message == NULL) g_error("%s: %s", text, fault.detail);
+    return message;
+}
+
+Brood__Command *create_token(const char *text)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_CREATE_TOKEN);
+    command->create_token = message_new(&brood__create_token__descriptor);
+    command->create_token->token = message_of(&brood__token_request__descriptor, text);
+    command->create_token->token->sha256 =
+        g_compute_checksum_for_string(G_CHECKSUM_SHA256, text, -1);
+    return command;
+}
+
+Brood__Command *revoke_token(const char *id)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_REVOKE_TOKEN);
+    command->revoke_token = message_new(&brood__revoke_token__descriptor);
+    command->revoke_token->id = g_strdup(id);
+    return command;
+}
+
+Brood__Command *by_token(const char *id, Brood__Command *command)
+{
+    command->caller = message_of(&brood__caller__descriptor,
+                                 "{'name':'token:x','from':'::1','request_id':'r-1'}");
+    command->caller->token = g_strdup(id);
     return command;
 }
 

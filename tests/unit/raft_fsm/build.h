@@ -12,6 +12,7 @@ Suite *suite_manifest(void);
 Suite *suite_supervisors(void);
 Suite *suite_nodes(void);
 Suite *suite_cluster(void);
+Suite *suite_tokens(void);
 Suite *suite_handoff(void);
 Suite *suite_overlap(void);
 Suite *suite_snapshot(void);
@@ -42,6 +43,14 @@ Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind);
 Brood__Command *assign(const struct state *state, const char *name, const char *node);
 Brood__Command *report(const struct state *state, const char *name, Brood__ChildState reported,
                        bool ended);
+
+/* From JSON with ' for ". */
+void *message_of(const ProtobufCMessageDescriptor *type, const char *text);
+/* From such a TokenRequest, whose text is also its secret. */
+Brood__Command *create_token(const char *text);
+Brood__Command *revoke_token(const char *id);
+/* Gives the command a caller, and returns it. */
+Brood__Command *by_token(const char *id, Brood__Command *command);
 
 /* With a channel; always the same spec. */
 Brood__Command *put_channel_child(const char *name);

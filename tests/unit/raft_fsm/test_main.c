@@ -8,6 +8,7 @@ int main(void)
     srunner_add_suite(runner, suite_node_returns());
     srunner_add_suite(runner, suite_era());
     srunner_add_suite(runner, suite_cluster());
+    srunner_add_suite(runner, suite_tokens());
     srunner_add_suite(runner, suite_names());
     srunner_add_suite(runner, suite_handoff());
     srunner_add_suite(runner, suite_overlap());

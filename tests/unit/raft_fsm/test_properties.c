@@ -123,10 +123,20 @@ static Brood__Command *random_supervisor(GRand *random)
     return command;
 }
 
+static Brood__Command *random_token_command(GRand *random)
+{
+    int node = g_rand_int_range(random, 1, 5), kind = g_rand_int_range(random, 0, 3);
+    g_autofree char *id = g_strdup_printf("node-n%d", node);
+    g_autofree char *text =
+        g_strdup_printf("{'name':'n%d','kind':'%s'}", node, kind == 1 ? "join" : "node");
+    return kind == 0 ? revoke_token(id) : create_token(text);
+}
+
 static Brood__Command *random_name_command(GRand *random, const struct state *state,
                                            const char *name)
 {
     switch (g_rand_int_range(random, 0, 6)) {
+    case 5: return random_token_command(random);
     case 0: return delete_name(name);
     case 1: return expire_name(state, name);
     case 2: {

@@ -1,0 +1,245 @@
+/* tokens.c — tokens: make, list, revoke; the first one; those of nodes; the table of routes. */
+#include "base/message.h"
+#include "base/random_token.h"
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "model/json.h"
+#include "model/spec.h"
+
+#include <string.h>
+
+static Brood__Rule admin_rule = {PROTOBUF_C_MESSAGE_INIT(&brood__rule__descriptor),
+                                 .has_right = true, .right = BROOD__RULE__RIGHT__ADMIN,
+                                 .scope = (char *)"all"};
+static Brood__Rule *admin_rules[] = {&admin_rule};
+
+/* With one more member, given as JSON text. */
+static void answer_token(struct request *request, unsigned status, const Brood__Token *token,
+                         const char *member)
+{
+    size_t size = 0;
+    g_autofree char *text = json_encode_text(&token->base, &size);
+    response_format(request, status, "%.*s,%s}", (int)size - 1, text, member);
+}
+
+/* ------------------------------------------------------------------ reads */
+
+bool tokens_interest(struct request *request, struct waiter_interest *interest)
+{
+    (void)request;
+    *interest =
+        (struct waiter_interest){.kind = WAITER_EVENTS, .topics = 1u << BROOD__EVENT__TOPIC__TOKEN};
+    return true;
+}
+
+static bool may_see(const struct request *request, const struct token_record *record)
+{
+    return token_administers(request->caller.rules, record->token->rules, record->token->n_rules);
+}
+
+void tokens_list(struct request *request)
+{
+    struct list list;
+    if (!list_open(&list, request)) return;
+    g_autoptr(GPtrArray) found = g_ptr_array_new_with_free_func((GDestroyNotify)token_unref);
+    const struct state *state = request_read_lock(request);
+    for (const struct token_record *record = state_token_after(state, list.after);
+         record != NULL && found->len <= list.limit;
+         record = state_token_after(state, record->token->id)) {
+        if (may_see(request, record)) g_ptr_array_add(found, token_ref(record));
+    }
+    request_read_unlock(request);
+    for (guint i = 0; i < found->len && list_has_room(&list); i++) {
+        const struct token_record *record = found->pdata[i];
+        size_t size = 0;
+        g_autofree char *text = json_encode_text(&record->token->base, &size);
+        list_add(&list, record->token->id, text, size);
+    }
+    list_answer(&list);
+}
+
+/* A reference to the token in the path; NULL after answering with a problem. */
+static struct token_record *find_token(struct request *request)
+{
+    const struct token_record *found =
+        state_token(request_read_lock(request), request->arguments[0]);
+    struct token_record *record =
+        found != NULL && may_see(request, found) ? token_ref(found) : NULL;
+    request_read_unlock(request);
+    /* The id is not quoted: somebody may have given the secret instead. */
+    if (record == NULL)
+        response_problem(request, FAULT_NOT_FOUND, "", "there is no token with this id");
+    return record;
+}
+
+void tokens_get(struct request *request)
+{
+    struct token_record *record = find_token(request);
+    if (record != NULL) response_message(request, MHD_HTTP_OK, &record->token->base);
+    token_unref(record);
+}
+
+void tokens_self(struct request *request)
+{
+    struct caller *caller = &request->caller;
+    Brood__Token token = BROOD__TOKEN__INIT;
+    token.name = request->certificate.role != TLS_NOBODY ? request->certificate.name : caller->name;
+    MESSAGE_SET(&token, kind, caller->kind);
+    token.rules = admin_rules;
+    token.n_rules = caller->kind == BROOD__TOKEN__KIND__ANONYMOUS; /* so this server is open */
+    answer_token(request, MHD_HTTP_OK, caller->record != NULL ? caller->record->token : &token,
+                 request->thread->server->options.tokens ? "\"enforced\":true"
+                                                         : "\"enforced\":false");
+}
+
+void routes_list(struct request *request)
+{
+    GString *text = g_string_new("{\"items\":[");
+    for (size_t i = 0; i < route_count; i++) {
+        const struct route *route = &routes[i];
+        g_string_append_printf(text,
+                               "%s{\"method\":\"%s\",\"path\":\"%s\",\"right\":\"%s\",\"scope\":\"%"
+                               "s\",\"nodes\":%s,\"servers\":%s}",
+                               i > 0 ? "," : "", http_method_name(route->method), route->pattern,
+                               route_right_name(route->right), route_scope_name(route->scope),
+                               (route->also & FOR_NODES) != 0 ? "true" : "false",
+                               (route->also & FOR_SERVERS) != 0 ? "true" : "false");
+    }
+    g_string_append(text, "],\"next_cursor\":null}");
+    response_string(request, MHD_HTTP_OK, text);
+}
+
+/* ------------------------------------------------------------------ making */
+
+static void created(struct request *request, struct apply_result *result)
+{
+    const char *secret = request->data;
+    g_autofree char *member =
+        secret != NULL ? g_strdup_printf("\"secret\":\"%s\"", secret) : g_strdup("\"secret\":null");
+    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (result->token != NULL)
+        answer_token(request, MHD_HTTP_CREATED, result->token->token, member);
+    else response_problem(request, FAULT_NOT_FOUND, "", "the token was made, and has been revoked");
+}
+
+/* Who bootstraps has no credentials, and must not be able to fill the log. A repeated request of
+ * the one who came first passes. */
+static bool may_bootstrap(struct request *request, const char *hash, struct fault *fault)
+{
+    const struct state *state = request_read_lock(request);
+    bool may = state_token_by_hash(state, hash) != NULL || state_check_bootstrap(state, fault);
+    request_read_unlock(request);
+    return may;
+}
+
+/* The secret stays in this request: only its hash is proposed. */
+static void create(struct request *request, Brood__TokenRequest asked, bool bootstrap)
+{
+    struct fault fault;
+    char hash[TOKEN_HASH_SIZE];
+    if (asked.sha256 == NULL) {
+        g_autoptr(GError) error = NULL;
+        char *secret = random_secret_new(&error);
+        if (secret == NULL) {
+            response_problem(request, FAULT_INTERNAL, "", "%s", error->message);
+            return;
+        }
+        request_set_data(request, secret, g_free);
+        token_hash(secret, hash, NULL);
+        asked.sha256 = hash;
+    }
+    Brood__CreateToken command = BROOD__CREATE_TOKEN__INIT;
+    command.token = &asked;
+    MESSAGE_SET(&command, bootstrap, bootstrap);
+    if (token_request_check(&asked, &fault) &&
+        (!bootstrap || may_bootstrap(request, asked.sha256, &fault)))
+        request_write(request, COMMAND(CREATE_TOKEN, .create_token = &command), created);
+    else response_fault(request, &fault);
+}
+
+void tokens_create(struct request *request)
+{
+    message_autofree Brood__TokenRequest *asked =
+        request_decode(request, &brood__token_request__descriptor);
+    if (asked == NULL) return;
+    if (asked->kind != BROOD__TOKEN__KIND__NODE) create(request, *asked, false);
+    else response_problem(request, FAULT_INVALID, "/kind", "'kind' must be user or join");
+}
+
+/* A token of which the body chooses nothing but the secret. A user's is an admin's. */
+static void create_fixed(struct request *request, Brood__Token__Kind kind, const char *name,
+                         bool bootstrap)
+{
+    message_autofree Brood__TokenRequest *body =
+        request_decode(request, &brood__token_request__descriptor);
+    if (body == NULL) return;
+    if (body->name != NULL || body->kind != BROOD__TOKEN__KIND__USER || body->n_rules > 0 ||
+        body->has_ttl_ms) {
+        response_problem(request, FAULT_INVALID, "", "this takes no other field than 'sha256'");
+        return;
+    }
+    Brood__TokenRequest asked = *body;
+    asked.name = (char *)name;
+    MESSAGE_SET(&asked, kind, kind);
+    asked.rules = admin_rules;
+    asked.n_rules = kind == BROOD__TOKEN__KIND__USER;
+    create(request, asked, bootstrap);
+}
+
+void tokens_bootstrap(struct request *request)
+{
+    create_fixed(request, BROOD__TOKEN__KIND__USER, "bootstrap", true);
+}
+
+void tokens_recover(struct request *request)
+{
+    create_fixed(request, BROOD__TOKEN__KIND__USER, "recovered", false);
+}
+
+void agents_join(struct request *request)
+{
+    create_fixed(request, BROOD__TOKEN__KIND__NODE, request->arguments[0], false);
+}
+
+/* ------------------------------------------------------------------ revoking */
+
+static void revoked(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    response_empty(request, MHD_HTTP_NO_CONTENT);
+}
+
+static void revoke_id(struct request *request, char *id)
+{
+    Brood__RevokeToken command = BROOD__REVOKE_TOKEN__INIT;
+    command.id = id;
+    if (request_check_empty(request))
+        request_write(request, COMMAND(REVOKE_TOKEN, .revoke_token = &command), revoked);
+}
+
+void tokens_delete(struct request *request)
+{
+    struct token_record *record = find_token(request);
+    if (record != NULL) revoke_id(request, record->token->id);
+    else request->caller.audited = true; /* its path may hold a secret */
+    token_unref(record);
+}
+
+/* A mistyped name must not pass for a revocation. */
+void nodes_revoke(struct request *request)
+{
+    const char *name = request->arguments[0];
+    bool known = false;
+    if (!request_flag(request, "force", &known)) return;
+    const struct state *state = request_read_lock(request);
+    known = known || state_node(state, name) != NULL || state_node_token(state, name) != NULL;
+    request_read_unlock(request);
+    g_autofree char *id = g_strconcat(TOKEN_NODE_PREFIX, name, NULL);
+    if (known && name_is_valid(name)) revoke_id(request, id);
+    else
+        response_problem(
+            request, FAULT_NOT_FOUND, "",
+            "there is no node '%s'; 'force' revokes certificates of that name all the same", name);
+}

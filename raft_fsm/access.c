@@ -1,0 +1,401 @@
+#include "raft_fsm/access.h"
+
+#include "base/message.h"
+#include "model/spec_privilege.h"
+#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/deployments.h"
+#include <string.h>
+
+#define READ BROOD__RULE__RIGHT__READ
+#define OPERATE BROOD__RULE__RIGHT__OPERATE
+#define DEPLOY BROOD__RULE__RIGHT__DEPLOY
+#define ADMIN BROOD__RULE__RIGHT__ADMIN
+
+/* ------------------------------------------------------------------ what is there */
+
+static struct subject subject_of(const char *name, const struct spec *spec, char **joined)
+{
+    return (struct subject){name, spec->supervisor, spec->groups, spec->group_count, joined};
+}
+
+bool access_child(const Brood__Token *token, Brood__Rule__Right right,
+                  const struct child_record *child, struct fault *fault)
+{
+    if (token == NULL) return true;
+    struct subject subject = subject_of(child->name, child->spec, child->joined);
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the child", child->name, fault);
+}
+
+static bool access_registered(const Brood__Token *token, Brood__Rule__Right right, const char *name,
+                              struct fault *fault)
+{
+    return token_allows(token, right, &(struct subject){.name = name}) ||
+           token_lacks(token, right, "a prefix of", name, fault);
+}
+
+bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
+                 const char *name, struct fault *fault)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL) return access_child(token, right, child, fault);
+    return state_name(state, name) == NULL || access_registered(token, right, name, fault);
+}
+
+/* "default" is everybody's, so it is not covered by a prefix that happens to match. */
+bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *supervisor,
+                       struct fault *fault)
+{
+    struct subject subject = {.name = strcmp(supervisor, "default") != 0 ? supervisor : NULL,
+                              .supervisor = supervisor};
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the supervisor", supervisor, fault);
+}
+
+struct search {
+    const Brood__Token *token;
+    Brood__Rule__Right right;
+    const struct child_record *foreign; /* the first child for which it lacks the right */
+};
+
+static bool find_foreign(const struct child_record *child, void *data)
+{
+    struct search *search = data;
+    if (!access_child(search->token, search->right, child, NULL)) search->foreign = child;
+    return search->foreign == NULL;
+}
+
+bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
+                  const char *group, struct fault *fault)
+{
+    char *groups[] = {(char *)group};
+    if (token_allows(token, right, &(struct subject){.groups = groups, .group_count = 1}))
+        return true;
+    struct search search = {token, right, NULL};
+    state_each_member(state, group, NULL, find_foreign, &search);
+    return search.foreign == NULL || token_lacks(token, right, "the group", group, fault);
+}
+
+/* Where no spec says whose a deployment is: its supervisor's, and its maker's. */
+static bool access_head(const Brood__Token *token, Brood__Rule__Right right,
+                        const Brood__Deployment *head, struct fault *fault)
+{
+    g_autofree char *caller = g_strconcat("token:", token->name, NULL);
+    return g_strcmp0(head->caller, caller) == 0 ||
+           token_allows(token, right, &(struct subject){.supervisor = head->supervisor}) ||
+           token_lacks(token, right, "the deployment", head->id, fault);
+}
+
+static bool access_step(const struct state *state, const Brood__Token *token,
+                        Brood__Rule__Right right, const struct step *step, struct fault *fault)
+{
+    const struct spec *spec = step->target != NULL ? step->target : step->before;
+    if (spec == NULL) /* it takes back a child that was new */
+        return access_head(token, right, step->deployment->head, fault);
+    const struct child_record *child = state_child(state, step->name);
+    bool same = child != NULL && child->create_index <= step->deployment->head->modify_index;
+    struct subject subject = subject_of(step->name, spec, same ? child->joined : NULL);
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the deployment", step->deployment->head->id, fault);
+}
+
+bool access_deployment(const struct state *state, const Brood__Token *token,
+                       Brood__Rule__Right right, uint64_t number, struct fault *fault)
+{
+    const struct deployment *deployment = state_deployment(state, number);
+    if (deployment == NULL || token_allows_all(token, right)) return true;
+    for (size_t i = 0; i < deployment->step_count; i++)
+        if (!access_step(state, token, right, &deployment->steps[i], fault)) return false;
+    /* Any apply of the same manifest is answered with this one, which has changed no child. */
+    return deployment->step_count > 0 || deployment->head->supervisor == NULL ||
+           access_head(token, right, deployment->head, fault);
+}
+
+/* An event does not record its child's groups, so those of now count. */
+static bool access_child_event(const struct state *state, const Brood__Token *token,
+                               const struct event *event)
+{
+    const struct child_record *child = state_child(state, event->name);
+    return token_allows(token, READ,
+                        &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
+           token_allows(token, READ, &(struct subject){.supervisor = event->previous_supervisor}) ||
+           (child != NULL && event->index >= child->create_index &&
+            access_child(token, READ, child, NULL));
+}
+
+bool access_event(const struct state *state, const Brood__Token *token, const struct event *event)
+{
+    if (token_allows_all(token, event->topic == BROOD__EVENT__TOPIC__TOKEN ? ADMIN : READ))
+        return true;
+    switch (event->topic) {
+    case BROOD__EVENT__TOPIC__NODE:
+    case BROOD__EVENT__TOPIC__CLUSTER: return true;
+    case BROOD__EVENT__TOPIC__CHILD: return access_child_event(state, token, event);
+    case BROOD__EVENT__TOPIC__SUPERVISOR: return access_supervisor(token, READ, event->name, NULL);
+    case BROOD__EVENT__TOPIC__NAME: return access_registered(token, READ, event->name, NULL);
+    case BROOD__EVENT__TOPIC__DEPLOYMENT: {
+        uint64_t number = deployment_number(event->name);
+        return state_deployment(state, number) != NULL &&
+               access_deployment(state, token, READ, number, NULL);
+    }
+    default: return false;
+    }
+}
+
+/* ------------------------------------------------------------------ specs */
+
+/* One command of a user's token. */
+struct trial {
+    const struct state *state;
+    const Brood__Token *token;
+    struct fault *fault;
+    GHashTable *groups; /* that it was found to be allowed to enter; NULL: none yet */
+};
+
+static bool blame(struct trial *trial, const char *field)
+{
+    if (trial->fault != NULL) g_strlcpy(trial->fault->field, field, sizeof trial->fault->field);
+    return false;
+}
+
+static bool may_run(struct trial *trial, const Brood__ChildSpec *spec,
+                    const struct subject *subject)
+{
+    const char *privileged = spec_privileged_field(spec);
+    const char *user = privileged != NULL ? "root" : spec->user;
+    if (token_allows_user(trial->token, subject, user)) return true;
+    const char *why = privileged == NULL   ? ""
+                      : spec->user == NULL ? ": without 'user' it runs as the agent does"
+                                           : ": this field uses the agent's privileges";
+    return fault_set(
+        trial->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
+        "the token '%s' would need the right 'deploy' as the user '%s' for the child '%s'%s",
+        trial->token->name, user, spec->name, why);
+}
+
+/* A member gets the group's messages, and the traffic of those who look the group up. */
+static bool may_enter(struct trial *trial, const char *group)
+{
+    if (trial->groups == NULL)
+        trial->groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    return !g_hash_table_add(trial->groups, g_strdup(group)) ||
+           access_group(trial->state, trial->token, DEPLOY, group, trial->fault);
+}
+
+/* Its strategy and its removal reach all of its children. */
+static bool may_change_supervisor(struct trial *trial, const char *name)
+{
+    if (!access_supervisor(trial->token, DEPLOY, name, trial->fault)) return false;
+    if (token_allows(trial->token, DEPLOY, &(struct subject){.supervisor = name})) return true;
+    struct search search = {trial->token, DEPLOY, NULL};
+    if (state_supervisor(trial->state, name) != NULL)
+        state_each_supervised(trial->state, name, find_foreign, &search);
+    return search.foreign == NULL ||
+           access_child(trial->token, DEPLOY, search.foreign, trial->fault);
+}
+
+/* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
+ * directory back to the present user. */
+static bool may_replace(struct trial *trial, const struct child_record *old)
+{
+    struct subject subject = subject_of(old->name, old->spec, old->joined);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(old->spec);
+    const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
+    return token_allows_user(trial->token, &subject, user) ||
+           fault_set(trial->fault, FAULT_FORBIDDEN, "",
+                     "the token '%s' would need the right 'deploy' as the user '%s' to change the "
+                     "child '%s', whose present spec needs that",
+                     trial->token->name, user, old->name);
+}
+
+/* The child must be in scope both as it is and as it would be. */
+static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
+{
+    if (!access_name(trial->state, trial->token, DEPLOY, spec->name, trial->fault)) return false;
+    const struct child_record *old = state_child(trial->state, spec->name);
+    struct subject subject = {spec->name, spec->supervisor, spec->groups, spec->n_groups,
+                              old != NULL ? old->joined : NULL};
+    const struct step *pending = old == NULL ? state_step(trial->state, spec->name) : NULL;
+    if (pending != NULL && !access_step(trial->state, trial->token, DEPLOY, pending, trial->fault))
+        return false; /* it would abort the rollout that is about to create this name */
+    /* A child that crashes can have its siblings restarted or stopped. */
+    bool enters = old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0;
+    if (enters && strcmp(spec->supervisor, "default") != 0 &&
+        !access_supervisor(trial->token, DEPLOY, spec->supervisor, trial->fault))
+        return blame(trial, "/supervisor");
+    if (!token_allows(trial->token, DEPLOY, &subject)) {
+        g_autofree char *what = g_strdup_printf("the child '%s' in the supervisor", spec->name);
+        return token_lacks(trial->token, DEPLOY, what, spec->supervisor, trial->fault);
+    }
+    for (size_t i = 0; i < spec->n_groups; i++) {
+        bool member = old != NULL && child_in_group(old, spec->groups[i]);
+        if (!member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
+    }
+    return may_run(trial, spec, &subject) && (old == NULL || may_replace(trial, old));
+}
+
+/* Only the plan says what is pruned, and whether the supervisor changes. */
+static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
+{
+    const char *supervisor = command->apply_manifest->supervisor;
+    struct apply_result plan;
+    state_try(trial->state, command, &plan);
+    bool allowed = supervisor == NULL || plan.supervisor_action == NULL ||
+                   strcmp(plan.supervisor_action, "none") == 0 ||
+                   may_change_supervisor(trial, supervisor);
+    for (guint i = 0; allowed && plan.plan != NULL && i < plan.plan->len; i++) {
+        const Brood__PlanStep *step = plan.plan->pdata[i];
+        allowed = access_name(trial->state, trial->token, DEPLOY, step->name, trial->fault) ||
+                  blame(trial, "/prune");
+    }
+    apply_result_clear(&plan);
+    return allowed;
+}
+
+static bool may_apply(struct trial *trial, const Brood__Command *command)
+{
+    const Brood__ApplyManifest *manifest = command->apply_manifest;
+    for (size_t i = 0; i < manifest->n_children; i++)
+        if (!may_put(trial, manifest->children[i])) return false;
+    return token_allows_all(trial->token, DEPLOY) || may_follow_plan(trial, command);
+}
+
+/* To resume or to roll back is to write the specs that come of it. */
+static bool may_steer(struct trial *trial, const Brood__DeploymentRequest *request)
+{
+    const struct deployment *deployment = state_deployment(trial->state, request->deployment);
+    bool returns = request->kind == BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK;
+    bool writes = returns || request->kind == BROOD__DEPLOYMENT_REQUEST__KIND__RESUME;
+    if (deployment == NULL) return true;
+    if (!access_deployment(trial->state, trial->token, DEPLOY, request->deployment, trial->fault))
+        return false;
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        const struct spec *next = returns ? step->before : step->target;
+        message_autofree Brood__ChildSpec *spec = writes && next != NULL ? spec_unpack(next) : NULL;
+        if (!access_name(trial->state, trial->token, DEPLOY, step->name, trial->fault) ||
+            (spec != NULL && !may_put(trial, spec)))
+            return false;
+    }
+    return !returns || deployment->supervisor_before == NULL ||
+           may_change_supervisor(trial, deployment->supervisor_before->name);
+}
+
+/* ------------------------------------------------------------------ commands */
+
+static bool may_all(struct trial *trial, Brood__Rule__Right right)
+{
+    return token_allows_all(trial->token, right) ||
+           token_lacks(trial->token, right, "all", NULL, trial->fault);
+}
+
+static bool may_touch(struct trial *trial, Brood__Rule__Right right, const char *name)
+{
+    return access_name(trial->state, trial->token, right, name, trial->fault);
+}
+
+static bool may_register(struct trial *trial, const char *name)
+{
+    return access_registered(trial->token, DEPLOY, name, trial->fault);
+}
+
+static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_t count)
+{
+    return token_check_rules(rules, count, trial->fault) &&
+           (token_administers(trial->token, rules, count) ||
+            token_lacks(trial->token, ADMIN, "every scope and user of that token", NULL,
+                        trial->fault));
+}
+
+/* Events and deployments know a token by its name, so it may not borrow another's. */
+static bool may_create(struct trial *trial, const Brood__TokenRequest *asked)
+{
+    for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
+         other = state_token_after(trial->state, other->token->id)) {
+        if (strcmp(other->token->name, asked->name) == 0 &&
+            !token_administers(trial->token, other->token->rules, other->token->n_rules))
+            return token_lacks(trial->token, ADMIN, "the other token named", asked->name,
+                               trial->fault);
+    }
+    return may_administer(trial, asked->rules, asked->n_rules);
+}
+
+static bool may_revoke(struct trial *trial, const char *id)
+{
+    const struct token_record *record = state_token(trial->state, id);
+    if (record == NULL) return !g_str_has_prefix(id, TOKEN_NODE_PREFIX) || may_all(trial, ADMIN);
+    return may_administer(trial, record->token->rules, record->token->n_rules);
+}
+
+static bool user_may(struct trial *trial, const Brood__Command *command)
+{
+    switch (command->kind_case) {
+    case BROOD__COMMAND__KIND_PUT_CHILD: return may_put(trial, command->put_child->spec);
+    case BROOD__COMMAND__KIND_APPLY_MANIFEST: return may_apply(trial, command);
+    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+        return may_steer(trial, command->deployment_request);
+    case BROOD__COMMAND__KIND_CHILD_REQUEST: {
+        bool removes = command->child_request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE;
+        return may_touch(trial, removes ? DEPLOY : OPERATE, command->child_request->name);
+    }
+    case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
+        return may_change_supervisor(trial, command->put_supervisor->spec->name);
+    case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
+        return may_change_supervisor(trial, command->delete_supervisor->name);
+    case BROOD__COMMAND__KIND_PUT_MEMBER:
+        return may_touch(trial, DEPLOY, command->put_member->name) &&
+               (command->put_member->leave || may_enter(trial, command->put_member->group));
+    case BROOD__COMMAND__KIND_PUT_NAME: return may_register(trial, command->put_name->name);
+    case BROOD__COMMAND__KIND_DELETE_NAME: return may_register(trial, command->delete_name->name);
+    case BROOD__COMMAND__KIND_NODE_CHANGE: {
+        Brood__NodeChange__Kind kind = command->node_change->kind;
+        bool drains =
+            kind == BROOD__NODE_CHANGE__KIND__DRAIN || kind == BROOD__NODE_CHANGE__KIND__UNDRAIN;
+        return may_all(trial, drains ? OPERATE : ADMIN);
+    }
+    case BROOD__COMMAND__KIND_REBALANCE: return may_all(trial, OPERATE);
+    case BROOD__COMMAND__KIND_PUT_BLOB:
+        return token_allows_anywhere(trial->token, DEPLOY) || may_all(trial, DEPLOY);
+    case BROOD__COMMAND__KIND_CREATE_TOKEN: return may_create(trial, command->create_token->token);
+    case BROOD__COMMAND__KIND_REVOKE_TOKEN: return may_revoke(trial, command->revoke_token->id);
+    default: return may_all(trial, ADMIN);
+    }
+}
+
+/* The node for which a token of this kind may give the command; NULL: none. */
+static const char *node_of(const Brood__Command *command, Brood__Token__Kind kind)
+{
+    if (kind == BROOD__TOKEN__KIND__JOIN) {
+        bool joins = command->kind_case == BROOD__COMMAND__KIND_CREATE_TOKEN &&
+                     command->create_token->token->kind == BROOD__TOKEN__KIND__NODE;
+        return joins ? command->create_token->token->name : NULL;
+    }
+    if (command->kind_case == BROOD__COMMAND__KIND_REPORT) return command->report->node;
+    return command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE ? command->register_node->name
+                                                                    : NULL;
+}
+
+bool access_command(const struct state *state, const Brood__Command *command, struct fault *fault)
+{
+    const Brood__Caller *caller = command->caller;
+    if (caller == NULL) return true;
+    if (caller->token == NULL) {
+        const char *node =
+            caller->has_certified_at ? node_of(command, BROOD__TOKEN__KIND__NODE) : NULL;
+        return node == NULL || state_check_certificate(state, node, caller->certified_at, fault);
+    }
+    const struct token_record *record = state_token(state, caller->token);
+    if (record == NULL || record->hash[0] == '\0')
+        return fault_set(fault, FAULT_UNAUTHORIZED, "", "the token has been revoked");
+    const Brood__Token *token = record->token;
+    if (token->kind != BROOD__TOKEN__KIND__USER) {
+        return g_strcmp0(node_of(command, token->kind), token->name) == 0 ||
+               fault_set(fault, FAULT_FORBIDDEN, "",
+                         "the token is good only for the agent of node '%s'", token->name);
+    }
+    if (token_allows_all(token, ADMIN)) return true;
+    struct trial trial = {state, token, fault, NULL};
+    bool allowed = user_may(&trial, command);
+    g_clear_pointer(&trial.groups, g_hash_table_unref);
+    return allowed;
+}

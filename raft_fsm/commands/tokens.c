@@ -1,0 +1,160 @@
+/* tokens.c — tokens are made and revoked; a join token is exchanged for its node's. */
+#include "raft_fsm/tokens.h"
+#include "base/message.h"
+#include "model/limits.h"
+#include "model/spec.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static void note(struct state *state, const Brood__Token *token, const char *type)
+{
+    state_add_event(state, BROOD__EVENT__TOPIC__TOKEN, type, token->name, -1, -1, token->id);
+}
+
+static void remove_token(struct state *state, const struct token_record *record, const char *type)
+{
+    note(state, record->token, type);
+    state_remove_token(state, record->token->id);
+}
+
+static size_t token_count(const struct state *state)
+{
+    return (size_t)g_tree_nnodes(state->tokens->by_id);
+}
+
+/* Expired tokens stay until their room is needed: their holders are told why they are refused, and
+ * a leader whose clock is ahead destroys nothing. */
+static const struct token_record *longest_expired(const struct state *state)
+{
+    const struct token_record *found = NULL;
+    for (const struct token_record *record = state_token_after(state, NULL); record != NULL;
+         record = state_token_after(state, record->token->id)) {
+        uint64_t before_ms = found != NULL ? found->token->expires_at : state->stamp_ms;
+        if (record->token->has_expires_at && record->token->expires_at < before_ms) found = record;
+    }
+    return found;
+}
+
+static bool too_many(struct fault *fault)
+{
+    return fault_set(fault, FAULT_LIMIT, "", "there are %d tokens, and no more are allowed",
+                     LIMIT_TOKENS);
+}
+
+/* ------------------------------------------------------------------ create */
+
+bool check_create_token(const struct state *state, const Brood__CreateToken *command,
+                        struct apply_result *result)
+{
+    if (!token_request_check(command->token, &result->fault)) return false;
+    if (command->bootstrap && !state_check_bootstrap(state, &result->fault)) return false;
+    if (state_token_by_hash(state, command->token->sha256) != NULL)
+        return fault_set(&result->fault, FAULT_EXISTS, "/sha256", "another token has this secret");
+    bool replaces = command->token->kind == BROOD__TOKEN__KIND__NODE; /* its join token */
+    return token_count(state) < LIMIT_TOKENS || replaces || longest_expired(state) != NULL ||
+           too_many(&result->fault);
+}
+
+/* Times come from stamp_ms, because at_ms never returns from a clock that was once ahead. */
+static void set_life(const struct state *state, const Brood__TokenRequest *asked,
+                     const Brood__Token *maker, Brood__Token *token)
+{
+    MESSAGE_SET(token, created_at, state->stamp_ms);
+    if (asked->kind == BROOD__TOKEN__KIND__NODE) return;
+    if (asked->has_ttl_ms)
+        MESSAGE_SET(token, expires_at, state->stamp_ms + (uint64_t)asked->ttl_ms);
+    else if (asked->kind == BROOD__TOKEN__KIND__JOIN)
+        MESSAGE_SET(token, expires_at, state->stamp_ms + TOKEN_JOIN_DEFAULT_MS);
+    /* The admin of a scope cannot extend its own time. */
+    if (token_allows_all(maker, BROOD__RULE__RIGHT__ADMIN) || !maker->has_expires_at) return;
+    if (!token->has_expires_at || token->expires_at > maker->expires_at)
+        MESSAGE_SET(token, expires_at, maker->expires_at);
+}
+
+void apply_create_token(struct state *state, const Brood__CreateToken *command,
+                        struct apply_result *result)
+{
+    if (!check_create_token(state, command, result)) return;
+    const Brood__TokenRequest *asked = command->token;
+    const Brood__Caller *caller = state->caller;
+    const struct token_record *maker =
+        caller != NULL && caller->token != NULL ? state_token(state, caller->token) : NULL;
+    bool joins = asked->kind == BROOD__TOKEN__KIND__NODE;
+    g_autofree char *id = joins ? g_strconcat(TOKEN_NODE_PREFIX, asked->name, NULL)
+                                : g_strdup_printf("t-%" G_GUINT64_FORMAT, state->revision);
+    Brood__Token token = BROOD__TOKEN__INIT;
+    token.id = id;
+    token.name = asked->name;
+    MESSAGE_SET(&token, kind, asked->kind);
+    token.rules = asked->rules;
+    token.n_rules = asked->n_rules;
+    token.created_by = caller != NULL ? caller->name : NULL;
+    set_life(state, asked, maker != NULL ? maker->token : NULL, &token);
+    const struct token_record *former = state_token(state, id);
+    if (former != NULL && former->token->has_revoked_at)
+        MESSAGE_SET(&token, revoked_at, former->token->revoked_at);
+
+    if (joins && maker != NULL) remove_token(state, maker, "used");
+    if (!joins && token_count(state) >= LIMIT_TOKENS)
+        remove_token(state, longest_expired(state), "expired");
+    if (token_allows_all(&token, BROOD__RULE__RIGHT__ADMIN)) state->tokens->bootstrapped = true;
+    result->token = token_ref(state_store_token(state, &token, asked->sha256));
+    result->created = result->changed = true;
+    note(state, &token, "created");
+}
+
+/* ------------------------------------------------------------------ revoke */
+
+/* NULL if the id is not that of a node's token. */
+static const char *node_of(const char *id)
+{
+    size_t size = strlen(TOKEN_NODE_PREFIX);
+    return g_str_has_prefix(id, TOKEN_NODE_PREFIX) && name_is_valid(id + size) ? id + size : NULL;
+}
+
+bool check_revoke_token(const struct state *state, const Brood__RevokeToken *command,
+                        struct apply_result *result)
+{
+    if (state_token(state, command->id) != NULL) return true;
+    if (node_of(command->id) == NULL)
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no token with this id");
+    /* A node with a certificate has no record yet, and a full table must not protect it. */
+    return token_count(state) < LIMIT_TOKENS + LIMIT_NODES || too_many(&result->fault);
+}
+
+/* Its lease cannot be renewed any more, so it is lost in the usual way, and as safely. */
+static void revoke_node(struct state *state, char *id, const char *name)
+{
+    for (const struct token_record *record = state_token_after(state, NULL), *next; record != NULL;
+         record = next) {
+        next = state_token_after(state, record->token->id);
+        if (record->token->kind == BROOD__TOKEN__KIND__JOIN &&
+            strcmp(record->token->name, name) == 0)
+            remove_token(state, record, "revoked");
+    }
+    Brood__Token token = BROOD__TOKEN__INIT;
+    token.id = id;
+    token.name = (char *)name;
+    MESSAGE_SET(&token, kind, BROOD__TOKEN__KIND__NODE);
+    MESSAGE_SET(&token, revoked_at, state->at_ms); /* too late is safer than too early */
+    state_store_token(state, &token, "");
+    note(state, &token, "revoked");
+}
+
+void apply_revoke_token(struct state *state, const Brood__RevokeToken *command,
+                        struct apply_result *result)
+{
+    if (!check_revoke_token(state, command, result)) return;
+    const char *node = node_of(command->id);
+    if (node != NULL) revoke_node(state, command->id, node);
+    else remove_token(state, state_token(state, command->id), "revoked");
+    result->changed = true;
+}
+
+void node_remove_token(struct state *state, const char *node)
+{
+    const struct token_record *record = state_node_token(state, node);
+    if (record == NULL) return;
+    if (record->token->has_revoked_at) state_store_token(state, record->token, "");
+    else remove_token(state, record, "removed");
+}

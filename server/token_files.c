@@ -1,0 +1,66 @@
+#include "server/token_files.h"
+
+#include "base/new_file.h"
+#include "base/random_token.h"
+#include <string.h>
+#include <sys/stat.h>
+
+#define LOCAL_TOKEN_FILE "local-token"
+
+static bool read_admin_token(const char *path, char hash[TOKEN_HASH_SIZE], GError **error)
+{
+    g_autofree char *text = NULL;
+    struct stat status;
+    struct fault fault;
+    if (stat(path, &status) == 0 && (status.st_mode & S_IRWXO) != 0) {
+        fault_set(&fault, FAULT_INVALID, "", "every user has access to it; chmod 600");
+    } else if (!g_file_get_contents(path, &text, NULL, error)) {
+        g_prefix_error(error, "--admin-token-file: ");
+        return false;
+    } else if (token_hash(g_strstrip(text), hash, &fault)) {
+        return true;
+    }
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "--admin-token-file '%s': %s", path,
+                fault.detail);
+    return false;
+}
+
+/* A full disk must not keep the server from starting. */
+static void write_local_token(const char *secret, const struct config *config)
+{
+    bool tls = config_is_closed(config);
+    g_autofree char *authority = tls ? g_canonicalize_filename(config->tls_ca, NULL) : g_strdup("");
+    g_autofree char *text = g_strdup_printf("%s\n%s://%s\n%s\n", secret, tls ? "https" : "http",
+                                            config->advertise_http, authority);
+    g_autofree char *path = g_build_filename(config->data_dir, LOCAL_TOKEN_FILE, NULL);
+    g_autoptr(GError) error = NULL;
+    if (!new_file_replace(path, text, strlen(text), &error))
+        g_warning("'brood server recover-token' will not work here: %s", error->message);
+}
+
+bool server_tokens_load(struct server_tokens *tokens, const struct config *config, bool first_start,
+                        GError **error)
+{
+    const char *path = config->admin_token_file;
+    if (path != NULL && (first_start || g_file_test(path, G_FILE_TEST_EXISTS)) &&
+        !read_admin_token(path, tokens->admin_hash, error))
+        return false;
+    if (!config->tokens) return true;
+    tokens->local = random_secret_new(error);
+    if (tokens->local == NULL) return false;
+    token_hash(tokens->local, tokens->local_hash, NULL);
+    write_local_token(tokens->local, config);
+    return true;
+}
+
+char **local_token_read(const char *data_dir, GError **error)
+{
+    g_autofree char *path = g_build_filename(data_dir, LOCAL_TOKEN_FILE, NULL);
+    g_autofree char *text = NULL;
+    if (!g_file_get_contents(path, &text, NULL, error)) return NULL;
+    g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
+    if (g_strv_length(lines) > LOCAL_TOKEN_LINES) return g_steal_pointer(&lines);
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s' is damaged; restart the server",
+                path);
+    return NULL;
+}

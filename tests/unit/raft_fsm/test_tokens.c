@@ -1,0 +1,221 @@
+/* Tokens in the state, and what they let a command do at the moment when it is applied. */
+#include "base/message.h"
+#include "model/json.h"
+#include "model/limits.h"
+#include "raft_fsm/access.h"
+#include "tests/unit/raft_fsm/build.h"
+#include <string.h>
+
+static struct state *state;
+static char *ci; /* the id of a token that deploys to "default" as www */
+
+static char *made(Brood__Command *command)
+{
+    struct apply_result result = apply(state, command);
+    ck_assert_msg(result.token != NULL, "%s", result.fault.detail);
+    char *id = g_strdup(result.token->token->id);
+    apply_result_clear(&result);
+    return id;
+}
+
+static void set_up(void)
+{
+    state = state_new();
+    ci = made(create_token(
+        "{'name':'ci','rules':[{'right':'deploy','scope':'supervisor:default','users':['www']},"
+        "{'right':'deploy','scope':'prefix:sys-','users':['root']}]}"));
+}
+
+static void tear_down(void)
+{
+    g_free(ci);
+    state_free(state);
+}
+
+static Brood__Command *put_with(const char *name, const char *fields)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'name':'%s','command':['/bin/true'],%s}", name, fields);
+    Brood__Command *command = put_child(name, "/bin/true");
+    message_free(command->put_child->spec);
+    command->put_child->spec = message_of(&brood__child_spec__descriptor, text);
+    return command;
+}
+
+#define WWW "'user':'www',"
+#define HOOK(privileges)                                                                           \
+    "[{'command':['/bin/true']},{'command':['/bin/true'],'privileges':'" privileges "'}]"
+static const struct {
+    const char *fields, *blamed;
+} specs[] = {
+    {WWW "'process':{'nice':5,'oom_score_adjust':9,'rlimits':{'nofile':'9000'}}", ""},
+    {WWW "'hooks':{'stop':" HOOK("user") "}", ""},
+    {WWW "'sandbox':{'no_new_privileges':true,'read_only':['/']}", ""},
+    {"'cwd':'/'", "/user"},
+    {"'user':'root'", "/user"},
+    {"'user':'0'", "/user"},
+    {"'user':'33'", "/user"},
+    {"'user':'www:disk'", "/user"},
+    {WWW "'env_files':['/etc/x']", "/env_files"},
+    {WWW "'directories':[{'path':'x'}]", "/directories"},
+    {WWW "'process':{'privileges':'root'}", "/process/privileges"},
+    {WWW "'process':{'supplementary_groups':['disk']}", "/process/supplementary_groups"},
+    {WWW "'process':{'ambient_capabilities':['CAP_CHOWN']}", "/process/ambient_capabilities"},
+    {WWW "'process':{'nice':-1}", "/process/nice"},
+    {WWW "'process':{'oom_score_adjust':-1}", "/process/oom_score_adjust"},
+    {WWW "'process':{'forking':true,'pid_file':'/run/x'}", "/process/pid_file"},
+    {WWW "'process':{'rlimits':{'rtprio':'99'}}", "/process/rlimits"},
+    {WWW "'sandbox':{'read_only':['/var/log']}", "/sandbox/read_only"},
+    {WWW "'sandbox':{'writable':['/usr']}", "/sandbox/writable"},
+    {WWW "'hooks':{'before_start':" HOOK("full") "}", "/hooks/before_start"},
+    {WWW "'hooks':{'after_start':" HOOK("root") "}", "/hooks/after_start"},
+    {WWW "'hooks':{'stop':" HOOK("root") "}", "/hooks/stop"},
+    {WWW "'hooks':{'after_stop':" HOOK("root") "}", "/hooks/after_stop"},
+    {WWW "'reload':{'commands':" HOOK("root") "}", "/reload/commands"},
+};
+
+START_TEST(a_spec_uses_the_agents_privileges_only_under_a_rule_with_root)
+{
+    struct apply_result result = apply(state, by_token(ci, put_with("web", specs[_i].fields)));
+    ck_assert_str_eq(result.fault.field, specs[_i].blamed);
+    ck_assert_int_eq(result.fault.code, *specs[_i].blamed != '\0' ? FAULT_FORBIDDEN : FAULT_NONE);
+    apply_result_clear(&result);
+    ck_assert_int_eq(apply_code(state, by_token(ci, put_with("sys-web", specs[_i].fields))),
+                     FAULT_NONE);
+}
+END_TEST
+
+static unsigned count_fields(const ProtobufCMessageDescriptor *type)
+{
+    unsigned count = type->n_fields;
+    for (unsigned i = 0; i < type->n_fields; i++)
+        if (type->fields[i].type == PROTOBUF_C_TYPE_MESSAGE)
+            count += count_fields(type->fields[i].descriptor);
+    return count;
+}
+
+START_TEST(no_field_of_a_spec_is_added_without_a_look_at_its_privileges)
+{
+    unsigned count = count_fields(&brood__child_spec__descriptor);
+    ck_assert_msg(count == 0,
+                  "a spec has %u fields now: does spec_privileged_field know the new ones?", count);
+}
+END_TEST
+
+START_TEST(what_was_allowed_when_proposed_is_judged_again_when_applied)
+{
+    ck_assert_int_eq(apply_code(state, put_child("web", "/bin/true")), FAULT_NONE);
+    Brood__Command *stop =
+        by_token(ci, child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    Brood__Command *put = by_token(ci, put_with("new", "'user':'www'"));
+    ck_assert(access_command(state, stop, NULL) && access_command(state, put, NULL));
+
+    ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, put_with("web", "'supervisor':'bank'")), FAULT_NONE);
+    struct apply_result result = apply(state, stop);
+    ck_assert(result.fault.code == FAULT_FORBIDDEN && result.child == NULL);
+    ck_assert_int_eq(apply_code(state, revoke_token(ci)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, put), FAULT_UNAUTHORIZED);
+}
+END_TEST
+
+START_TEST(of_two_who_hold_one_join_token_one_joins)
+{
+    g_autofree char *join = made(create_token("{'name':'n1','kind':'join'}"));
+    ck_assert_int_eq(apply_code(state, by_token(join, register_node("n1", "a", "b"))),
+                     FAULT_FORBIDDEN);
+    ck_assert_int_eq(apply_code(state, by_token(join, create_token("{'name':'n2','kind':'node'}"))),
+                     FAULT_FORBIDDEN);
+    g_autofree char *node = made(by_token(join, create_token("{'name':'n1','kind':'node'}")));
+    ck_assert_int_eq(apply_code(state, by_token(join, create_token("{'kind':'node','name':'n1'}"))),
+                     FAULT_UNAUTHORIZED);
+    ck_assert_int_eq(apply_code(state, by_token(node, register_node("n2", "a", "b"))),
+                     FAULT_FORBIDDEN);
+    ck_assert_int_eq(apply_code(state, by_token(node, register_node("n1", "a", "b"))), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST)),
+                     FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__REMOVE_NODE)),
+                     FAULT_NONE);
+    ck_assert_ptr_null(state_token(state, node));
+}
+END_TEST
+
+START_TEST(a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin)
+{
+    g_autofree char *admin =
+        made(create_token("{'name':'a','rules':[{'right':'admin','scope':'all'}]}"));
+    ck_assert_int_eq(apply_code(state, revoke_token("node-n1")), FAULT_NONE);
+    uint64_t revoked_ms = state_at_ms(state);
+    g_free(made(create_token("{'name':'n1','kind':'node'}")));
+    ck_assert_int_eq(apply_code(state, by_token(admin, revoke_token(admin))), FAULT_NONE);
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    struct state *restored = snapshot_restore(bytes->data, bytes->len, NULL);
+
+    ck_assert(state_tokens_bootstrapped(restored));
+    ck_assert_str_eq(state_token_by_hash(restored, state_token(state, ci)->hash)->token->id, ci);
+    ck_assert(!state_check_certificate(restored, "n1", revoked_ms, NULL));
+    ck_assert(state_check_certificate(restored, "n1", revoked_ms + 1, NULL));
+    const struct events *ring = state_events(restored);
+    ck_assert_str_eq(events_at(ring, events_end_position(ring) - 1)->request_id, "r-1");
+    state_free(restored);
+}
+END_TEST
+
+START_TEST(a_full_table_gives_up_only_what_has_expired_and_still_revokes)
+{
+    for (int i = 1; i < LIMIT_TOKENS; i++) {
+        g_autofree char *text = g_strdup_printf("{'name':'n%d','kind':'join'}", i);
+        message_autofree Brood__Command *command = create_token(text);
+        struct apply_result result;
+        state_apply(state, command, &result);
+        apply_result_clear(&result);
+    }
+    ck_assert_int_eq(apply_code(state, create_token("{'name':'more','kind':'join'}")), FAULT_LIMIT);
+    ck_assert_int_eq(apply_code(state, revoke_token("node-stolen")), FAULT_NONE);
+    Brood__Command *later = create_token("{'name':'more','kind':'join'}");
+    MESSAGE_SET(later, at_ms, state_at_ms(state) + TOKEN_JOIN_DEFAULT_MS + 1);
+    g_free(made(later));
+    ck_assert_ptr_nonnull(state_token(state, ci));
+}
+END_TEST
+
+static const struct {
+    const char *body, *blamed;
+} bad_requests[] = {
+    {"{'name':'a'}", "/rules"},
+    {"{'name':'A b','kind':'join'}", "/name"},
+    {"{'name':'a','kind':'server'}", "/kind"},
+    {"{'name':'a','kind':'join','ttl_ms':86400001}", "/ttl_ms"},
+    {"{'name':'a','rules':[{'scope':'all'}]}", "/rules/0/right"},
+    {"{'name':'a','rules':[{'right':'read'}]}", "/rules/0/scope"},
+    {"{'name':'a','rules':[{'right':'read','scope':'prefix:'}]}", "/rules/0/scope"},
+    {"{'name':'a','rules':[{'right':'deploy','scope':'all','users':['*']}]}", "/rules/0/users"},
+    {"{'name':'a','rules':[{'right':'admin','scope':'all','users':['www']}]}", "/rules/0/users"},
+};
+
+START_TEST(a_bad_request_for_a_token_names_its_field)
+{
+    struct apply_result result = apply(state, create_token(bad_requests[_i].body));
+    ck_assert_int_eq(result.fault.code, FAULT_INVALID);
+    ck_assert_str_eq(result.fault.field, bad_requests[_i].blamed);
+}
+END_TEST
+
+Suite *suite_tokens(void)
+{
+    Suite *suite = suite_create("tokens");
+    TCase *tests = tcase_create("tokens");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_loop_test(tests, a_spec_uses_the_agents_privileges_only_under_a_rule_with_root, 0,
+                        G_N_ELEMENTS(specs));
+    tcase_add_test(tests, no_field_of_a_spec_is_added_without_a_look_at_its_privileges);
+    tcase_add_test(tests, what_was_allowed_when_proposed_is_judged_again_when_applied);
+    tcase_add_test(tests, of_two_who_hold_one_join_token_one_joins);
+    tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
+    tcase_add_test(tests, a_full_table_gives_up_only_what_has_expired_and_still_revokes);
+    tcase_add_loop_test(tests, a_bad_request_for_a_token_names_its_field, 0,
+                        G_N_ELEMENTS(bad_requests));
+    suite_add_tcase(suite, tests);
+    return suite;
+}
