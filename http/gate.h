@@ -1,5 +1,5 @@
 /* gate.h — who asks, and may they? Every request passes here before its body is read, and is looked
- * at again while it waits. See docs/security.md. HTTP thread only. */
+ * at again while it waits. See docs/tokens.md. HTTP thread only. */
 #ifndef BROOD_HTTP_GATE_H
 #define BROOD_HTTP_GATE_H
 

@@ -1,4 +1,4 @@
-/* token.h — the secrets of tokens, and their rules. See docs/security.md. Pure; any thread. */
+/* token.h — the secrets of tokens, and their rules. See docs/tokens.md. Pure; any thread. */
 #ifndef BROOD_MODEL_TOKEN_H
 #define BROOD_MODEL_TOKEN_H
 
