@@ -33,6 +33,9 @@ cli_libcli_a_SOURCES = \
 	cli/commands/export.c \
 	cli/commands/groups.c \
 	cli/commands/history.c \
+	cli/commands/import.c cli/commands/import.h \
+	cli/commands/import_check.c \
+	cli/commands/import_machine.c \
 	cli/commands/list.c \
 	cli/commands/logs.c \
 	cli/commands/message.c \
@@ -43,6 +46,30 @@ cli_libcli_a_SOURCES = \
 	cli/commands/tls.c cli/commands/status.c \
 	cli/commands/supervisors.c
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
+
+# The readers of other supervisors' files. Pure.
+cli_libcli_a_SOURCES += \
+	cli/import/compose.c \
+	cli/import/compose.h \
+	cli/import/compose_file.c \
+	cli/import/draft.c \
+	cli/import/finish.c \
+	cli/import/formats.c \
+	cli/import/import.h \
+	cli/import/output.c \
+	cli/import/pm2.c \
+	cli/import/procfile.c \
+	cli/import/reader.c \
+	cli/import/reader.h \
+	cli/import/running.c \
+	cli/import/service_directory.c \
+	cli/import/supervisord.c \
+	cli/import/systemd.c \
+	cli/import/unit.h \
+	cli/import/unit_commands.c \
+	cli/import/unit_file.c \
+	cli/import/unit_values.c \
+	cli/import/words.c
 
 bin_PROGRAMS += brood
 brood_SOURCES = cli/main.c \

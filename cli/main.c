@@ -18,6 +18,7 @@ const struct command commands[] = {
     {"rollback", rollback_command, "Take a deployment back"},
     {"history", history_command, "List the generations of a child's spec"},
     {"export", export_command, "Print supervisors and children as manifests"},
+    {"import", import_command, "Convert systemd units, compose files and others to manifests"},
     {"status", status_command, "Check the cluster's health"},
     {"ps", list_command, "List the children, problems first"},
     {"show", show_command, "Show a child's status, spec and events"},

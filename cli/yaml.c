@@ -6,11 +6,16 @@
 #include <yaml.h>
 
 #define DEPTH_MAX 32
-#define NODES_MAX 1000000 /* aliases of aliases grow without end otherwise */
+#define NODES_MAX 1000000             /* aliases of aliases grow without end otherwise */
+#define BYTES_MAX (64u * 1024 * 1024) /* of all texts, likewise */
 
 struct reader {
     yaml_document_t *document;
-    unsigned nodes;
+    size_t size; /* of the stream; the bounds are on what aliases add to it */
+    size_t nodes, bytes;
+    bool merges;
+    yaml_plain_function *plain;
+    void *data;
     GError **error;
 };
 
@@ -86,8 +91,9 @@ static cJSON *scalar_read(struct reader *reader, const yaml_node_t *node)
     const char *text = (const char *)node->data.scalar.value;
     if (strlen(text) != node->data.scalar.length)
         return refuse(reader, node, "a text contains a zero byte");
+    reader->bytes += node->data.scalar.length;
     if (node->data.scalar.style != YAML_PLAIN_SCALAR_STYLE) return cJSON_CreateString(text);
-    return scalar_from_plain(text);
+    return reader->plain != NULL ? reader->plain(text, reader->data) : scalar_from_plain(text);
 }
 
 /* ---------------------------------------------------------------- nodes */
@@ -109,6 +115,18 @@ static cJSON *sequence_read(struct reader *reader, const yaml_node_t *node, unsi
     return array;
 }
 
+/* Replaces "<<" by the members of its map, or maps, whose keys are not `seen` yet. */
+static void merge(cJSON *object, GHashTable *seen)
+{
+    cJSON *merged = cJSON_DetachItemFromObjectCaseSensitive(object, "<<");
+    for (cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
+        for (cJSON *item = cJSON_IsObject(map) ? map->child : NULL; item; item = item->next)
+            if (g_hash_table_add(seen, item->string))
+                cJSON_AddItemToObject(object, item->string, cJSON_Duplicate(item, true));
+    }
+    cJSON_Delete(merged);
+}
+
 static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsigned depth)
 {
     cJSON *object = cJSON_CreateObject();
@@ -118,8 +136,9 @@ static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsig
         const yaml_node_t *key = yaml_document_get_node(reader->document, pair->key);
         const char *name =
             key->type == YAML_SCALAR_NODE ? (const char *)key->data.scalar.value : NULL;
-        const char *wrong = name == NULL              ? "a key is not a text"
-                            : strcmp(name, "<<") == 0 ? "merge keys (<<) are not understood here"
+        const char *wrong = name == NULL ? "a key is not a text"
+                            : !reader->merges && strcmp(name, "<<") == 0
+                                ? "merge keys (<<) are not understood here"
                             : !g_hash_table_add(seen, (gpointer)name) ? "a key is there twice"
                                                                       : NULL;
         cJSON *value =
@@ -128,8 +147,10 @@ static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsig
             cJSON_Delete(object);
             return NULL;
         }
+        reader->bytes += strlen(name);
         cJSON_AddItemToObject(object, name, value);
     }
+    if (g_hash_table_contains(seen, "<<")) merge(object, seen);
     return object;
 }
 
@@ -143,7 +164,8 @@ static cJSON *node_read(struct reader *reader, int index, unsigned depth)
                                                                : YAML_MAP_TAG;
     if (node->tag == NULL || strcmp((const char *)node->tag, plain_tag) != 0)
         return refuse(reader, node, "tags are not understood here");
-    if (++reader->nodes > NODES_MAX) return refuse(reader, node, "too large");
+    if (++reader->nodes > reader->size + NODES_MAX || reader->bytes > reader->size + BYTES_MAX)
+        return refuse(reader, node, "too large");
     switch (node->type) {
     case YAML_SCALAR_NODE: return scalar_read(reader, node);
     case YAML_SEQUENCE_NODE: return sequence_read(reader, node, depth);
@@ -160,8 +182,33 @@ static bool is_empty(yaml_document_t *document)
            root->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 }
 
-cJSON *yaml_parse(const char *text, size_t size, GError **error)
+/* Looks ahead, so that no time goes into loading what node_read would refuse. */
+static bool check_depth(const char *text, size_t size, GError **error)
 {
+    yaml_parser_t parser;
+    yaml_event_t event;
+    int depth = 0;
+    if (!yaml_parser_initialize(&parser)) g_error("start the YAML parser: no memory");
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
+    while (depth <= DEPTH_MAX && yaml_parser_parse(&parser, &event) &&
+           event.type != YAML_NO_EVENT) {
+        depth += event.type == YAML_SEQUENCE_START_EVENT || event.type == YAML_MAPPING_START_EVENT;
+        depth -= event.type == YAML_SEQUENCE_END_EVENT || event.type == YAML_MAPPING_END_EVENT;
+        if (depth > DEPTH_MAX) {
+            g_set_error(error, G_MARKUP_ERROR, G_MARKUP_ERROR_PARSE, "line %zu: nested too deeply",
+                        event.start_mark.line + 1);
+        }
+        yaml_event_delete(&event);
+    }
+    yaml_parser_delete(&parser);
+    return depth <= DEPTH_MAX;
+}
+
+static cJSON *parse(const char *text, size_t size, struct reader reader)
+{
+    GError **error = reader.error;
+    reader.size = size;
+    if (!check_depth(text, size, error)) return NULL;
     yaml_parser_t parser;
     if (!yaml_parser_initialize(&parser)) g_error("start the YAML parser: no memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
@@ -178,7 +225,7 @@ cJSON *yaml_parse(const char *text, size_t size, GError **error)
         more = yaml_document_get_root_node(&document) != NULL;
         cJSON *value = NULL;
         if (more && !is_empty(&document)) {
-            struct reader reader = {.document = &document, .error = error};
+            reader.document = &document;
             value = node_read(&reader, 1, 0);
             if (value == NULL) {
                 yaml_document_delete(&document);
@@ -196,10 +243,21 @@ fail:
     return NULL;
 }
 
+cJSON *yaml_parse(const char *text, size_t size, GError **error)
+{
+    return parse(text, size, (struct reader){.error = error});
+}
+
+cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error)
+{
+    struct reader reader = {.merges = true, .plain = plain, .data = data, .error = error};
+    return parse(text, strlen(text), reader);
+}
+
 /* ------------------------------------------------------------------ writing */
 
 /* Readers of older YAML take "no" and "on" for truth values, too. */
-static bool is_plain(const char *text)
+bool yaml_is_plain(const char *text)
 {
     static const char *const others[] = {"true", "false", "null", "yes", "no",
                                          "on",   "off",   "y",    "n",   NULL};
@@ -216,7 +274,7 @@ static int add_scalar(yaml_document_t *document, const char *text, yaml_scalar_s
 static int add_text(yaml_document_t *document, const char *text)
 {
     yaml_scalar_style_t style = strchr(text, '\n') != NULL ? YAML_LITERAL_SCALAR_STYLE
-                                : is_plain(text)           ? YAML_PLAIN_SCALAR_STYLE
+                                : yaml_is_plain(text)      ? YAML_PLAIN_SCALAR_STYLE
                                                            : YAML_DOUBLE_QUOTED_SCALAR_STYLE;
     return add_scalar(document, text, style);
 }

@@ -51,3 +51,9 @@ tests_fuzz_fuzz_channel_SOURCES = tests/fuzz/fuzz_channel.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_channel_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_channel_LDADD = agent/libagent.a $(MODEL_LIBS) $(UV_LIBS)
 tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a model/libmodel.a
+
+check_PROGRAMS += tests/fuzz/fuzz_import
+tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_import_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=3000
+tests_fuzz_fuzz_import_LDADD = $(CLI_LIBS)
+tests_fuzz_fuzz_import_DEPENDENCIES = cli/libcli.a model/libmodel.a

@@ -1,0 +1,143 @@
+/* import: the files of other supervisors, or what systemd runs, as a manifest. */
+#include "cli/commands/import.h"
+#include "cli/command.h"
+#include "cli/manifest_vars.h"
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+static struct import_options chosen;
+static char *option_report;
+static gboolean option_strict, option_check, option_running, option_evaluate;
+
+static const GOptionEntry options[] = {
+    {"running", 0, 0, G_OPTION_ARG_NONE, &option_running,
+     "Ask systemd for the named units, or for all running services", NULL},
+    {"strict", 0, 0, G_OPTION_ARG_NONE, &option_strict, "Fail if anything is lost", NULL},
+    {"check", 0, 0, G_OPTION_ARG_NONE, &option_check,
+     "Start and stop each child once under another name, where that is safe", NULL},
+    {"report", 0, 0, G_OPTION_ARG_FILENAME, &option_report, "Also write the losses as JSON",
+     "FILE"},
+    {"defaults", 0, 0, G_OPTION_ARG_NONE, &chosen.defaults,
+     "Also keep the source's minor defaults, such as its limit of starts", NULL},
+    {"all", 0, 0, G_OPTION_ARG_NONE, &chosen.all,
+     "Also import services that their supervisor does not start", NULL},
+    {"format", 0, 0, G_OPTION_ARG_FILENAME, &chosen.format,
+     "systemd, supervisord, procfile, honcho, runit, s6, daemontools, pm2 or compose", "NAME"},
+    {"name", 0, 0, G_OPTION_ARG_FILENAME, &chosen.name,
+     "Name of the unit or service directory (default: from its path)", "NAME"},
+    {"env", 'e', 0, G_OPTION_ARG_FILENAME_ARRAY, &chosen.env,
+     "A variable that the former supervisor had (repeatable)", "NAME[=VALUE]"},
+    {"require", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &chosen.require,
+     "Placement constraint for every child (repeatable)", "CONSTRAINT"},
+    {"profile", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &chosen.profile,
+     "A profile of compose, or env_NAME of pm2 (repeatable)", "NAME"},
+    {"formation", 0, 0, G_OPTION_ARG_FILENAME, &chosen.formation,
+     "Procfile: processes of each type, such as all=1,web=2", "LIST"},
+    {"evaluate", 0, 0, G_OPTION_ARG_NONE, &option_evaluate,
+     "pm2: run an ecosystem file that is a program, with node", NULL},
+    {"docker", 0, 0, G_OPTION_ARG_NONE, &chosen.docker, "compose: wrap each service in docker run",
+     NULL},
+    {"healthchecks", 0, 0, G_OPTION_ARG_NONE, &chosen.healthchecks,
+     "compose: restart a child whose healthcheck fails", NULL},
+    {NULL, 0, 0, 0, NULL, NULL, NULL},
+};
+
+/* Without those that belong to the machine itself, or to brood. */
+static char **running_units(GError **error)
+{
+    static const char own[] = "^(systemd-|dbus|user@|brood-|(\\w+-)?getty[@.])";
+    const char *const list[] = {"systemctl", "list-units",  "--type=service", "--state=running",
+                                "--plain",   "--no-legend", "--full",         NULL};
+    g_autofree char *output = import_output_of(list, error);
+    if (output == NULL) return NULL;
+    g_auto(GStrv) lines = g_strsplit(output, "\n", -1);
+    g_autoptr(GStrvBuilder) units = g_strv_builder_new();
+    for (char **line = lines; *line != NULL; line++) {
+        g_autofree char *unit = g_strndup(*line, strcspn(*line, " "));
+        if (*unit != '\0' && !g_regex_match_simple(own, unit, G_REGEX_RAW, 0))
+            g_strv_builder_add(units, unit);
+    }
+    return g_strv_builder_end(units);
+}
+
+static bool read_running(struct import *import, char **named, GError **error)
+{
+    g_auto(GStrv) units = *named != NULL ? g_strdupv(named) : running_units(error);
+    for (char **unit = units; unit != NULL && *unit != NULL; unit++) {
+        const char *const show[] = {"systemctl", "show", "--all", "--", *unit, NULL};
+        if (strpbrk(*unit, "*?[") != NULL) {
+            g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE,
+                        "name units, not patterns");
+            return false;
+        }
+        g_autofree char *shown = import_output_of(show, error);
+        if (shown == NULL) return false;
+        import_running(import, shown);
+    }
+    return units != NULL;
+}
+
+static bool write_report(struct import *import)
+{
+    FILE *file = fopen(option_report, "we");
+    if (file == NULL) return false;
+    bool written = fprintf(file, "%s\n", import_losses_json(import)) > 0;
+    return fclose(file) == 0 && written;
+}
+
+static bool print_manifests(struct import *import)
+{
+    /* A ${X} that is meant for a shell must not be taken for a variable of the manifest. */
+    for (guint i = 0; i < import->children->len; i++)
+        manifest_vars_escape(((struct draft *)import->children->pdata[i])->spec);
+    if (global_options.output == OUTPUT_JSON) puts(import_json(import));
+    else fputs(import_yaml(import), stdout);
+    return fflush(stdout) == 0 && !ferror(stdout);
+}
+
+static int run(struct import *import, char **arguments)
+{
+    g_autoptr(GError) error = NULL;
+    if (option_running && !read_running(import, arguments, &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
+    for (char **path = arguments; !option_running && *path != NULL; path++)
+        import_path(import, *path);
+    import_finish(import);
+    if (import->error != NULL) return command_fail(EXIT_USAGE, "%s", import->error);
+    fputs(import_losses_text(import), stderr);
+    if (option_report != NULL && !write_report(import))
+        return command_fail(EXIT_FAILED, "write '%s': %s", option_report, g_strerror(errno));
+    enum loss_kind worst = import_worst_loss(import);
+    if (import->children->len == 0) return command_fail(EXIT_FAILED, "nothing was imported");
+    if (option_strict && worst < LOSS_NOTE)
+        return command_fail(EXIT_FAILED, "something would be lost, and --strict was given");
+    int exit_code = option_check ? import_check(import) : EXIT_DONE;
+    if (!print_manifests(import))
+        return command_fail(EXIT_FAILED, "write the manifest: %s", g_strerror(errno));
+    return exit_code == EXIT_DONE && worst == LOSS_REFUSED ? EXIT_FAILED : exit_code;
+}
+
+int import_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {
+        .usage = "[OPTION...] FILE|DIRECTORY|UNIT...",
+        .summary =
+            "Prints a manifest for systemd units, supervisord.conf, a Procfile, runit or s6\n"
+            "directories, a pm2 file or a compose file: in YAML, or in JSON with -o json.\n"
+            "What would behave differently goes to standard error, worst first.\n\n"
+            "  brood import redis-server.service >redis.yaml",
+        .options = options,
+        .arguments_max = -1};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (line.count == 0 && !option_running)
+        return command_fail(EXIT_USAGE, "usage: brood import %s", line.usage);
+    g_autofree char *directory = g_get_current_dir();
+    struct import_machine machine = import_this_machine(directory, option_evaluate);
+    struct import import = {.machine = &machine, .options = &chosen};
+    import_begin(&import);
+    exit_code = run(&import, line.arguments);
+    import_end(&import);
+    return exit_code;
+}

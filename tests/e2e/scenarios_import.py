@@ -1,0 +1,41 @@
+"""brood import, where it needs a cluster. The formats themselves: tests/import/run."""
+
+import os
+import pathlib
+import subprocess
+
+from harness import expect, expect_equal, scenario, wait_until
+
+
+def write_unit(cluster, name, lines):
+    path = pathlib.Path(cluster.directory, name + ".service")
+    path.write_text(f"[Service]\nWorkingDirectory={cluster.directory}\n{lines}\n", encoding="utf-8")
+    return str(path)
+
+
+@scenario(seconds=60, servers=1, agents=1)
+def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
+    seconds = str(100000 + os.getpid())
+    marks = pathlib.Path(cluster.directory, "marks")
+    good = write_unit(cluster, "good", "Environment='WORDS=a b'\nRestart=always\n"
+                                       "ExecStart=/bin/sh -c 'echo $BROOD_NAME $${WORDS} >>marks; exec sleep 1000'")
+    others = [write_unit(cluster, "broken", "Restart=always\nType=notify\nExecStart=/bin/sh -c 'echo broken >>marks; exit 3'"),
+              write_unit(cluster, "deaf", "KillSignal=CONT\nTimeoutStopSec=100ms\nExecStart=/bin/sleep 1d 1s"),
+              write_unit(cluster, "job", "Type=oneshot\nExecStart=/bin/sh -c 'echo job >>marks'"),
+              write_unit(cluster, "live", f"ExecStart=/bin/sleep {seconds}")]
+    with subprocess.Popen(["/bin/sleep", seconds]) as original:
+        try:
+            done = cluster.run("import", "--check", good, *others)
+        finally:
+            original.kill()
+    verdicts = [": ".join(line.split(": ")[:2]) for line in done.stderr.splitlines() if not line.startswith("note")]
+    expect_equal((done.returncode, verdicts),
+                 (1, ["checked: good", "failed: broken", "failed: deaf", "not checked: job", "not checked: live"]), done.stderr)
+    expect("exit code 3" in done.stderr and "was killed" in done.stderr, f"the reasons are missing: {done.stderr}")
+    expect_equal(sorted(line.split("-")[0] for line in marks.read_text().splitlines()), ["broken", "good.check"], "what was started")
+    expect_equal(cluster.children(), [], "children after the check")
+
+    done = cluster.run("apply", "-f", "-", stdin=cluster.run("import", "--strict", good).stdout)
+    expect_equal(done.returncode, 0, done.stderr)
+    wait_until("its shell has replaced the variable", lambda: marks.read_text().endswith("\ngood a b\n"), 20 * cluster.slow)
+    expect("not checked: good: the cluster has" in cluster.run("import", "--check", good).stderr, "a second one was started")

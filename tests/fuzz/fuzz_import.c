@@ -1,0 +1,111 @@
+/* fuzz_import.c — any bytes as a file of any format, and as the files that it names: nothing
+ * crashes, the YAML says what the JSON says, and a server would accept it. */
+#include "cli/api.h"
+#include "cli/import/import.h"
+#include "cli/yaml.h"
+#include "model/manifest.h"
+#include "tests/fuzz/fuzz.h"
+#include <glob.h>
+#include <string.h>
+
+#define MAIN "/x/a-b@c.in"
+
+/* An input is the main file, a form feed, and the content of every other file. */
+static GString *main_file, *other_file;
+
+static enum file_kind kind_of(const char *path)
+{
+    if (strcmp(path, "/x") == 0) return FILE_DIRECTORY;
+    return strcmp(path, "/x/down") == 0 ? FILE_MISSING : FILE_PRESENT;
+}
+
+static GString *read_file(const char *path, GError **error G_GNUC_UNUSED)
+{
+    bool is_main = strcmp(path, MAIN) == 0 || strcmp(path, "/x/run") == 0;
+    const GString *file = is_main ? main_file : other_file;
+    return g_string_new_len(file->str, (gssize)file->len);
+}
+
+static char **find_files(const char *directory, const char *pattern)
+{
+    char **paths = g_new0(char *, 2);
+    paths[0] = g_build_filename(directory, pattern, NULL);
+    return paths;
+}
+
+static char *read_link(const char *path G_GNUC_UNUSED)
+{
+    return NULL;
+}
+
+static void check_results(struct import *import)
+{
+    const char *yaml = import_yaml(import);
+    g_autoptr(cJSON) documents = yaml_parse(yaml, strlen(yaml), NULL);
+    g_autoptr(cJSON) json = cJSON_Parse(import_json(import));
+    g_assert(documents != NULL);
+    g_assert(cJSON_Compare(cJSON_IsArray(json) ? documents : documents->child, json, true));
+    for (const cJSON *document = documents->child; document != NULL; document = document->next) {
+        struct manifest manifest;
+        struct fault fault;
+        if (!manifest_from_json(document, &manifest, &fault))
+            g_error("%s: %s", fault.field, fault.detail);
+        manifest_clear(&manifest);
+    }
+    g_assert(g_utf8_validate(import_losses_text(import), -1, NULL));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static const struct import_machine machine = {.kind = kind_of,
+                                                  .read = read_file,
+                                                  .find = find_files,
+                                                  .link = read_link,
+                                                  .directory = "/",
+                                                  .host = "host.example",
+                                                  .processors = 2};
+    if (size == 0) return 0;
+    const char *text = (const char *)data, *end = text + size, *feed = memchr(text, '\f', size);
+    g_autoptr(GString) first = main_file = g_string_new_len(text, (feed ?: end) - text);
+    g_autoptr(GString) second = other_file =
+        g_string_new_len(feed ? feed + 1 : end, feed ? end - feed - 1 : 0);
+    struct import_options options = {.docker = size % 2 == 0,
+                                     .healthchecks = size % 3 == 0,
+                                     .defaults = size % 5 == 0,
+                                     .all = size % 7 == 0,
+                                     .format = size % 23 == 0 ? (char *)"honcho" : NULL};
+    struct import import = {.machine = &machine, .options = &options};
+    import_begin(&import);
+    if (g_str_has_prefix(second->str, "Id=")) import_running(&import, second->str);
+    else import_path(&import, g_str_has_prefix(first->str, "#!") ? "/x" : MAIN);
+    import_finish(&import);
+    if (import.error == NULL) check_results(&import);
+    import_end(&import);
+    return 0;
+}
+
+/* The cases of tests/import, each with its .env. */
+void fuzz_seed(GPtrArray *corpus)
+{
+    static const char *const more[] = {
+        "#!/bin/sh\nexec chpst -u a -e ./env a\n\f15\n",
+        "[Service]\nExecStart=@/a b 'c d'\n\fId=a.service\nFragmentPath=" MAIN "\n"
+        "DropInPaths=\"/a b\" /c\nEnvironment=\"A=\\$b %\"\nEnvironmentFiles=/e "
+        "(ignore_errors=yes)\n"
+        "ExecStart={ path=/a ; argv[]=b c d ; ignore_errors=no }\nRestartUSec=1min 2s\n"};
+    for (size_t i = 0; i < G_N_ELEMENTS(more); i++)
+        g_ptr_array_add(corpus, g_bytes_new_static(more[i], strlen(more[i])));
+    g_autofree char *pattern =
+        g_strconcat(g_getenv("srcdir") ?: ".", "/tests/import/cases/*/", NULL);
+    glob_t cases;
+    if (glob(pattern, 0, NULL, &cases) != 0) g_error("nothing matches %s", pattern);
+    for (char **folder = cases.gl_pathv; *folder != NULL; folder++) {
+        g_autofree char *input_path = g_strconcat(*folder, "input", NULL), *input = NULL;
+        g_autofree char *env_path = g_strconcat(*folder, ".env", NULL), *env = NULL;
+        if (!g_file_get_contents(input_path, &input, NULL, NULL)) continue;
+        g_file_get_contents(env_path, &env, NULL, NULL);
+        char *seed = g_strconcat(input, "\f", env, NULL);
+        g_ptr_array_add(corpus, g_bytes_new_take(seed, strlen(seed)));
+    }
+    globfree(&cases);
+}

@@ -1,0 +1,2 @@
+services:
+  api: {command: [/opt/api], environment: [A=3]}
