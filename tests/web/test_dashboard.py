@@ -313,6 +313,17 @@ def stop_start_and_restart_work_from_the_drawer(trial):
 
 
 @check
+def hooks_are_shown_and_a_reload_tells_its_outcome(trial):
+    trial.api.put("dash-daemon", ["/bin/sleep", "1000"], reload={"commands": [{"command": ["cat", "/nowhere"]}]},
+                  process={"rlimits": {"core": "0"}}, sandbox={"no_new_privileges": True})
+    trial.go("#/child/dash-daemon")
+    for text in ("cat /nowhere", "rlimits core 0", "no new privileges"):
+        trial.wait_text("#drawer-panel", text)
+    trial.browser.click('#drawer [data-action="reload"]')
+    trial.wait_text("#drawer-panel", "/nowhere: No such file")
+
+
+@check
 def a_refused_action_shows_the_servers_words(trial):
     browser = trial.browser
     trial.go("#/child/dash-sleeper")
@@ -503,7 +514,7 @@ def main():
                     print(f"FAILED {name}: {error}", flush=True)
                     trial.shot("failed-" + function.__name__)
     finally:
-        for name in ("dash-ticker", "dash-sleeper", "dash-broken", "dash-later", "dash-web-0", "dash-web-1", "dash-web-2"):
+        for name in ("dash-ticker", "dash-sleeper", "dash-broken", "dash-later", "dash-daemon", "dash-web-0", "dash-web-1", "dash-web-2"):
             api.remove(name)
     print(f"# detail: {len(CHECKS) - failed} of {len(CHECKS)} checks hold")
     return 1 if failed else 0
