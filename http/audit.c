@@ -3,13 +3,18 @@
 #include "base/new_file.h"
 #include <glib.h>
 #include <limits.h>
+#include <poll.h>
 #include <pthread.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
 
 #define WAITING_BYTES_MAX ((size_t)4 * 1024 * 1024)
-#define GATHER_US 10000    /* between writes, so that many lines share a wake-up */
-#define TEXT_BYTES_MAX 400 /* of a path or a reason; escaped, both fit into PIPE_BUF */
-#define SOURCES 1024       /* addresses with the same hash count as one */
+#define GATHER_US 10000        /* between writes, so that many lines share a wake-up */
+#define TEXT_BYTES_MAX 400     /* of a path or a reason; escaped, both fit into PIPE_BUF */
+#define SOURCES 1024           /* addresses with the same hash count as one */
+#define PIPE_SHARE_BYTES 24576 /* of a pipe's 64 KiB */
+#define CLOSE_MS 1000          /* for a journal that does not read */
 #define WINDOW_MS 1000
 #define REFUSALS_AT_ONCE 20 /* in a window; the others wait for its end */
 
@@ -20,6 +25,7 @@ struct source {
 
 struct audit {
     int descriptor;
+    bool is_pipe;
     GThread *writer;
     pthread_mutex_t mutex; /* guards the rest */
     pthread_cond_t filled;
@@ -29,13 +35,34 @@ struct audit {
     struct source sources[SOURCES];
 };
 
-/* Whole lines of at most PIPE_BUF at a time, so that no other message comes inside one. */
-static void write_lines(int descriptor, const GString *lines)
+/* Other threads log to the same descriptor, and would block if this one filled it. A socket counts
+ * as writable only while most of its buffer is free; a pipe has to be asked. */
+static bool has_room(const struct audit *audit)
 {
-    for (const char *at = lines->str, *end = at + lines->len; at < end;) {
+    struct pollfd out = {.fd = audit->descriptor, .events = POLLOUT};
+    int unread = 0;
+    if (audit->is_pipe && ioctl(audit->descriptor, FIONREAD, &unread) != 0) unread = 0;
+    return poll(&out, 1, 0) != 0 && unread <= PIPE_SHARE_BYTES;
+}
+
+static bool wait_for_room(struct audit *audit)
+{
+    for (unsigned closing_ms = 0; closing_ms < CLOSE_MS; g_usleep(1000)) {
+        if (has_room(audit)) return true;
+        pthread_mutex_lock(&audit->mutex);
+        closing_ms += audit->closing;
+        pthread_mutex_unlock(&audit->mutex);
+    }
+    return false;
+}
+
+/* Whole lines of at most PIPE_BUF at a time, so that no other message comes inside one. */
+static void write_lines(struct audit *audit, const GString *lines)
+{
+    for (const char *at = lines->str, *end = at + lines->len; at < end && wait_for_room(audit);) {
         const char *last = memrchr(at, '\n', MIN((size_t)(end - at), PIPE_BUF));
         g_assert(last != NULL);
-        if (!new_file_write_all(descriptor, at, (size_t)(last + 1 - at))) return;
+        if (!new_file_write_all(audit->descriptor, at, (size_t)(last + 1 - at))) return;
         at = last + 1;
     }
 }
@@ -56,7 +83,7 @@ static void *run_writer(void *data)
         if (dropped > 0)
             g_string_append_printf(lines, "audit: dropped=%" G_GUINT64_FORMAT "\n", dropped);
         reported += dropped;
-        write_lines(audit->descriptor, lines);
+        write_lines(audit, lines);
         if (!closing) g_usleep(GATHER_US);
     }
     return NULL;
@@ -65,7 +92,9 @@ static void *run_writer(void *data)
 struct audit *audit_open(int descriptor)
 {
     struct audit *audit = g_new0(struct audit, 1);
+    struct stat status;
     audit->descriptor = descriptor;
+    audit->is_pipe = fstat(descriptor, &status) == 0 && S_ISFIFO(status.st_mode);
     audit->waiting = g_string_new(NULL);
     pthread_mutex_init(&audit->mutex, NULL);
     pthread_cond_init(&audit->filled, NULL);

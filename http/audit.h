@@ -9,7 +9,7 @@
 struct audit;
 /* Writes to `descriptor`, which stays the caller's; -1: only counts. */
 struct audit *audit_open(int descriptor);
-/* Writes what is left. */
+/* Writes what is left, unless nobody reads it. */
 void audit_close(struct audit *audit);
 
 struct audit_entry {

@@ -15,6 +15,7 @@ TCase *agents_tests(void);
 TCase *forwarding_tests(void);
 TCase *messages_tests(void);
 TCase *log_places_tests(void);
+TCase *audit_tests(void);
 TCase *openapi_tests(void);
 TCase *openapi_server_tests(void);
 
