@@ -1,7 +1,7 @@
 # One makefile for the whole tree; each folder adds its part in a local.mk of its own.
 ACLOCAL_AMFLAGS = -I build-aux/m4
 # The same flags for every file, so that each is compiled once; tests/check_arrows says who may use what.
-LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(UV_CFLAGS) $(CURL_CFLAGS) \
+LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(UV_CFLAGS) $(CURL_CFLAGS) $(ARCHIVE_CFLAGS) \
 	$(MHD_CFLAGS) $(GNUTLS_CFLAGS) $(YAML_CFLAGS) $(CHECK_CFLAGS)
 AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
 	-DGLIB_VERSION_MIN_REQUIRED=GLIB_VERSION_2_70 -DGLIB_VERSION_MAX_ALLOWED=GLIB_VERSION_2_70 \
@@ -30,7 +30,7 @@ dist_noinst_SCRIPTS =
 EXTRA_DIST += base/precompiled.h
 CLEANFILES += base/precompiled.h.gch/*
 if PRECOMPILE
-without_glib = agent/warden/% libbrood/% examples/% %warden_core.o
+without_glib = agent/unpack/% agent/warden/% libbrood/% examples/% %warden_core.o
 PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include base/precompiled.h)
 BUILT_SOURCES += $(precompiled)
 precompiled := base/precompiled.h.gch/$(firstword $(shell echo $(CFLAGS) | cksum))

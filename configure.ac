@@ -70,6 +70,7 @@ CPPFLAGS=$saved_CPPFLAGS LIBS=$saved_LIBS
 PKG_CHECK_MODULES([GNUTLS], [gnutls >= 3.7])
 PKG_CHECK_MODULES([MHD], [libmicrohttpd >= 0.9.75])
 PKG_CHECK_MODULES([CJSON], [libcjson >= 1.7.15])
+PKG_CHECK_MODULES([ARCHIVE], [libarchive >= 3.6])
 PKG_CHECK_MODULES([PROTOBUF_C], [libprotobuf-c >= 1.4.0])
 PKG_CHECK_MODULES([GLIB], [glib-2.0 >= 2.70])
 PKG_CHECK_MODULES([CURL], [libcurl >= 7.88])

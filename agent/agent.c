@@ -449,6 +449,7 @@ void agent_close(struct agent *agent)
     warden_link_close(g_steal_pointer(&agent->link));
     child_checks_close(agent->checks);
     account_lookups_close(agent->accounts);
+    agent_artifacts_close(agent);
     session_close(agent->session);
     agent_http_close(agent->http);
     agent_handoff_close(agent); /* first: closing the channels would call it back */
@@ -465,6 +466,7 @@ void agent_close(struct agent *agent)
     uv_loop_close(&agent->loop);
     launch_free(agent->launch);
     reports_free(agent->reports);
+    g_free(agent->artifacts);
     supervisor_free(agent->supervisor);
     supervisor_effects_close(&agent->effects);
     if (agent->awaited != NULL) g_hash_table_unref(agent->awaited);

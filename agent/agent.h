@@ -12,9 +12,11 @@ struct agent_options {
     const char *data_dir;
     const char *http;      /* host:port to listen on; NULL: 127.0.0.1:0 */
     const char *advertise; /* where its children's ports are reached; NULL: the host of `http` */
-    const char *const *labels; /* "key=value", NULL-terminated; may be NULL */
-    unsigned weight;           /* of the node, 1 … LIMIT_NODE_WEIGHT */
-    int64_t stop_within_ms;    /* how long a child may take to stop when the agent leaves */
+    const char *const *labels;     /* "key=value", NULL-terminated; may be NULL */
+    unsigned weight;               /* of the node, 1 … LIMIT_NODE_WEIGHT */
+    int64_t stop_within_ms;        /* how long a child may take to stop when the agent leaves */
+    uint64_t artifact_cache_bytes; /* see artifact_cache_options */
+    const char *unpacker;          /* the path of brood-unpack */
     const char *version;
     struct tls_watch *tls;    /* to the servers, and on `http`; NULL: plain HTTP */
     const char *token;        /* the node's, for the servers alone; NULL: it has none */

@@ -6,6 +6,7 @@
 #include "agent/account.h"
 #include "agent/agent.h"
 #include "agent/agent_http.h"
+#include "agent/artifacts/cache.h"
 #include "agent/channel.h"
 #include "agent/checks/checks.h"
 #include "agent/decide/reports.h"
@@ -29,10 +30,11 @@ struct agent {
     struct reports *reports;
     struct launch *launch;
     struct account_lookups *accounts;
-    GHashTable *awaited;  /* name → struct awaited_start: its user is being looked up */
+    GHashTable *awaited;  /* name → struct awaited_start: waits for its files or its user */
     uv_work_t own_lookup; /* of the agent's own user */
     bool looks_up_self;   /* that is in progress */
     struct child_checks *checks;
+    struct artifact_needs *artifacts; /* NULL until a child has some */
     struct logs *logs;
     struct channels *channels;
     GPtrArray *handoff_requests;   /* of handoff.c */
@@ -67,6 +69,7 @@ void agent_outlive_warden(struct agent *agent);
 void agent_feed(struct agent *agent, const struct supervisor_event *event);
 void agent_on_registered(const Brood__AgentRegistered *answer, void *agent);
 void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *agent);
+void agent_report(struct agent *agent, const char *name);
 void agent_report_all(struct agent *agent);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
@@ -80,6 +83,17 @@ void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effe
 void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *effect);
 void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect);
 void agent_handoff_close(struct agent *agent);
+
+/* artifacts/needs.c */
+/* The child's assignment is new, has changed, or is gone. */
+void agent_artifacts_follow(struct agent *agent, const char *name);
+/* Before a start: NULL if the child's files are there, else the wait of artifact_cache_fetch. */
+struct artifact_wait *agent_artifacts_await(struct agent *agent, const Brood__ChildSpec *spec,
+                                            artifact_fetched *done, void *data);
+/* Adds the outcome of the child's prefetch to a status, which borrows it. */
+void agent_artifacts_show(const struct agent *agent, Brood__ChildStatus *status);
+/* After the loop's next turn, agent->artifacts is for g_free. */
+void agent_artifacts_close(struct agent *agent);
 
 /* warden_events.c */
 extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set */

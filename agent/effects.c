@@ -62,10 +62,11 @@ static void agent_fail_start(struct agent *agent, const struct supervisor_effect
 
 /* ---------------------------------------------------------------- starting */
 
-/* A start whose user is being looked up. */
+/* A start whose artifacts are being fetched, or whose user is being looked up. */
 struct awaited_start {
     struct agent *agent;
-    struct account_lookup *lookup; /* NULL: of the agent's own user */
+    struct artifact_wait *fetch;
+    struct account_lookup *lookup; /* with neither, it waits for the agent's own user */
     struct supervisor_effect effect;
     char *name;
 };
@@ -151,7 +152,7 @@ static gboolean start_as_own(gpointer name, gpointer value, gpointer data)
 {
     struct awaited_start *awaited = value;
     (void)name;
-    if (awaited->lookup != NULL) return FALSE;
+    if (awaited->lookup != NULL || awaited->fetch != NULL) return FALSE;
     start_as(data, &awaited->effect, NULL);
     return TRUE;
 }
@@ -176,33 +177,61 @@ static void begin_own_lookup(struct agent *agent)
 
 /* ---------------------------------------------------------------- starts */
 
+/* Goes on with a start whose files are there. */
+static void find_user(struct agent *agent, struct awaited_start *awaited)
+{
+    const char *user = supervisor_assignment(agent->supervisor, awaited->name)->spec->user;
+    if (user != NULL) {
+        awaited->lookup = account_lookup_begin(agent->accounts, user, on_account, awaited);
+    } else if (launch_knows_own(agent->launch)) {
+        start_as(agent, &awaited->effect, NULL);
+        g_hash_table_remove(agent->awaited, awaited->name);
+    } else {
+        begin_own_lookup(agent);
+    }
+}
+
+static void on_artifacts(const GError *error, void *data)
+{
+    struct awaited_start *awaited = data;
+    struct agent *agent = awaited->agent;
+    awaited->fetch = NULL;
+    if (agent->warden_lost) return; /* the next agent starts it */
+    if (error == NULL) {
+        find_user(agent, awaited);
+    } else {
+        struct start_failure failure =
+            start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT,
+                             g_error_matches(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN),
+                             "its artifacts cannot be fetched: %s", error->message);
+        agent_fail_start(agent, &awaited->effect, &failure);
+        g_hash_table_remove(agent->awaited, awaited->name);
+    }
+    finish_turn(agent);
+}
+
 static void carry_out_start(struct agent *agent, const struct supervisor_effect *effect)
 {
-    const char *user = supervisor_assignment(agent->supervisor, effect->name)->spec->user;
-    if (user == NULL && launch_knows_own(agent->launch)) {
-        start_as(agent, effect, NULL);
-        return;
-    }
+    const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, effect->name)->spec;
     struct awaited_start *awaited = g_new0(struct awaited_start, 1);
     awaited->agent = agent;
     awaited->name = g_strdup(effect->name);
     awaited->effect = *effect;
     awaited->effect.name = awaited->name;
     g_hash_table_replace(agent->awaited, awaited->name, awaited);
-    if (user != NULL)
-        awaited->lookup = account_lookup_begin(agent->accounts, user, on_account, awaited);
-    else begin_own_lookup(agent);
+    awaited->fetch = agent_artifacts_await(agent, spec, on_artifacts, awaited);
+    if (awaited->fetch == NULL) find_user(agent, awaited);
 }
 
-/* Cancels a start that waits for its user, and so is unknown to the warden. False if there is
- * none. */
+/* Cancels a start that still waits, and so is unknown to the warden. False if there is none. */
 static bool agent_give_up_start(struct agent *agent, const struct supervisor_effect *effect)
 {
     struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, effect->name);
     if (awaited == NULL) return false;
-    struct start_failure failure =
-        start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-                         "it was stopped before its user was found");
+    struct start_failure failure = start_failure_of(
+        BROOD__CHILD_STATUS__FAILURE__START_FAILED, true, "it was stopped before its %s",
+        awaited->fetch != NULL ? "artifacts were fetched" : "user was found");
+    if (awaited->fetch != NULL) artifact_wait_cancel(awaited->fetch);
     if (awaited->lookup != NULL) account_lookup_cancel(awaited->lookup);
     agent_fail_start(agent, &awaited->effect, &failure);
     g_hash_table_remove(agent->awaited, effect->name);
@@ -290,6 +319,7 @@ static void carry_out_save(struct agent *agent, const char *name)
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
     if (assignment != NULL) logs_set_limits(agent->logs, name, assignment->spec->logs);
+    agent_artifacts_follow(agent, name);
     save_or_note(agent, name);
 }
 
@@ -311,6 +341,7 @@ static void forget_record(struct agent *agent, const char *name)
 static void carry_out_forget(struct agent *agent, const char *name)
 {
     launch_release(agent->launch, name);
+    agent_artifacts_follow(agent, name);
     forget_record(agent, name);
 }
 
@@ -325,10 +356,13 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     /* People want the program's pid; the agent itself needs the runner's. */
     if (told.has_pid && told.runner != NULL && told.runner->main_pid > 0)
         told.pid = told.runner->main_pid;
+    const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
+    if (awaited != NULL && awaited->fetch != NULL) told.reason = (char *)"fetching its artifacts";
+    agent_artifacts_show(agent, &told);
     reports_put(agent->reports, &told);
 }
 
-static void carry_out_report(struct agent *agent, const char *name)
+void agent_report(struct agent *agent, const char *name)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
     if (status == NULL) return;
@@ -373,7 +407,7 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_HANDOFF_GIVE: agent_handoff_give(agent, effect); break;
     case EFFECT_SAVE: carry_out_save(agent, effect->name); break;
     case EFFECT_FORGET: carry_out_forget(agent, effect->name); break;
-    case EFFECT_REPORT: carry_out_report(agent, effect->name); break;
+    case EFFECT_REPORT: agent_report(agent, effect->name); break;
     case EFFECT_REPORT_DEAD: report_unwanted(agent, effect->name, effect->epoch, true); break;
     case EFFECT_REPORT_STUCK: report_unwanted(agent, effect->name, effect->epoch, false); break;
     case EFFECT_CHECK: child_checks_look(agent->checks, effect->name); break;
@@ -463,6 +497,7 @@ static void recall_one(const Brood__AgentRecord *record, void *data)
     struct agent *agent = data;
     if (!supervisor_recall(agent->supervisor, record, store_identity(agent->store)->same_boot))
         log_warning("a record makes no sense name=%s", record->status->name);
+    else agent_artifacts_follow(agent, record->status->name);
 }
 
 bool agent_recall(struct agent *agent, GError **error)

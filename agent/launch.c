@@ -5,6 +5,7 @@
 #include "agent/decide/restart_policy.h"
 #include "agent/port_owner.h"
 #include "base/message.h"
+#include "model/artifact.h"
 #include "model/signals.h"
 #include "model/spec.h"
 #include <errno.h>
@@ -250,9 +251,14 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     if (account == NULL) return false;
     g_autofree char *data_dir = g_build_filename(launch->data_dir, "data", spec->name, NULL);
     g_autofree char *notify_socket = spec_uses_notify(spec) ? launch_name_notify_socket() : NULL;
+    g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
+    g_autofree char *artifacts =
+        folder != NULL ? g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, folder, NULL)
+                       : NULL;
     struct environment_facts facts = {
         .node = launch->node,
         .data_dir = data_dir,
+        .artifacts = artifacts,
         .generation = assignment->generation,
         .epoch = assignment->epoch,
         .incarnation = status->incarnation,
@@ -264,7 +270,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .notify_socket = notify_socket,
         .watchdog_usec = check_watchdog_usec(spec),
     };
-    *order = (struct launch_order){.directory = spec->cwd};
+    *order = (struct launch_order){.directory = NULL};
     struct warden_start *start = &order->message;
     g_strlcpy(start->identity.name, spec->name, sizeof start->identity.name);
     start->identity.epoch = assignment->epoch;
@@ -276,6 +282,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     if (made) {
         order->variables = environment_variables(spec, &facts);
         order->arguments = environment_arguments(spec, order->variables);
+        order->directory = environment_directory(spec, order->variables);
     }
     return made;
 }
@@ -284,5 +291,6 @@ void launch_order_clear(struct launch_order *order)
 {
     g_strfreev(order->arguments);
     g_strfreev(order->variables);
+    g_free(order->directory);
     *order = (struct launch_order){.arguments = NULL};
 }

@@ -27,7 +27,7 @@ char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *st
 /* The child is gone: others may have its ports. */
 void launch_release(struct launch *launch, const char *name);
 
-/* Fills `order`, which borrows from `assignment`, and makes the child's directory. `status` gives
+/* Fills `order`, for launch_order_clear, and makes the child's directory. `status` gives
  * incarnation and ports; `account` is NULL if the spec names no user. Any thread. */
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,

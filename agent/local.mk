@@ -28,6 +28,10 @@ agent_libagent_a_SOURCES = \
 	agent/stuck.c agent/stuck.h \
 	agent/waits.c agent/waits.h \
 	agent/warden_link.c agent/warden_link.h \
+	agent/artifacts/cache.c agent/artifacts/cache.h \
+	agent/artifacts/install.c agent/artifacts/install.h \
+	agent/artifacts/needs.c \
+	agent/artifacts/tree.c agent/artifacts/tree.h \
 	agent/checks/check_command.c agent/checks/check_command.h \
 	agent/checks/check_order.c agent/checks/check_order.h \
 	agent/checks/checks.c agent/checks/checks.h \
@@ -65,5 +69,6 @@ agent_libagent_a_SOURCES = \
 agent_libagent_a_SOURCES += agent/warden/become.c
 AGENT_LIBS = agent/libagent.a $(MODEL_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)
 
+include $(top_srcdir)/agent/unpack/local.mk
 include $(top_srcdir)/agent/warden/local.mk
 include $(top_srcdir)/agent/runner/local.mk

@@ -28,7 +28,7 @@ static void wrap(struct launch_order *order, const Brood__ChildSpec *spec, Brood
     struct warden_start *start = &order->message;
     Brood__ChildSpec given = *spec;
     given.n_env = given.n_secrets = 0; /* they are among the variables */
-    given.cwd = (char *)order->directory;
+    given.cwd = order->directory;
     inner.spec = &given;
     inner.variables = order->variables;
     inner.n_variables = g_strv_length(order->variables);
@@ -45,7 +45,7 @@ static void wrap(struct launch_order *order, const Brood__ChildSpec *spec, Brood
     g_strfreev(order->variables);
     order->arguments = g_strdupv((char *[]){program, spec->name, NULL}); /* the name is for ps */
     order->variables = g_environ_setenv(NULL, RUNNER_ORDER_VARIABLE, text, TRUE);
-    order->directory = NULL;
+    g_clear_pointer(&order->directory, g_free);
     start->set_user = 0;
 }
 

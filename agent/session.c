@@ -503,6 +503,11 @@ uint64_t session_id(const struct session *session)
     return session->id;
 }
 
+char **session_urls(const struct session *session, const char *path)
+{
+    return endpoints_urls(session->poll_servers, path);
+}
+
 uint64_t session_newest_index(const struct session *session)
 {
     return session->min_index;

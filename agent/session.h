@@ -38,6 +38,8 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
 uint64_t session_id(const struct session *session);
 /* The newest revision that any server has told it of; 0: none has yet. */
 uint64_t session_newest_index(const struct session *session);
+/* As endpoints_urls, of the servers; first that which gave the last assignments. */
+char **session_urls(const struct session *session, const char *path);
 /* Freed by the loop's later turns, which must still be run. No hook is called any more. */
 void session_close(struct session *session);
 

@@ -47,11 +47,11 @@ void warden_link_close(struct warden_link *link);
 /* Everything that a start needs. */
 struct launch_order {
     struct warden_start message; /* without its header and counts */
-    char **arguments;      /* NULL-terminated; [0] is looked up in the PATH of `variables` when
-                            * it has no slash */
-    char **variables;      /* "NAME=value", NULL-terminated; nothing is added */
-    const char *directory; /* NULL: "/" */
-    uint32_t cleanup_ms;   /* not 0: it starts a runner; see WARDEN_START_RUNNER */
+    char **arguments;    /* NULL-terminated; [0] is looked up in the PATH of `variables` when
+                          * it has no slash */
+    char **variables;    /* "NAME=value", NULL-terminated; nothing is added */
+    char *directory;     /* NULL: "/" */
+    uint32_t cleanup_ms; /* not 0: it starts a runner; see WARDEN_START_RUNNER */
 };
 /* While the socket is full these queue, in order. A lease goes first, so that a warden that is busy
  * with starts does not fence. False with an error if the message is too large or the warden is

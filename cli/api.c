@@ -269,6 +269,7 @@ static void attempt_begin(struct api *api, const char *server, const struct ques
         .url = url,
         .headers = question->headers,
         .body = question->body,
+        .file = question->file,
         .body_size = question->body != NULL && question->body_size == 0 ? strlen(question->body)
                                                                         : question->body_size,
         .timeout_ms = within_limit(api, question->wait_ms +

@@ -46,10 +46,11 @@ void reply_clear(struct reply *reply);
 
 struct question {
     const char *method;
-    const char *path;           /* "/v1/…?query", already encoded */
-    const char *body;           /* may be NULL */
-    size_t body_size;           /* 0: `body` is a string */
-    const char *const *headers; /* may be NULL */
+    const char *path;               /* "/v1/…?query", already encoded */
+    const char *body;               /* may be NULL */
+    size_t body_size;               /* 0: `body` is a string */
+    const struct client_file *file; /* in place of `body`; may be NULL */
+    const char *const *headers;     /* may be NULL */
     bool once;        /* a POST that may have been heard is not repeated, whatever its answer */
     bool outlives;    /* keep trying for 30 s, even while no server is reachable */
     bool awaits_room; /* retry a 409 that is `retryable`, for 30 s */

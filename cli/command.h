@@ -31,6 +31,7 @@ command_function start_command, stop_command, restart_command, move_command, rem
 command_function signal_command, reload_command, whereis_command, call_command, send_command;
 command_function register_command, unregister_command, rebalance_command;
 command_function status_command, export_command, import_command;
+command_function push_command, blobs_command, blobs_remove_command;
 command_function nodes_command, nodes_remove_command, drain_command, undrain_command;
 command_function events_command, cluster_command, supervisors_command, groups_command, api_command;
 command_function snapshot_command, snapshot_save_command, snapshot_inspect_command,

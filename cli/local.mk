@@ -25,6 +25,7 @@ cli_libcli_a_SOURCES = \
 	cli/yaml.c cli/yaml.h \
 	cli/commands/api.c \
 	cli/commands/apply.c \
+	cli/commands/blobs.c \
 	cli/commands/children.c \
 	cli/commands/reload.c \
 	cli/commands/cluster.c \

@@ -38,6 +38,7 @@ const char *name_of(const cJSON *object)
 {
     const cJSON *spec = json_member(object, "spec");
     const char *name = json_text(spec != NULL ? spec : object, "name");
+    if (name == NULL) name = json_text(object, "sha256");
     return name != NULL ? name : json_text(object, "id");
 }
 

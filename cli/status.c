@@ -57,6 +57,7 @@ static const struct {
     {"agent_certificate_expires", "brood tls cert --agent NODE, and put the files in their place"},
     {"insecure", "give the cluster certificates: brood tls --help"},
     {"credentials_refused", "mend the files that are named: the server reads them by itself"},
+    {"blobs_missing", "make room on its disk, or push the files again: brood blobs lists them"},
     {"snapshot_failed", "look at the folder of --snapshot-dir, and at its disk"},
     {"no_leader", "start the other servers: most of them must reach each other"},
     {"leader_silent", "look at the network between the servers"},

@@ -22,6 +22,8 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
         if (json_is(child, "state", "stopped") || (stays_down && ended)) return WAIT_REACHED;
         return stays_down ? WAIT_ON : WAIT_NEVER;
     }
+    if (json_number(child, "running_generation") > 0) /* not yet what its spec says */
+        return json_is(child, "failure", "bad_artifact") ? WAIT_NEVER : WAIT_ON;
     if (json_is(child, "state", "running") && !stays_down) {
         /* A child in hand-off is about to move. */
         return json_is(child, "handoff", "asked") ? WAIT_ON : WAIT_REACHED;
@@ -152,7 +154,8 @@ static bool never(const char *name, const cJSON *child, const struct wait *wait,
                   struct reply *reply)
 {
     if (child == NULL) return false; /* the server's own sentence */
-    bool failed = json_is(child, "state", "failed") || json_is(child, "state", "backoff");
+    bool failed = json_is(child, "failure", "bad_artifact") || json_is(child, "state", "failed") ||
+                  json_is(child, "state", "backoff");
     return conclude(reply, failed ? EXIT_FAILED : EXIT_CONFLICT,
                     never_state(name, child, wait->goal));
 }

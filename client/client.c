@@ -1,12 +1,10 @@
-#include "config.h"
-
 #include "client/client.h"
 #include "client/curl_tls.h"
+#include "client/easy.h"
 #include <curl/curl.h>
 #include <linux/close_range.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #define CONNECT_TIMEOUT_DEFAULT_MS 2000
@@ -34,8 +32,10 @@ struct client_call {
     struct curl_slist *headers;
     struct client_request request; /* callbacks and limits; its pointers to text are not used */
     GByteArray *body;
-    unsigned status; /* 0 until a final one has come */
-    bool sent;       /* the request may have left this machine */
+    int file;          /* of request.file */
+    off_t file_offset; /* how much of it was sent */
+    unsigned status;   /* 0 until a final one has come */
+    bool sent;         /* the request may have left this machine */
     bool repeatable;
     bool resume_wanted;
     bool too_large;
@@ -177,10 +177,14 @@ static size_t on_body_part(char *bytes, size_t one, size_t count, void *data)
     return size;
 }
 
-static curl_socket_t open_socket(void *data, curlsocktype purpose, struct curl_sockaddr *address)
+static size_t read_file_part(char *bytes, size_t one, size_t count, void *data)
 {
-    (void)data, (void)purpose;
-    return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+    struct client_call *call = data;
+    ssize_t size = pread(call->file, bytes, one * count, call->file_offset);
+    if (size <= 0)
+        return CURL_READFUNC_ABORT; /* it has shrunk: libcurl asks for no more than its size */
+    call->file_offset += size;
+    return (size_t)size;
 }
 
 /* ---------------------------------------------------------------- libcurl on the loop */
@@ -429,7 +433,7 @@ static void call_set_headers(struct client_call *call, const struct client_reque
     }
     if (call->client->authorization != NULL)
         list = curl_slist_append(list, call->client->authorization);
-    list = curl_slist_append(list, "Expect:");
+    list = curl_slist_append(list, request->file != NULL ? "Expect: 100-continue" : "Expect:");
     g_assert(list != NULL);
     call->headers = list;
     curl_easy_setopt(call->easy, CURLOPT_HTTPHEADER, list);
@@ -441,6 +445,12 @@ static void call_set_method(struct client_call *call, const struct client_reques
     call->repeatable = get || head;
     if (head) {
         curl_easy_setopt(call->easy, CURLOPT_NOBODY, 1L);
+    } else if (request->file != NULL) {
+        call->file = request->file->descriptor;
+        curl_easy_setopt(call->easy, CURLOPT_UPLOAD, 1L);
+        curl_easy_setopt(call->easy, CURLOPT_INFILESIZE_LARGE, (curl_off_t)request->file->size);
+        curl_easy_setopt(call->easy, CURLOPT_READFUNCTION, read_file_part);
+        curl_easy_setopt(call->easy, CURLOPT_READDATA, call);
     } else if (request->body != NULL || strcmp(request->method, "POST") == 0 ||
                strcmp(request->method, "PUT") == 0 || strcmp(request->method, "PATCH") == 0) {
         curl_off_t size = request->body == NULL ? 0 : (curl_off_t)request->body_size;
@@ -480,22 +490,13 @@ struct client_call *client_send(struct client *client, const struct client_reque
     g_assert(call->easy != NULL);
     CURL *easy = call->easy;
     curl_easy_setopt(easy, CURLOPT_PRIVATE, call);
-    curl_easy_setopt(easy, CURLOPT_URL, request->url);
-    curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    easy_set_common(easy, request->url);
     curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* the environment's proxy is not for a cluster */
-    curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-    /* Otherwise libcurl 7.88 blocks the loop until the resolver answers, when a request ends during
-     * its DNS lookup. */
-    curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
-    curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L);
     /* A server's name may be pointed at another machine. libcurl's default of 60 s outlasts a
      * lease. */
     curl_easy_setopt(easy, CURLOPT_DNS_CACHE_TIMEOUT, 1L);
-    curl_easy_setopt(easy, CURLOPT_USERAGENT, "brood/" PACKAGE_VERSION);
     curl_easy_setopt(easy, CURLOPT_PATH_AS_IS, 1L);
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, call->error);
-    curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
     curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, on_request);
     curl_easy_setopt(easy, CURLOPT_PREREQDATA, call);
     curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, on_header_line);

@@ -42,6 +42,12 @@ struct client_answer {
     const char *error; /* a sentence when outcome is not CLIENT_ANSWERED */
 };
 
+/* A body that is read while it is sent. That blocks the loop: for the command line. */
+struct client_file {
+    int descriptor; /* stays the caller's */
+    uint64_t size;
+};
+
 struct client_request {
     const char *method;
     const char *url;            /* http[s]://host:port/path?query */
@@ -49,9 +55,10 @@ struct client_request {
     const char *const *headers; /* "Name: value", NULL at the end; may be NULL */
     const char *body;           /* copied; NULL: none */
     size_t body_size;
-    uint64_t connect_timeout_ms; /* 0: 2000 */
-    uint64_t timeout_ms;         /* of the whole exchange; 0: none */
-    size_t body_size_max;        /* a longer answer counts as broken; 0: 64 MiB */
+    const struct client_file *file; /* of a PUT, in place of `body`; may be NULL */
+    uint64_t connect_timeout_ms;    /* 0: 2000 */
+    uint64_t timeout_ms;            /* of the whole exchange; 0: none */
+    size_t body_size_max;           /* a longer answer counts as broken; 0: 64 MiB */
     void *data;
     /* Streaming (may be NULL): called for each header line of the answer ("Name: value", no line
      * end), and for each part of the body as it comes, which is then not kept for `done`. `on_body`

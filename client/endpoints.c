@@ -144,6 +144,15 @@ const char *endpoints_current(const struct endpoints *endpoints)
     return g_ptr_array_index(endpoints->urls, endpoints->current);
 }
 
+char **endpoints_urls(const struct endpoints *endpoints, const char *path)
+{
+    guint count = endpoints->urls->len;
+    char **urls = g_new0(char *, count + 1);
+    for (guint i = 0; i < count; i++)
+        urls[i] = g_strconcat(endpoints->urls->pdata[(endpoints->current + i) % count], path, NULL);
+    return urls;
+}
+
 const char *endpoints_second(const struct endpoints *endpoints)
 {
     guint second = (endpoints->current + 1) % endpoints->urls->len;

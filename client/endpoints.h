@@ -23,6 +23,8 @@ const char *endpoints_current(const struct endpoints *endpoints);
 /* The one after the current one, for a second try in parallel; the current one when there is one
  * alone. */
 const char *endpoints_second(const struct endpoints *endpoints);
+/* All of them with `path` appended, the current one first. For g_strfreev. */
+char **endpoints_urls(const struct endpoints *endpoints, const char *path);
 /* The current one failed (or said that there is no leader): the next is current. Returns how long
  * to wait before asking it. */
 uint64_t endpoints_failed(struct endpoints *endpoints);

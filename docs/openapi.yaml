@@ -17,6 +17,8 @@ tags:
     description: "Named sets of children"
   - name: apply
     description: "Manifests"
+  - name: blobs
+    description: "Files that the servers keep for the nodes"
   - name: nodes
     description: "The machines that run children"
   - name: cluster
@@ -95,6 +97,28 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Assignments"}}}
         "404":
           description: "This server knows no such node (yet)"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/agents/{name}/blobs/{sha256}:
+    get:
+      operationId: getAgentBlob
+      tags: ["agents"]
+      summary: "Download a blob that a child of this node names"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+        - {"name": "Range", "in": "header", "description": "bytes=N- resumes a download; other ranges are ignored", "schema": {"type": "string"}}
+      responses:
+        "200":
+          description: "The file"
+          content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "206":
+          description: "The rest of it"
+          content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "429":
+          description: "Too many transfers are under way"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/reports:
@@ -405,7 +429,7 @@ paths:
     put:
       tags: ["children"]
       summary: "Create or change a child"
-      description: "A running child is restarted if the change requires a new process: a different command, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. `?dry_run` shows what would happen."
+      description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. `?dry_run` shows what would happen."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1198,6 +1222,148 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/blobs:
+    get:
+      operationId: listBlobs
+      tags: ["blobs"]
+      summary: "List the files that were pushed"
+      description: "A blocking query ends when a blob is pushed or removed, not when `used` changes."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+      responses:
+        "200":
+          description: "Sorted by sum"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobList"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/blobs/{sha256}:
+    get:
+      operationId: getBlob
+      tags: ["blobs"]
+      summary: "Get the record of a blob"
+      parameters:
+        - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The blob"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
+        "304": {"$ref": "#/components/responses/NotModified"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: pushBlob
+      tags: ["blobs"]
+      summary: "Store a file on all servers"
+      description: "The body is the file, of 1 byte to 4 GiB, with a Content-Length and any content type. It is acknowledged once every server has it on disk. Without a body, the request renews a blob that the cluster has, or answers 404. Safe to repeat."
+      parameters:
+        - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+        - {"name": "majority", "in": "query", "description": "Succeed once most servers have it; the others copy it later", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}, "example": "#!/bin/sh\necho hello\n"}}
+      responses:
+        "200":
+          description: "The cluster had it"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
+        "201":
+          description: "Stored"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404":
+          description: "There is no body, and the cluster does not have the file"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "409":
+          description: "A server has no room for it (`limit`)"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "413":
+          description: "Larger than 4 GiB"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "429":
+          description: "Too many transfers are under way"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "503": {"$ref": "#/components/responses/Unavailable"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: deleteBlob
+      tags: ["blobs"]
+      summary: "Remove a blob that is not used"
+      parameters:
+        - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "204":
+          description: "Removed"
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "A kept generation names it"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/blobs/{sha256}/content:
+    get:
+      operationId: getBlobContent
+      tags: ["blobs"]
+      summary: "Download a blob from this server"
+      parameters:
+        - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+        - {"name": "Range", "in": "header", "description": "bytes=N- resumes a download; other ranges are ignored", "schema": {"type": "string"}}
+      responses:
+        "200":
+          description: "The file"
+          content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "206":
+          description: "The rest of it"
+          content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "429":
+          description: "Too many transfers are under way"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/blobs/{sha256}/copy:
+    put:
+      operationId: copyBlob
+      tags: ["blobs"]
+      summary: "Have this server copy a blob from another"
+      description: "Sent by the leader during a push."
+      parameters:
+        - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+        - {"name": "size_bytes", "in": "query", "description": "Of the file", "schema": {"type": "integer"}}
+        - {"name": "from", "in": "query", "description": "The id of the server to ask first", "schema": {"type": "integer"}}
+        - {"name": "asked_index", "in": "query", "description": "The revision at which the push began", "schema": {"type": "integer"}}
+      responses:
+        "204":
+          description: "It is on this server's disk"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "No room (`limit`)"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "429":
+          description: "Too many transfers are under way"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes:
     get:
@@ -2010,6 +2176,7 @@ components:
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
         cwd: {"type": "string", "nullable": true}
+        artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}}
         user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
         umask: {"type": "string", "default": "0022"}
         env_files: {"type": "array", "description": "Absolute paths, read on the node; they override env. With `-` in front, a file may be missing", "maxItems": 32, "items": {"type": "string"}}
@@ -2045,6 +2212,7 @@ components:
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
         spec: {"$ref": "#/components/schemas/ChildSpec"}
         generation: {"type": "integer"}
+        running_generation: {"type": "integer", "nullable": true, "description": "An older generation that runs on until its node has the new artifacts"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         state: {"$ref": "#/components/schemas/ChildState"}
         reason: {"type": "string", "description": "Why it is not running"}
@@ -2065,7 +2233,7 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook"]}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook"]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
@@ -2125,6 +2293,29 @@ components:
               preferred: {"type": "integer", "description": "How many of placement.prefer this node satisfies"}
               chosen: {"type": "boolean", "description": "Whether the child would be placed on this node now"}
               penalty: {"type": "integer", "description": "Points for the child’s recent failures on this node, halved every two minutes. More points make placement here less likely"}
+    Artifact:
+      type: object
+      description: "A file that the node fetches before it starts the child: either url and sha256, or blob"
+      properties:
+        url: {"type": "string", "nullable": true, "description": "http or https, without a password"}
+        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
+        unpack: {"type": "boolean", "default": false, "description": "tar (plain, gzip, xz, zstd) or zip"}
+        to: {"type": "string", "nullable": true, "description": "Below BROOD_ARTIFACTS: the path of the file (default: the last part of the URL), or the folder to unpack into"}
+    Blob:
+      type: object
+      properties:
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$"}
+        size_bytes: {"type": "integer"}
+        pushed_at: {"type": "string", "format": "date-time"}
+        create_index: {"type": "integer"}
+        modify_index: {"type": "integer"}
+        used: {"type": "boolean", "description": "A generation names it that runs or may be returned to"}
+    BlobList:
+      type: object
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Blob"}}
+        next_cursor: {"type": "string", "nullable": true}
     Group:
       type: object
       properties:
@@ -2213,7 +2404,7 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, certificate_expires (30 days before expiry), credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits"}, "detail": {"type": "string"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits"}, "detail": {"type": "string"}}}}
     Self:
       type: object
       properties:

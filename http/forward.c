@@ -118,6 +118,12 @@ static bool is_no_leader(const struct client_answer *answer)
            strstr(answer->body, "\"no_leader\"") != NULL;
 }
 
+/* A blob is named by its content, so pushing it twice does no harm. */
+static bool is_repeatable(const struct request *request)
+{
+    return request->method == HTTP_GET || request->route->receive != NULL;
+}
+
 static void forward_done(const struct client_answer *answer, void *data)
 {
     struct request *request = data;
@@ -138,7 +144,7 @@ static void forward_done(const struct client_answer *answer, void *data)
         break;
     case CLIENT_BROKEN:
     case CLIENT_CANCELLED:
-        if (request->method == HTTP_GET) {
+        if (is_repeatable(request)) {
             if (wait_for_leader(request)) break;
             response_problem(request, FAULT_UNAVAILABLE, "", "the leader did not answer: %s",
                              answer->error);
@@ -155,6 +161,7 @@ static uint64_t longest_ms(const struct request *request)
 {
     uint64_t wait_ms = 0, timeout_ms = 0;
     const char *until = request_parameter(request, "wait");
+    if (request->route->receive != NULL) return FORWARD_MS + LIMIT_FETCH_MS;
     if (request->route->where == ON_LEADER && until == NULL) return FORWARD_MS;
     if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
         return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
@@ -194,6 +201,10 @@ static GPtrArray *headers_for_leader(struct request *request)
                                              http_thread_status(request->thread)->term));
     g_ptr_array_add(headers, g_strdup_printf(FORWARD_WAITED_HEADER ": %" G_GUINT64_FORMAT,
                                              request_age_ms(request)));
+    if (request->stored_bytes > 0) {
+        g_ptr_array_add(headers, g_strdup_printf(FORWARD_STORED_HEADER ": %" G_GUINT64_FORMAT,
+                                                 request->stored_bytes));
+    }
     if (request->idempotency_key != NULL) {
         g_ptr_array_add(headers, g_strdup_printf(FORWARD_TAKEN_HEADER ": %" G_GUINT64_FORMAT,
                                                  request->taken_revision));
@@ -262,7 +273,7 @@ void forward_on_leader(struct http_thread *thread)
          request = next) {
         bool sent = request->call != NULL && request->data_free == free_forwarded;
         next = request->next;
-        if (!sent || request->method != HTTP_GET ||
+        if (!sent || !is_repeatable(request) ||
             ((struct forwarded *)request->data)->leader_id == leader_id) {
             continue;
         }

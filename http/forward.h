@@ -5,8 +5,9 @@
 #include "client/client.h"
 #include "http/request.h"
 
-#define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"  /* by the client, before it was forwarded */
-#define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index" /* request.taken_revision */
+#define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"    /* by the client, before it was forwarded */
+#define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_revision */
+#define FORWARD_STORED_HEADER "X-Brood-Stored-Bytes" /* request.stored_bytes */
 
 /* The gate of every request that needs the leader. False: this server leads, and the caller handles
  * the request. True: the request was forwarded, redirected (?redirect) or refused with 503, or it

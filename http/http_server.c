@@ -2,6 +2,7 @@
 #include "base/clock.h"
 
 #include "http/audit.h"
+#include "http/blobs/upkeep.h"
 #include "http/http_thread.h"
 
 #include <errno.h>
@@ -134,6 +135,12 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->opened_ms = clock_wall_ms();
     server->port = port;
     server->audit = audit_open(options->audit ? STDERR_FILENO : -1);
+    struct blob_store_options blobs = {.data_dir = options->data_dir,
+                                       .server_id = options->server_id,
+                                       .bytes_max = options->blob_bytes_max,
+                                       .tls = options->tls};
+    server->blobs = blob_store_open(&blobs, plane);
+    server->blob_upkeep = blob_upkeep_open(server->blobs, plane, options->blob_grace_ms);
     server->threads = g_new0(struct http_thread, count);
     for (; server->thread_count < count; server->thread_count++) {
         unsigned i = server->thread_count;
@@ -159,6 +166,8 @@ void http_server_close(struct http_server *server)
     if (server == NULL) return;
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_close(&server->threads[i]);
+    blob_store_close(server->blobs);
+    g_clear_pointer(&server->blob_upkeep, blob_upkeep_close);
 }
 
 void http_server_free(struct http_server *server)
@@ -166,6 +175,7 @@ void http_server_free(struct http_server *server)
     if (server == NULL) return;
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_clear(&server->threads[i]);
+    blob_store_free(server->blobs);
     g_free(server->threads);
     agent_certificates_free(server->agent_certificates);
     g_strfreev((char **)server->options.hosts);

@@ -75,6 +75,8 @@ struct http_server {
     struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
     struct agent_certificates *agent_certificates;
+    struct blob_store *blobs;
+    struct blob_upkeep *blob_upkeep;
     unsigned port, thread_count;
     struct http_thread *threads;
     struct audit *audit;

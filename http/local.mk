@@ -16,8 +16,15 @@ http_libhttp_a_SOURCES = \
 	http/routes.c http/routes.h \
 	http/sender.c http/sender.h \
 	http/target.c http/target.h \
+	http/blobs/receive.c \
+	http/blobs/replicate.c \
+	http/blobs/send.c \
+	http/blobs/store.c http/blobs/store.h \
+	http/blobs/transfer.c http/blobs/transfer.h \
+	http/blobs/upkeep.c http/blobs/upkeep.h \
 	http/api/agents.c \
 	http/api/alarms.c http/api/alarms.h \
+	http/api/blobs.c \
 	http/api/child_wait.c http/api/child_wait.h \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c \

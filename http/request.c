@@ -84,7 +84,7 @@ static bool check_body_headers(struct request *request, struct fault *fault)
     bool has_body = request_header(request, "Transfer-Encoding") != NULL ||
                     (length != NULL && strspn(length, "0") != strlen(length));
 
-    if (!has_body || request->route == NULL) return true;
+    if (!has_body || request->route == NULL || request->route->receive != NULL) return true;
     if (length != NULL && g_ascii_strtoull(length, NULL, 10) > request->body_max) {
         return fault_set(fault, FAULT_TOO_LARGE, "", "the body is larger than %zu bytes",
                          request->body_max);
@@ -144,6 +144,13 @@ static void examine(struct request *request, const char *method)
     }
 }
 
+static void open_sink(struct request *request)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    if (request->route->receive != NULL && !request->route->receive(request, &fault))
+        refuse(request, &fault);
+}
+
 /* ------------------------------------------------------------------ body and handler */
 
 static void take_body(struct request *request, const char *bytes, size_t size)
@@ -152,6 +159,10 @@ static void take_body(struct request *request, const char *bytes, size_t size)
 
     if (request->refused) {
         request->body_dropped += size;
+        return;
+    }
+    if (request->sink != NULL) {
+        request->sink(request, bytes, size);
         return;
     }
     if ((request->body == NULL ? 0 : request->body->len) + size > request->body_max) {
@@ -249,12 +260,19 @@ enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, con
         request->refused = request->response != NULL;
         request->examined = request->refused || request->caller.admitted;
         if (!request->examined) request_suspend(request); /* this call comes again */
+        else if (!request->refused) open_sink(request);
         return refuse_at_once(request) ? queue(request) : MHD_YES;
     }
+    if (request->sink != NULL && !request->begun && request->thread->closing)
+        return MHD_NO; /* no answer can be sent in the middle of a body */
     if (*upload_size > 0) {
         take_body(request, upload, *upload_size);
         *upload_size = 0;
         return request->body_dropped > BODY_DROPPED_MAX ? MHD_NO : MHD_YES;
+    }
+    if (request->sink != NULL && !request->begun) {
+        request->begun = true;
+        request->sink(request, NULL, 0);
     }
     if (!request->begun && !request->refused) request_dispatch(request);
     if (request->response != NULL) return queue(request);
@@ -392,6 +410,7 @@ void request_answer(struct request *request, unsigned status, struct MHD_Respons
 
 void request_suspend(struct request *request)
 {
+    if (request->suspended) return;
     request->suspended = true;
     MHD_suspend_connection(request->connection);
 }
@@ -440,7 +459,7 @@ static void operation_done(struct operation *operation)
     g_mutex_unlock(&thread->mutex);
 }
 
-static struct operation *start_operation(struct request *request, operation_finished finished)
+struct operation *request_start_operation(struct request *request, operation_finished finished)
 {
     struct pending_operation *pending = g_new0(struct pending_operation, 1);
 
@@ -455,14 +474,15 @@ static struct operation *start_operation(struct request *request, operation_fini
 
 void request_barrier(struct request *request, operation_finished finished)
 {
-    proposals_barrier(request->thread->plane->proposals, start_operation(request, finished));
+    proposals_barrier(request->thread->plane->proposals,
+                      request_start_operation(request, finished));
 }
 
 void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *asked,
                    operation_finished finished)
 {
-    proposals_renew(request->thread->plane->proposals, start_operation(request, finished), node,
-                    asked);
+    proposals_renew(request->thread->plane->proposals, request_start_operation(request, finished),
+                    node, asked);
 }
 
 /* ------------------------------------------------------------------ writes */
@@ -562,8 +582,8 @@ void request_write(struct request *request, Brood__Command *command, write_done 
         finish_write(request, &result);
         apply_result_clear(&result);
     } else {
-        proposals_submit(request->thread->plane->proposals, start_operation(request, on_applied),
-                         command);
+        proposals_submit(request->thread->plane->proposals,
+                         request_start_operation(request, on_applied), command);
     }
 }
 

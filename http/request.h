@@ -39,7 +39,11 @@ struct request {
     const char *arguments[TARGET_ARGUMENTS]; /* the path segments at the pattern's braces */
     GString *body;                           /* NULL: none */
     size_t body_max, body_dropped;
-    char id[72]; /* X-Request-Id */
+    /* Takes the body in place of `body`, and may suspend the request. Its last call has size 0, and
+     * leads to an answer or to request_dispatch. */
+    void (*sink)(struct request *request, const char *bytes, size_t size);
+    uint64_t stored_bytes; /* of the body, which the sink has put on this server's disk */
+    char id[72];           /* X-Request-Id */
     uint64_t started_ns;
 
     /* Who sent it (sender.h). */
@@ -148,6 +152,9 @@ typedef void (*operation_finished)(struct request *request, struct operation *op
 void request_barrier(struct request *request, operation_finished finished);
 void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *asked,
                    operation_finished finished);
+
+/* The same for work of any other thread, which ends it by calling the operation's `done`. */
+struct operation *request_start_operation(struct request *request, operation_finished finished);
 
 /* Reads If-Match and If-None-Match: sets `*condition` to `storage`, or to NULL if there is neither.
  * The state machine evaluates it. False after answering with a problem. */

@@ -6,6 +6,7 @@
 #include <glib.h>
 #include <string.h>
 
+#define BLOB "/v1/blobs/{sha256}"
 #define CHILD "/v1/children/{name}"
 #define NODE "/v1/nodes/{name}"
 #define GROUP "/v1/groups/{group}"
@@ -112,6 +113,18 @@ const struct route routes[] = {
           .parameters = {"force"}),
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, .where = ON_LEADER, .handle = nodes_confirm_dead),
 
+    ROUTE(GET, "/v1/blobs", READ, ALL, .where = ON_LEADER_OR_STALE, .handle = blobs_list,
+          .interest = blobs_interest, .parameters = {PAGES}),
+    ROUTE(GET, BLOB, READ, ANY, .where = ON_LEADER_OR_STALE, .handle = blobs_get,
+          .interest = blobs_interest),
+    ROUTE(PUT, BLOB, DEPLOY, ANY, .where = ON_LEADER, .receive = blobs_receive, .handle = blobs_put,
+          .parameters = {"majority"}),
+    ROUTE(DELETE, BLOB, ADMIN, ALL, .where = ON_LEADER, .handle = blobs_delete),
+    ROUTE(GET, BLOB "/content", ADMIN, ALL, .also = FOR_SERVERS, .where = HERE,
+          .handle = blobs_content),
+    ROUTE(PUT, BLOB "/copy", SERVER, NONE, .where = HERE, .handle = blobs_copy,
+          .parameters = {"size_bytes", "from", "asked_index"}),
+
     ROUTE(POST, "/v1/rebalance", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_rebalance),
 
     ROUTE(GET, "/v1/cluster", READ, ANY, .also = FOR_SERVERS, .where = ON_LEADER_OR_STALE,
@@ -150,6 +163,8 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/agents/{name}/lease", AGENT, NONE, .where = ON_LEADER, .handle = agents_lease),
     ROUTE(GET, "/v1/agents/{name}/assignments", AGENT, NONE, .where = HERE,
           .handle = agents_assignments, .interest = agents_assignments_interest),
+    ROUTE(GET, "/v1/agents/{name}/blobs/{sha256}", AGENT, NONE, .where = HERE,
+          .handle = agents_blob),
     ROUTE(POST, "/v1/agents/{name}/reports", AGENT, NONE, .where = ON_LEADER,
           .handle = agents_report),
 

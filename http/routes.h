@@ -70,6 +70,9 @@ struct route {
     /* Says what a blocking query waits for; false after answering with a problem. NULL: the route
      * cannot block. */
     bool (*interest)(struct request *request, struct waiter_interest *interest);
+    /* For a body that is not JSON and not kept in memory: called once the headers are accepted, it
+     * sets request->sink if there is a body. False with a fault. May be NULL. */
+    bool (*receive)(struct request *request, struct fault *fault);
     size_t body_max;            /* 0: LIMIT_BODY_BYTES */
     const char *parameters[10]; /* besides routes_common_parameters; ends with NULL */
 };

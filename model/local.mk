@@ -2,6 +2,7 @@
 noinst_LIBRARIES += model/libmodel.a
 model_libmodel_a_SOURCES = \
 	model/arena.c model/arena.h \
+	model/artifact.c model/artifact.h \
 	model/attributes.c model/attributes.h \
 	model/constraint.c model/constraint.h \
 	model/fault.c model/fault.h \

@@ -2,6 +2,7 @@
  * Every refusal names its field and says what is allowed. */
 #include "model/spec.h"
 #include "base/message.h"
+#include "model/artifact.h"
 #include "model/constraint.h"
 #include "model/json_path.h"
 #include "model/limits.h"
@@ -136,10 +137,12 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
         !check_exec_size(spec, at, fault)) {
         return false;
     }
+    if (!artifacts_check(spec, at, fault)) return false;
     if (spec->cwd != NULL) {
-        if (spec->cwd[0] != '/') {
+        if (spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd)) {
             return json_path_refuse_key(at, "cwd", fault,
-                                        "'%.64s' is not an absolute path: it must begin with '/'",
+                                        "'%.64s' is not an absolute path: it must begin with '/', "
+                                        "or in a spec with artifacts with ${BROOD_ARTIFACTS}",
                                         spec->cwd);
         }
         if (!check_size(spec->cwd, PATH_SIZE, "cwd", at, fault)) return false;
@@ -435,8 +438,9 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 /* The fields that a process gets at its start and cannot get again. The servers or the agent apply
  * a change of any other field while the process runs. */
 static const char *const fixed_at_start[] = {
-    "command", "env",       "cwd",         "user",    "umask",   "ports", "limits",    "partition",
-    "channel", "env_files", "directories", "process", "sandbox", "hooks", "stop_mode", NULL};
+    "command", "env",       "cwd",       "user",      "umask",       "ports",
+    "limits",  "partition", "channel",   "env_files", "directories", "process",
+    "sandbox", "hooks",     "stop_mode", "artifacts", NULL};
 /* The fields that have no effect on how a child runs. */
 static const char *const descriptive[] = {"description", "owner", "groups", "meta",
                                           "retain_ms",   "logs",  NULL};

@@ -125,6 +125,8 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     sort_exit_codes(spec);
     write_umask(spec);
     write_directory(spec);
+    for (size_t i = 0; i < spec->n_artifacts; i++)
+        canonicalise(&spec->artifacts[i]->base);
     canonicalise(&spec->base);
 }
 

@@ -159,8 +159,9 @@ static size_t ended_bytes(const struct deployment *deployment)
     return bytes;
 }
 
-static void add_to_indexes(struct deployments *store, struct deployment *deployment)
+static void add_to_indexes(struct state *state, struct deployment *deployment)
 {
+    struct deployments *store = state->deployments;
     if (!deployment_is_active(deployment)) {
         g_tree_insert(store->ended, deployment, deployment);
         store->ended_bytes += ended_bytes(deployment);
@@ -169,12 +170,14 @@ static void add_to_indexes(struct deployments *store, struct deployment *deploym
     g_tree_insert(store->active, deployment, deployment);
     if (deployment->blocked) g_tree_insert(store->blocked, deployment, deployment);
     store->gradual += deployment->gradual;
+    blobs_count_deployment(state->blobs, deployment, 1);
     for (size_t i = 0; i < deployment->step_count; i++)
         g_hash_table_replace(store->steps, deployment->steps[i].name, &deployment->steps[i]);
 }
 
-static void remove_from_indexes(struct deployments *store, const struct deployment *deployment)
+static void remove_from_indexes(struct state *state, const struct deployment *deployment)
 {
+    struct deployments *store = state->deployments;
     if (!deployment_is_active(deployment)) {
         g_tree_remove(store->ended, deployment);
         store->ended_bytes -= ended_bytes(deployment);
@@ -184,6 +187,7 @@ static void remove_from_indexes(struct deployments *store, const struct deployme
     g_tree_remove(store->blocked, deployment);
     g_tree_remove(store->touched, deployment);
     store->gradual -= deployment->gradual;
+    blobs_count_deployment(state->blobs, deployment, -1);
     for (size_t i = 0; i < deployment->step_count; i++)
         g_hash_table_remove(store->steps, deployment->steps[i].name);
 }
@@ -192,7 +196,7 @@ void state_load_deployment(struct state *state, struct deployment *deployment)
 {
     deployment->steps = g_renew(struct step, deployment->steps, deployment->step_count);
     g_tree_replace(state->deployments->all, deployment, deployment);
-    add_to_indexes(state->deployments, deployment);
+    add_to_indexes(state, deployment);
 }
 
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment)
@@ -200,7 +204,7 @@ struct deployment *deployment_edit(struct state *state, const struct deployment 
     struct deployment *own = (struct deployment *)deployment;
     if (g_atomic_int_get(&own->references) > 1) {
         own = deployment_copy(deployment);
-        remove_from_indexes(state->deployments, deployment);
+        remove_from_indexes(state, deployment);
         state_load_deployment(state, own);
     }
     if (deployment_is_active(own)) g_tree_insert(state->deployments->touched, own, own);
@@ -225,7 +229,7 @@ void deployment_enter(struct state *state, struct deployment *deployment,
                       Brood__Deployment__State next, const char *reason)
 {
     Brood__Deployment *head = deployment->head;
-    remove_from_indexes(state->deployments, deployment);
+    remove_from_indexes(state, deployment);
     head->state = next;
     string_set(&head->reason, reason);
     deployment->blocked = false;
@@ -234,7 +238,7 @@ void deployment_enter(struct state *state, struct deployment *deployment,
         MESSAGE_SET(head, ended_at, state->at_ms);
         head->rolling_back = false;
     }
-    add_to_indexes(state->deployments, deployment);
+    add_to_indexes(state, deployment);
     deployment_edit(state, deployment);
     deployment_announce(state, deployment,
                         head->rolling_back && next == DEPLOYMENT(RUNNING)
@@ -255,7 +259,7 @@ void deployments_trim(struct state *state)
     while (g_tree_nnodes(store->ended) > LIMIT_DEPLOYMENTS ||
            (store->ended_bytes > LIMIT_DEPLOYMENTS_BYTES && g_tree_nnodes(store->ended) > 1)) {
         const struct deployment *oldest = g_tree_node_key(g_tree_node_first(store->ended));
-        remove_from_indexes(store, oldest);
+        remove_from_indexes(state, oldest);
         g_tree_remove(store->all, oldest);
     }
 }

@@ -12,6 +12,7 @@ struct history *history_new(const uint8_t *packed, size_t size)
     struct history *history = g_malloc(sizeof *history + size);
     g_atomic_ref_count_init(&history->references);
     history->size = (uint32_t)size;
+    history->blobs = NULL;
     memcpy(history->packed, packed, size);
     return history;
 }
@@ -24,7 +25,47 @@ struct history *history_ref(struct history *history)
 
 void history_unref(struct history *history)
 {
-    if (history != NULL && g_atomic_int_dec_and_test(&history->references)) g_free(history);
+    if (history == NULL || !g_atomic_int_dec_and_test(&history->references)) return;
+    g_clear_pointer(&history->blobs, g_array_unref);
+    g_free(history);
+}
+
+/* Newest generations first. */
+static void note_blob(struct history *history, uint64_t generation, const char *sum)
+{
+    struct history_blob blob = {.generation = generation};
+    if (history->blobs == NULL) history->blobs = g_array_new(FALSE, FALSE, sizeof blob);
+    for (guint i = 0; i < history->blobs->len; i++)
+        if (strcmp(g_array_index(history->blobs, struct history_blob, i).sum, sum) == 0) return;
+    g_strlcpy(blob.sum, sum, sizeof blob.sum);
+    g_array_append_val(history->blobs, blob);
+}
+
+static void note_spec(struct history *history, uint64_t generation, const struct spec *spec)
+{
+    for (char **sum = spec->blobs; sum != NULL && *sum != NULL; sum++)
+        note_blob(history, generation, *sum);
+}
+
+/* `history` has the child's newest `count` generations. */
+static void inherit_blobs(struct history *history, const struct child_record *child, size_t count)
+{
+    const GArray *older = child->lineage.history != NULL ? child->lineage.history->blobs : NULL;
+    note_spec(history, child->generation, child->spec);
+    for (guint i = 0; older != NULL && i < older->len; i++) {
+        const struct history_blob *blob = &g_array_index(older, struct history_blob, i);
+        if (child->generation - blob->generation < count)
+            note_blob(history, blob->generation, blob->sum);
+    }
+}
+
+void history_find_blobs(const struct child_record *child)
+{
+    g_autoptr(GArray) all = child_generations(child);
+    for (guint i = 1; i < all->len; i++) {
+        const struct generation *generation = &g_array_index(all, struct generation, i);
+        note_spec(child->lineage.history, generation->number, generation->spec);
+    }
 }
 
 /* A damaged history counts as empty. */
@@ -57,7 +98,9 @@ struct history *history_extend(const struct child_record *child, const struct sp
     size_t size;
     g_autofree uint8_t *packed = message_pack(&all.base, &size);
     arena_end(&arena);
-    return history_new(packed, size);
+    struct history *history = history_new(packed, size);
+    if (history != NULL) inherit_blobs(history, child, all.n_items);
+    return history;
 }
 
 static void generation_clear(void *data)

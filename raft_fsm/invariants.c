@@ -22,6 +22,8 @@ const char *child_check_invariants(const struct child_record *child)
         (child->node == NULL || child->want_down || child->handoff_index > child->wanted_index)) {
         return "a child is asked for its state that is not there, or is stopping";
     }
+    if (child->prefetch != NULL && (child->node == NULL || child->want_down))
+        return "a child waits for artifacts that is not there, or is stopping";
     if (child->node == NULL) {
         if (child->want_down) return "a child is stopping nowhere";
         if (child->pid != 0) return "a child has a pid but no node";
@@ -171,6 +173,7 @@ const char *state_check_invariants(const struct state *state)
     struct audit audit = {.state = state};
     state_each_child(state, NULL, audit_child, &audit);
     if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
     if (audit.broken == NULL) state_each_node(state, NULL, audit_node, &audit);
     if (audit.broken == NULL) state_each_supervisor(state, NULL, audit_supervisor, &audit);
     if (audit.broken == NULL) state_each_refreshed(state, 0, audit_name, &audit);

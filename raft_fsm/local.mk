@@ -3,6 +3,7 @@ noinst_LIBRARIES += raft_fsm/libraft_fsm.a
 raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/access.c raft_fsm/access.h \
 	raft_fsm/child_map.c raft_fsm/child_map.h \
+	raft_fsm/blobs.c raft_fsm/blobs.h \
 	raft_fsm/deployment_snapshot.c \
 	raft_fsm/deployments.c raft_fsm/deployments.h \
 	raft_fsm/deployments_internal.h \
@@ -27,6 +28,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/apply.c raft_fsm/commands/apply.h \
 	raft_fsm/commands/apply_internal.h \
 	raft_fsm/commands/assignments.c \
+	raft_fsm/commands/blobs.c \
 	raft_fsm/commands/children.c \
 	raft_fsm/commands/cluster.c \
 	raft_fsm/commands/deploy.c \
@@ -39,6 +41,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/names.c \
 	raft_fsm/commands/nodes.c \
 	raft_fsm/commands/overlap.c \
+	raft_fsm/commands/prefetch.c \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/restarts.c \
 	raft_fsm/commands/rollout.c raft_fsm/commands/rollout.h \

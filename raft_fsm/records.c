@@ -42,6 +42,15 @@ static struct spec *spec_alloc(size_t size)
     return spec;
 }
 
+static void spec_take_blobs(struct spec *spec, const Brood__ChildSpec *message)
+{
+    for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
+        if (message->artifacts[i]->blob == NULL) continue;
+        if (spec->blobs == NULL) spec->blobs = g_new0(char *, message->n_artifacts + 1);
+        spec->blobs[count++] = g_strdup(message->artifacts[i]->blob);
+    }
+}
+
 static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
 {
     spec->supervisor = g_strdup(message->supervisor);
@@ -59,6 +68,7 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->constrained =
         placement != NULL && (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
                               placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
+    spec_take_blobs(spec, message);
     spec->group_count = message->n_groups;
     if (message->n_groups == 0) return;
     spec->groups = g_new0(char *, message->n_groups);
@@ -104,6 +114,7 @@ struct spec *spec_ref(const struct spec *spec)
 void spec_unref(struct spec *spec)
 {
     if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
+    g_strfreev(spec->blobs);
     for (size_t i = 0; i < spec->group_count; i++)
         g_free(spec->groups[i]);
     g_free(spec->groups);
@@ -163,6 +174,9 @@ struct child_record *child_copy(const struct child_record *child)
     copy->window = restart_window_ref(child->window);
     copy->limits_in_force = g_strdupv(child->limits_in_force);
     copy->tried_nodes = g_strdupv(child->tried_nodes);
+    copy->kept_folders = g_strdupv(child->kept_folders);
+    copy->prefetch = NULL;
+    child_set_prefetch(copy, child->prefetch);
     handoff_state_ref(copy->handoff_state);
     copy->handoff_trouble = g_strdup(child->handoff_trouble);
     copy->overlaps = NULL;
@@ -217,6 +231,8 @@ void child_unref(struct child_record *child)
     restart_window_unref(child->window);
     g_strfreev(child->limits_in_force);
     g_strfreev(child->tried_nodes);
+    g_strfreev(child->kept_folders);
+    child_set_prefetch(child, NULL);
     handoff_state_unref(child->handoff_state);
     g_free(child->handoff_trouble);
     for (size_t i = 0; i < child->overlap_count; i++)
@@ -325,6 +341,24 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
     strings_set(&child->limits_in_force, status->limits_in_force, status->n_limits_in_force);
     if (status->state == BROOD__CHILD_STATE__RUNNING)
         g_clear_pointer(&child->tried_nodes, g_strfreev);
+}
+
+void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch)
+{
+    if (child->prefetch != NULL) {
+        spec_unref(child->prefetch->outgoing);
+        g_free(child->prefetch->trouble);
+        g_clear_pointer(&child->prefetch, g_free);
+    }
+    if (prefetch == NULL) return;
+    child->prefetch = g_new(struct prefetch, 1);
+    *child->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
+                                         g_strdup(prefetch->trouble)};
+}
+
+struct spec *child_assigned_spec(const struct child_record *child)
+{
+    return child->prefetch != NULL ? child->prefetch->outgoing : child->spec;
 }
 
 bool child_has_tried(const struct child_record *child, const char *node)

@@ -17,6 +17,8 @@ struct child_record *child_copy(const struct child_record *child); /* without th
 void child_take_status(struct child_record *child, const Brood__ChildStatus *status);
 /* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
 void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
+/* Sets a copy of `prefetch`; NULL ends it. */
+void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch);
 /* A child has at most one overlap per node; a new one replaces it. */
 void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch);
 void child_end_overlap(struct child_record *child, const char *node);

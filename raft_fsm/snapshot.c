@@ -26,7 +26,8 @@ struct snapshot {
     struct child_map *children;
     GPtrArray *deployments;
     GPtrArray *servers, *supervisors, *tokens, *events;
-    GArray *nodes; /* kept_node */
+    GPtrArray *blobs; /* Brood__Blob * */
+    GArray *nodes;    /* kept_node */
     GArray *proposers;
     GPtrArray *idempotency; /* Brood__SnapshotIdempotency * */
     GArray *names;          /* struct kept_name */
@@ -100,6 +101,14 @@ static bool keep_name(const struct name_record *record, uint64_t refreshed_index
     return true;
 }
 
+static void keep_blobs(struct snapshot *snapshot, const struct state *state)
+{
+    snapshot->blobs = g_ptr_array_new_with_free_func(message_free);
+    for (const Brood__Blob *blob = state_next_blob(state, NULL); blob != NULL;
+         blob = state_next_blob(state, blob->sha256))
+        g_ptr_array_add(snapshot->blobs, message_copy(&blob->base));
+}
+
 /* The first era is implicit. */
 static void keep_era(struct snapshot *snapshot, const struct state *state)
 {
@@ -136,6 +145,8 @@ static void keep_header(struct snapshot *snapshot, const struct state *state)
     MESSAGE_SET(header, children_index, state->children_index);
     MESSAGE_SET(header, cluster_index, state->cluster_index);
     MESSAGE_SET(header, specs_index, state->specs_index);
+    if (state->blobs->removed_index != 0)
+        MESSAGE_SET(header, blob_removed_index, state->blobs->removed_index);
     MESSAGE_SET(header, events_dropped, events_oldest_index(state->events));
     header->servers = (Brood__ServerRecord **)snapshot->servers->pdata;
     header->n_servers = snapshot->servers->len;
@@ -162,6 +173,7 @@ struct snapshot *snapshot_take(const struct state *state)
         g_ptr_array_add(snapshot->servers, server_record_copy(state_server(state, i)));
     keep_header(snapshot, state);
     keep_tokens(snapshot, state);
+    keep_blobs(snapshot, state);
     keep_idempotency(snapshot, state);
     snapshot->names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
     g_array_set_clear_func(snapshot->names, clear_kept_name);
@@ -203,6 +215,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_ptr_array_unref(snapshot->idempotency);
     g_ptr_array_unref(snapshot->servers);
     g_ptr_array_unref(snapshot->tokens);
+    g_ptr_array_unref(snapshot->blobs);
     g_ptr_array_unref(snapshot->strays);
     g_free(snapshot->header.cluster_id);
     g_free(snapshot->header.removed_servers);
@@ -316,6 +329,18 @@ static void fill_handoff(const struct child_record *child, Brood__SnapshotChild 
     message->has_handoff_conflict = message->handoff_conflict = child->handoff_conflict;
 }
 
+static void fill_artifacts(const struct child_record *child, Brood__SnapshotChild *message)
+{
+    const struct prefetch *prefetch = child->prefetch;
+    message->kept_folders = child->kept_folders;
+    message->n_kept_folders = child->kept_folders != NULL ? g_strv_length(child->kept_folders) : 0;
+    if (prefetch == NULL) return;
+    MESSAGE_SET(message, outgoing,
+                ((ProtobufCBinaryData){prefetch->outgoing->size, prefetch->outgoing->packed}));
+    MESSAGE_SET(message, fetch_index, prefetch->index);
+    message->fetch_trouble = prefetch->trouble;
+}
+
 static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)
 {
     message->spec.data = (uint8_t *)child->spec->packed;
@@ -411,6 +436,7 @@ static void append_child(GByteArray *bytes, const struct child_record *child)
     message.n_overlaps = child->overlap_count;
     fill_status(child, &status, &last_exit);
     fill_child(child, &message);
+    fill_artifacts(child, &message);
     fill_supervision(child, &supervision);
     message.supervision = &supervision;
     message.lineage = fill_lineage(&child->lineage, &lineage);
@@ -434,6 +460,7 @@ static void append_name(GByteArray *bytes, const GArray *names, guint i)
 
 enum part {
     PART_HEADER,
+    PART_BLOBS,
     PART_SUPERVISORS,
     PART_TOKENS,
     PART_NODES,
@@ -450,6 +477,7 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
 {
     switch ((enum part)part) {
     case PART_HEADER: return 1;
+    case PART_BLOBS: return snapshot->blobs->len;
     case PART_SUPERVISORS: return snapshot->supervisors->len;
     case PART_TOKENS: return snapshot->tokens->len;
     case PART_NODES: return snapshot->nodes->len;
@@ -510,6 +538,9 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
     switch ((enum part)run->place->part) {
     case PART_HEADER:
         append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_HEADER, &snapshot->header);
+        break;
+    case PART_BLOBS:
+        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_BLOB, snapshot->blobs->pdata[at]);
         break;
     case PART_SUPERVISORS:
         append_supervisor(run->bytes, g_ptr_array_index(snapshot->supervisors, at));

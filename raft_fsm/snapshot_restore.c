@@ -2,6 +2,7 @@
 #include "base/little_endian.h"
 #include "base/message.h"
 #include "model/arena.h"
+#include "model/artifact.h"
 #include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/history.h"
@@ -55,6 +56,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->children_index = header->children_index;
     state->cluster_index = header->cluster_index;
     state->specs_index = header->specs_index;
+    state->blobs->removed_index = header->blob_removed_index;
     events_set_oldest_index(state->events, header->events_dropped);
     return NULL;
 }
@@ -75,6 +77,13 @@ static const char *restore_supervisor(struct state *state, const Brood__Snapshot
     record->create_index = message->create_index;
     record->modify_index = message->modify_index;
     state_load_supervisor(state, record);
+    return NULL;
+}
+
+static const char *restore_blob(struct state *state, const Brood__Blob *message)
+{
+    if (message->sha256 == NULL || !sha256_is_valid(message->sha256)) return "a blob has no sum";
+    blobs_insert(state->blobs, message);
     return NULL;
 }
 
@@ -176,6 +185,19 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
     if (message->has_has_run) child->has_run = message->has_run; /* else derived from the status */
 }
 
+static const char *restore_artifacts(struct child_record *child,
+                                     const Brood__SnapshotChild *message)
+{
+    strings_set(&child->kept_folders, message->kept_folders, message->n_kept_folders);
+    if (!message->has_outgoing) return NULL;
+    struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
+    if (outgoing == NULL) return "a child's outgoing spec cannot be read";
+    child_set_prefetch(child,
+                       &(struct prefetch){outgoing, message->fetch_index, message->fetch_trouble});
+    spec_unref(outgoing);
+    return NULL;
+}
+
 static const char *restore_child(struct state *state, const Brood__SnapshotChild *message)
 {
     struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
@@ -191,7 +213,8 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
         return "a child has no name";
     }
     restore_fields(child, message);
-    const char *fault = child_check_invariants(child);
+    const char *fault = restore_artifacts(child, message);
+    if (fault == NULL) fault = child_check_invariants(child);
     if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
         fault = "a child belongs to a supervisor that is not there";
     if (fault == NULL && child->node != NULL && state_node_slot(state, child->node) == NULL)
@@ -202,6 +225,7 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
         child_unref(child);
         return fault;
     }
+    if (state_next_blob(state, NULL) != NULL) history_find_blobs(child); /* blobs come first */
     state_load_child(state, child);
     return NULL;
 }
@@ -246,6 +270,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
 {
     switch (record->kind_case) {
     case BROOD__SNAPSHOT_RECORD__KIND_HEADER: return restore_header(state, record->header);
+    case BROOD__SNAPSHOT_RECORD__KIND_BLOB: return restore_blob(state, record->blob);
     case BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR:
         return restore_supervisor(state, record->supervisor);
     case BROOD__SNAPSHOT_RECORD__KIND_TOKEN: return state_restore_token(state, record->token);

@@ -60,6 +60,7 @@ struct state *state_new(void)
     state->restarting = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
+    state->blobs = blobs_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
     state->tokens = tokens_new();
@@ -81,6 +82,7 @@ void state_free(struct state *state)
     g_tree_unref(state->nodes);
     g_tree_unref(state->supervisors);
     groups_free(state->groups);
+    blobs_free(state->blobs);
     deployments_free(state->deployments);
     g_tree_unref(state->owned);
     tokens_free(state->tokens);

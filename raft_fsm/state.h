@@ -178,6 +178,8 @@ void child_unref(struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
+/* The spec that its node is to run: the outgoing one during a prefetch. Borrowed. */
+struct spec *child_assigned_spec(const struct child_record *child);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
 bool child_has_tried(const struct child_record *child, const char *node);
 /* The older epoch that may live on that node; 0: none. */

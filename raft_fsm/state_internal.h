@@ -2,6 +2,7 @@
 #ifndef BROOD_RAFT_FSM_STATE_INTERNAL_H
 #define BROOD_RAFT_FSM_STATE_INTERNAL_H
 
+#include "raft_fsm/blobs.h"
 #include "raft_fsm/child_map.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/penalties.h"

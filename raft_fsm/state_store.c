@@ -129,6 +129,7 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
 void state_load_child(struct state *state, struct child_record *child)
 {
     struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
+    blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
     if (slot == NULL) add_slot(state, child);
     else change_slot(state, slot, child);
     child_map_put(state->children, child); /* releases the old record */
@@ -219,6 +220,7 @@ void state_remove_child(struct state *state, const char *name)
 {
     g_assert(state_child(state, name) != NULL);
     struct child_record *old = child_ref(state_child(state, name));
+    blobs_note_child(state->blobs, old, NULL);
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
     state->children_index = state->revision;
     state->specs_index = state->revision;

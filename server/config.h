@@ -25,6 +25,8 @@ struct config {
     char *snapshot_dir;                        /* NULL: no copies are kept */
     int64_t snapshot_every_ms;
     int keep; /* copies */
+    uint64_t blob_store_bytes;
+    int64_t blob_grace_ms;
     int http_threads;
     bool tokens; /* they are enforced; config_check sets it where other flags imply it */
     char *admin_token_file;
@@ -49,6 +51,8 @@ struct config {
      .disk_reserve = DISK_RESERVE_DEFAULT,                                                         \
      .snapshot_every_ms = 3600 * 1000,                                                             \
      .keep = 24,                                                                                   \
+     .blob_store_bytes = UINT64_C(20) << 30,                                                       \
+     .blob_grace_ms = 24 * 3600 * 1000,                                                            \
      .http_threads = 1}
 
 /* Does the API speak TLS, and ask for tokens? */

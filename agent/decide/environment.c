@@ -91,6 +91,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "NODE=%s", facts->node);
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
+    if (facts->artifacts != NULL) add(variables, PREFIX "ARTIFACTS=%s", facts->artifacts);
     if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
     for (size_t i = 0; i < facts->port_count; i++)
         add_port(variables, facts->ports[i]);
@@ -110,6 +111,12 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     }
     g_ptr_array_add(variables, NULL);
     return (char **)g_ptr_array_free(variables, FALSE);
+}
+
+char *environment_directory(const Brood__ChildSpec *spec, char *const *variables)
+{
+    if (spec->cwd == NULL) return NULL;
+    return substitute(spec->cwd, variables, g_strv_length((char **)variables));
 }
 
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables)

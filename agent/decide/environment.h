@@ -9,7 +9,8 @@
 
 struct environment_facts {
     const char *node;
-    const char *data_dir; /* the child's own */
+    const char *data_dir;  /* the child's own */
+    const char *artifacts; /* their folder; NULL: it has none */
     uint64_t generation, epoch;
     uint32_t incarnation;
     Brood__PortEntry *const *ports; /* as chosen: no zero among them */
@@ -26,6 +27,9 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
 
 /* Whether only brood sets this variable. */
 bool environment_is_reserved(const char *name);
+
+/* The working directory, with ${BROOD_…} replaced. For g_free; NULL if there is none. */
+char *environment_directory(const Brood__ChildSpec *spec, char *const *variables);
 
 /* The command with ${BROOD_…} replaced by what `variables` say; one that is not among them stays
  * as it is. A NULL-terminated vector for g_strfreev. */

@@ -23,6 +23,8 @@ static char **option_labels;
 static char *option_tls_ca, *option_tls_cert, *option_tls_key;
 static char *option_join_token_file;
 static int option_weight = 1;
+static char *option_cache_size;
+static uint64_t cache_bytes = UINT64_C(10) << 30;
 static char *option_stop_within;
 static int64_t stop_within_ms = STOP_WITHIN_DEFAULT_MS;
 static char *option_agent_pid_file, *option_warden_pid_file, *option_watchdog;
@@ -54,6 +56,8 @@ static const GOptionEntry entries[] = {
      "Node label for placement, such as zone=a (repeatable)", "KEY=VALUE"},
     {"stop-within", 0, 0, G_OPTION_ARG_FILENAME, &option_stop_within,
      "Upper limit on each child's shutdown_ms when the agent stops (default: 10m)", "DURATION"},
+    {"artifact-cache-size", 0, 0, G_OPTION_ARG_FILENAME, &option_cache_size,
+     "Above this size, remove the oldest artifacts that no child needs (default: 10GiB)", "SIZE"},
     {"watchdog", 0, 0, G_OPTION_ARG_FILENAME, &option_watchdog,
      "Watchdog device, such as /dev/watchdog, to reset the machine if fencing fails", "DEVICE"},
     {"agent-pid-file", 0, 0, G_OPTION_ARG_FILENAME, &option_agent_pid_file,
@@ -180,6 +184,7 @@ static bool parse(int argc, char **argv, int *exit_code)
     *exit_code = EXIT_USAGE;
     if (!check_options() || !option_duration("stop-within", option_stop_within, &stop_within_ms))
         return false;
+    if (!option_size("artifact-cache-size", option_cache_size, &cache_bytes)) return false;
     make_absolute(&option_data_dir);
     make_absolute(&option_tls_ca);
     make_absolute(&option_tls_cert);
@@ -244,6 +249,7 @@ static char **warden_arguments(const char *warden, const char *program)
     for (char **label = option_labels; label != NULL && *label != NULL; label++)
         add(arguments, "--label", *label);
     add(arguments, "--stop-within", option_stop_within);
+    add(arguments, "--artifact-cache-size", option_cache_size);
     g_autofree char *weight = g_strdup_printf("%d", option_weight);
     add(arguments, "--weight", weight);
     add(arguments, "--agent-pid-file", option_agent_pid_file);
@@ -297,6 +303,8 @@ int agent_worker_command(int argc, char **argv)
     if (!node_token_read(option_data_dir, &token)) return EXIT_FAILED;
     if (!make_warden_arguments(&warden)) return EXIT_FAILED;
     signal(SIGPIPE, SIG_IGN);
+    g_autofree char *libexec = g_path_get_dirname(warden[0]);
+    g_autofree char *unpacker = g_build_filename(libexec, "brood-unpack", NULL);
     struct agent_options options = {.name = option_name,
                                     .servers = option_servers,
                                     .data_dir = option_data_dir,
@@ -305,6 +313,8 @@ int agent_worker_command(int argc, char **argv)
                                     .labels = (const char *const *)option_labels,
                                     .weight = (unsigned)option_weight,
                                     .stop_within_ms = stop_within_ms,
+                                    .artifact_cache_bytes = cache_bytes,
+                                    .unpacker = unpacker,
                                     .version = PACKAGE_VERSION,
                                     .token = token,
                                     .pid_file = option_agent_pid_file,

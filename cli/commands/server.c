@@ -5,7 +5,7 @@
 #include <signal.h>
 
 static struct config config = CONFIG_DEFAULTS;
-static char *disk_reserve, *snapshot_every;
+static char *disk_reserve, *snapshot_every, *blob_store_size, *blob_grace;
 
 static gboolean parse_tokens(const char *name, const char *value, void *data, GError **error)
 {
@@ -47,6 +47,10 @@ static const GOptionEntry options[] = {
     {"snapshot-every", 0, 0, G_OPTION_ARG_FILENAME, &snapshot_every,
      "Interval between backups (default: 1h)", "DURATION"},
     {"keep", 0, 0, G_OPTION_ARG_INT, &config.keep, "Number of backups to keep (default: 24)", "N"},
+    {"blob-store-size", 0, 0, G_OPTION_ARG_FILENAME, &blob_store_size,
+     "Refuse 'brood push' beyond this total size (default: 20GiB)", "SIZE"},
+    {"blob-grace", 0, 0, G_OPTION_ARG_FILENAME, &blob_grace,
+     "Keep a pushed file for this long although no spec names it (default: 1d)", "DURATION"},
     {"http-threads", 0, 0, G_OPTION_ARG_INT, &config.http_threads,
      "Number of API threads (default: 1)", "N"},
     {"peer-secret-file", 0, 0, G_OPTION_ARG_FILENAME, &config.peer_secret_file,
@@ -99,6 +103,9 @@ int server_command(int argc, char **argv)
     uint64_t reserve_bytes = 0;
     if (!option_size("disk-reserve", disk_reserve, &reserve_bytes)) return EXIT_USAGE;
     if (disk_reserve != NULL) config.disk_reserve = (int64_t)reserve_bytes;
+    if (!option_size("blob-store-size", blob_store_size, &config.blob_store_bytes) ||
+        !option_duration("blob-grace", blob_grace, &config.blob_grace_ms))
+        return EXIT_USAGE;
     if (!option_duration("snapshot-every", snapshot_every, &config.snapshot_every_ms))
         return EXIT_USAGE;
     if (config.snapshot_every_ms < 1000)

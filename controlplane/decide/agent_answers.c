@@ -18,10 +18,22 @@ void agent_assignments_clear(struct agent_assignments *taken)
     g_clear_pointer(&taken->children, g_ptr_array_unref);
 }
 
+static void add_artifacts(Brood__Assignment *assignment, const struct child_record *child)
+{
+    assignment->keep = g_strdupv(child->kept_folders);
+    assignment->n_keep = child->kept_folders != NULL ? g_strv_length(child->kept_folders) : 0;
+    if (child->prefetch == NULL) return;
+    message_autofree Brood__ChildSpec *next = spec_unpack(child->spec);
+    assignment->fetch = g_steal_pointer(&next->artifacts);
+    assignment->n_fetch = next->n_artifacts;
+    next->n_artifacts = 0;
+    MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
+}
+
 static Brood__Assignment *assignment_of(const struct child_record *child)
 {
     Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
-    assignment->spec = spec_unpack(child->spec);
+    assignment->spec = spec_unpack(child_assigned_spec(child));
     spec_fill_defaults(assignment->spec);
     MESSAGE_SET(assignment, generation, child->assigned_generation);
     MESSAGE_SET(assignment, epoch, child->epoch);
@@ -34,6 +46,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     if (child->ordered) MESSAGE_SET(assignment, ordered, child->ordered);
     if (child->streak > 0) MESSAGE_SET(assignment, streak, child->streak);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
+    add_artifacts(assignment, child);
     assignment->has_handoff = assignment->has_handoff_within_ms = child->handoff_index != 0;
     assignment->handoff = child->handoff_index;
     assignment->handoff_within_ms = child->handoff_within_ms;

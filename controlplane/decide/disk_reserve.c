@@ -37,6 +37,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_ASSIGN:
     case BROOD__COMMAND__KIND_REPORT:
     case BROOD__COMMAND__KIND_FORGET:
+    case BROOD__COMMAND__KIND_DELETE_BLOB: /* makes room */
     case BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT:
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST: /* a rollout that goes on can be stopped */
     case BROOD__COMMAND__KIND_PUT_NAME:           /* refreshes of registered names */
@@ -45,6 +46,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
     case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
     case BROOD__COMMAND__KIND_PUT_CHILD:
+    case BROOD__COMMAND__KIND_PUT_BLOB:
     case BROOD__COMMAND__KIND_CHILD_REQUEST:
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_PUT_MEMBER:

@@ -1,4 +1,5 @@
 #include "http/api/alarms.h"
+#include "http/blobs/upkeep.h"
 #include "http/http_thread.h"
 
 #include <string.h>
@@ -52,6 +53,13 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
     if (status->copies.trouble[0] != '\0') {
         raise_alarm(alarms, "snapshot_failed", "no copy of the state could be kept: %s",
                     status->copies.trouble);
+    }
+    unsigned missing = blob_upkeep_missing(alarms->thread->server->blob_upkeep);
+    if (missing > 0) {
+        raise_alarm(
+            alarms, "blobs_missing",
+            "this server lacks the files of %u blobs, and cannot copy them; its log says why",
+            missing);
     }
     if (status->leader_id == 0) raise_alarm(alarms, "no_leader", "no leader is known");
     if (!status->leads && status->last_contact_ms > CONTACT_MAX_MS) {

@@ -87,6 +87,9 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
 
     switch (until) {
     case CHILD_WAIT_RUNNING:
+        if (child->prefetch != NULL &&
+            waiting->generation != 0) /* what runs is not what it wrote */
+            return child->prefetch->trouble != NULL ? VERDICT_NEVER : VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&
             child->handoff_index == 0) { /* a child in hand-off is about to move */
             return VERDICT_REACHED;

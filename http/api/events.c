@@ -133,7 +133,7 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
 {
     /* In the order of Event.Topic. */
     static const char *const names[] = {"child",      "node", "cluster", "supervisor",
-                                        "deployment", "name", "token"};
+                                        "deployment", "name", "token",   "blob"};
 
     if (text == NULL || *text == '\0') {
         *topics = ~0u;
@@ -147,7 +147,7 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
         if (i == G_N_ELEMENTS(names)) {
             return fault_set(fault, FAULT_INVALID, "/topic",
                              "query parameter 'topic' takes child, node, cluster, supervisor, "
-                             "deployment, name and token, not '%s'",
+                             "deployment, name, token and blob, not '%s'",
                              *word);
         }
         *topics |= 1u << i;

@@ -39,6 +39,13 @@ route_interest nodes_interest, node_interest;
 route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_transfer,
     cluster_add_server, cluster_put_release, cluster_remove_server;
 route_interest cluster_interest;
+/* blobs.c, and http/blobs/ */
+route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blobs_copy,
+    agents_blob;
+route_interest blobs_interest;
+bool blobs_receive(struct request *request, struct fault *fault);
+/* Answers with the record of the blob in the path. */
+void blobs_answer(struct request *request, unsigned status);
 /* snapshot.c */
 route_handler snapshot_get;
 /* tokens.c */

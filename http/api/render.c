@@ -172,6 +172,10 @@ char *render_child_text(const struct child_record *child, const struct node_reco
         child->limits_in_force != NULL ? g_strv_length(child->limits_in_force) : 0;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     message.failure = child->failure;
+    if (child->prefetch != NULL)
+        MESSAGE_SET(&message, running_generation, child->assigned_generation);
+    if (child->prefetch != NULL && child->prefetch->trouble != NULL)
+        MESSAGE_SET(&message, failure, BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT);
     message.has_unkillable = child->unkillable;
     message.unkillable = child->unkillable;
     message.tried_nodes = child->tried_nodes;

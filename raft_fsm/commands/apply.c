@@ -11,71 +11,47 @@
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
+#define KIND(name) BROOD__COMMAND__KIND_##name
+
 static void apply_kind(struct state *state, const Brood__Command *command,
                        struct apply_result *result)
 {
     switch (command->kind_case) {
-    case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
-        apply_put_supervisor(state, command->put_supervisor, result);
-        return;
-    case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
+    case KIND(PUT_SUPERVISOR): apply_put_supervisor(state, command->put_supervisor, result); return;
+    case KIND(DELETE_SUPERVISOR):
         apply_delete_supervisor(state, command->delete_supervisor, result);
         return;
-    case BROOD__COMMAND__KIND_PUT_CHILD: apply_put_child(state, command->put_child, result); return;
-    case BROOD__COMMAND__KIND_CHILD_REQUEST:
-        apply_child_request(state, command->child_request, result);
-        return;
-    case BROOD__COMMAND__KIND_APPLY_MANIFEST:
-        apply_apply_manifest(state, command->apply_manifest, result);
-        return;
-    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+    case KIND(PUT_CHILD): apply_put_child(state, command->put_child, result); return;
+    case KIND(CHILD_REQUEST): apply_child_request(state, command->child_request, result); return;
+    case KIND(APPLY_MANIFEST): apply_apply_manifest(state, command->apply_manifest, result); return;
+    case KIND(DEPLOYMENT_REQUEST):
         apply_deployment_request(state, command->deployment_request, result);
         return;
-    case BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT:
+    case KIND(DEPLOYMENT_TIMEOUT):
         apply_deployment_timeout(state, command->deployment_timeout, result);
         return;
-    case BROOD__COMMAND__KIND_REGISTER_NODE:
-        apply_register_node(state, command->register_node, result);
-        return;
-    case BROOD__COMMAND__KIND_NODE_CHANGE:
-        apply_node_change(state, command->node_change, result);
-        return;
-    case BROOD__COMMAND__KIND_ASSIGN: apply_assign(state, command->assign, result); return;
-    case BROOD__COMMAND__KIND_REPORT: apply_report(state, command->report, result); return;
-    case BROOD__COMMAND__KIND_FORGET: apply_forget(state, command->forget, result); return;
-    case BROOD__COMMAND__KIND_PUT_CLUSTER:
-        apply_put_cluster(state, command->put_cluster, result);
-        return;
-    case BROOD__COMMAND__KIND_CREATE_TOKEN:
-        apply_create_token(state, command->create_token, result);
-        return;
-    case BROOD__COMMAND__KIND_REVOKE_TOKEN:
-        apply_revoke_token(state, command->revoke_token, result);
-        return;
-    case BROOD__COMMAND__KIND_ADD_SERVER:
-        apply_add_server(state, command->add_server, result);
-        return;
-    case BROOD__COMMAND__KIND_REMOVE_SERVER:
-        apply_remove_server(state, command->remove_server, result);
-        return;
-    case BROOD__COMMAND__KIND_PUT_SERVER_RELEASE:
+    case KIND(REGISTER_NODE): apply_register_node(state, command->register_node, result); return;
+    case KIND(NODE_CHANGE): apply_node_change(state, command->node_change, result); return;
+    case KIND(ASSIGN): apply_assign(state, command->assign, result); return;
+    case KIND(REPORT): apply_report(state, command->report, result); return;
+    case KIND(FORGET): apply_forget(state, command->forget, result); return;
+    case KIND(PUT_CLUSTER): apply_put_cluster(state, command->put_cluster, result); return;
+    case KIND(CREATE_TOKEN): apply_create_token(state, command->create_token, result); return;
+    case KIND(REVOKE_TOKEN): apply_revoke_token(state, command->revoke_token, result); return;
+    case KIND(ADD_SERVER): apply_add_server(state, command->add_server, result); return;
+    case KIND(REMOVE_SERVER): apply_remove_server(state, command->remove_server, result); return;
+    case KIND(PUT_SERVER_RELEASE):
         apply_put_server_release(state, command->put_server_release, result);
         return;
-    case BROOD__COMMAND__KIND_PUT_MEMBER:
-        apply_put_member(state, command->put_member, result);
-        return;
-    case BROOD__COMMAND__KIND_PUT_NAME: apply_put_name(state, command->put_name, result); return;
-    case BROOD__COMMAND__KIND_DELETE_NAME:
-        apply_delete_name(state, command->delete_name, result);
-        return;
-    case BROOD__COMMAND__KIND_EXPIRE_NAMES:
-        apply_expire_names(state, command->expire_names, result);
-        return;
-    case BROOD__COMMAND__KIND_REBALANCE: apply_rebalance(state, command->rebalance, result); return;
-    case BROOD__COMMAND__KIND_BEGIN_ERA: apply_begin_era(state, command->begin_era, result); return;
-    case BROOD__COMMAND__KIND_SETTLE_ERA:
-        apply_settle_era(state, command->settle_era, result);
-        return;
+    case KIND(PUT_MEMBER): apply_put_member(state, command->put_member, result); return;
+    case KIND(PUT_BLOB): apply_put_blob(state, command->put_blob, result); return;
+    case KIND(DELETE_BLOB): apply_delete_blob(state, command->delete_blob, result); return;
+    case KIND(PUT_NAME): apply_put_name(state, command->put_name, result); return;
+    case KIND(DELETE_NAME): apply_delete_name(state, command->delete_name, result); return;
+    case KIND(EXPIRE_NAMES): apply_expire_names(state, command->expire_names, result); return;
+    case KIND(REBALANCE): apply_rebalance(state, command->rebalance, result); return;
+    case KIND(BEGIN_ERA): apply_begin_era(state, command->begin_era, result); return;
+    case KIND(SETTLE_ERA): apply_settle_era(state, command->settle_era, result); return;
     /* A newer server's command, or none: refused alike everywhere. */
     case BROOD__COMMAND__KIND__NOT_SET: break;
     default: break;
@@ -203,55 +179,33 @@ void state_try(const struct state *state, const Brood__Command *command,
     memset(result, 0, sizeof *result);
     result->revision = state->revision;
     switch (command->kind_case) {
-    case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
-        check_put_supervisor(state, command->put_supervisor, result);
-        return;
-    case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
+    case KIND(PUT_SUPERVISOR): check_put_supervisor(state, command->put_supervisor, result); return;
+    case KIND(DELETE_SUPERVISOR):
         check_delete_supervisor(state, command->delete_supervisor, result);
         return;
-    case BROOD__COMMAND__KIND_PUT_CHILD: check_put_child(state, command->put_child, result); return;
-    case BROOD__COMMAND__KIND_CHILD_REQUEST:
-        check_child_request(state, command->child_request, result);
-        return;
-    case BROOD__COMMAND__KIND_APPLY_MANIFEST:
-        check_apply_manifest(state, command->apply_manifest, result);
-        return;
-    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+    case KIND(PUT_CHILD): check_put_child(state, command->put_child, result); return;
+    case KIND(CHILD_REQUEST): check_child_request(state, command->child_request, result); return;
+    case KIND(APPLY_MANIFEST): check_apply_manifest(state, command->apply_manifest, result); return;
+    case KIND(DEPLOYMENT_REQUEST):
         check_deployment_request(state, command->deployment_request, result);
         return;
-    case BROOD__COMMAND__KIND_REGISTER_NODE:
-        check_register_node(state, command->register_node, result);
-        return;
-    case BROOD__COMMAND__KIND_NODE_CHANGE:
-        check_node_change(state, command->node_change, result);
-        return;
-    case BROOD__COMMAND__KIND_REPORT: check_report(state, command->report, result); return;
-    case BROOD__COMMAND__KIND_CREATE_TOKEN:
-        check_create_token(state, command->create_token, result);
-        return;
-    case BROOD__COMMAND__KIND_REVOKE_TOKEN:
-        check_revoke_token(state, command->revoke_token, result);
-        return;
-    case BROOD__COMMAND__KIND_ADD_SERVER:
-        check_add_server(state, command->add_server, result);
-        return;
-    case BROOD__COMMAND__KIND_REMOVE_SERVER:
-        check_remove_server(state, command->remove_server, result);
-        return;
-    case BROOD__COMMAND__KIND_PUT_SERVER_RELEASE:
+    case KIND(REGISTER_NODE): check_register_node(state, command->register_node, result); return;
+    case KIND(NODE_CHANGE): check_node_change(state, command->node_change, result); return;
+    case KIND(REPORT): check_report(state, command->report, result); return;
+    case KIND(CREATE_TOKEN): check_create_token(state, command->create_token, result); return;
+    case KIND(REVOKE_TOKEN): check_revoke_token(state, command->revoke_token, result); return;
+    case KIND(ADD_SERVER): check_add_server(state, command->add_server, result); return;
+    case KIND(REMOVE_SERVER): check_remove_server(state, command->remove_server, result); return;
+    case KIND(PUT_SERVER_RELEASE):
         check_put_server_release(state, command->put_server_release, result);
         return;
-    case BROOD__COMMAND__KIND_PUT_CLUSTER:
-        check_put_cluster(state, command->put_cluster, result);
-        return;
-    case BROOD__COMMAND__KIND_PUT_MEMBER:
-        check_put_member(state, command->put_member, result);
-        return;
-    case BROOD__COMMAND__KIND_PUT_NAME: check_put_name(state, command->put_name, result); return;
-    case BROOD__COMMAND__KIND_DELETE_NAME:
-        check_delete_name(state, command->delete_name, result);
-        return;
-    case BROOD__COMMAND__KIND_REBALANCE: return; /* nothing stands against it */
+    case KIND(PUT_CLUSTER): check_put_cluster(state, command->put_cluster, result); return;
+    case KIND(PUT_MEMBER): check_put_member(state, command->put_member, result); return;
+    case KIND(PUT_BLOB): check_put_blob(state, command->put_blob, result); return;
+    case KIND(DELETE_BLOB): check_delete_blob(state, command->delete_blob, result); return;
+    case KIND(PUT_NAME): check_put_name(state, command->put_name, result); return;
+    case KIND(DELETE_NAME): check_delete_name(state, command->delete_name, result); return;
+    case KIND(REBALANCE): return; /* nothing stands against it */
     default:
         fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command cannot be tried");
         return;

@@ -128,6 +128,35 @@ void handoff_give_up(struct state *state, struct child_record *next, const char 
 /* Discards the state that waits for the next process. */
 void handoff_drop_state(struct state *state, struct child_record *next, const char *why);
 
+/* ---- prefetch.c: `before` is the spec that the child's node runs, `after` its new one */
+#define REASON_UPDATED "its spec has changed"
+/* Begins a prefetch if the child runs and gets other artifacts; otherwise ends the one it has. */
+void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
+                     const Brood__ChildSpec *before, const Brood__ChildSpec *after);
+bool prefetch_is_news(const struct child_record *child, const Brood__ChildStatus *status);
+void prefetch_take_status(struct state *state, struct child_record *next,
+                          const Brood__ChildStatus *status);
+bool prefetch_has_failed(const struct child_record *child);
+/* Has the node try again now. */
+void prefetch_again(struct state *state, const struct child_record *child);
+/* The reason to show during a prefetch. For g_free. */
+char *prefetch_reason(const struct child_record *child);
+/* If `before` has run well, its node is to keep its files for a return to it. */
+void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before);
+
+/* ---- blobs.c */
+bool check_put_blob(const struct state *state, const Brood__PutBlob *command,
+                    struct apply_result *result);
+bool check_delete_blob(const struct state *state, const Brood__DeleteBlob *command,
+                       struct apply_result *result);
+void apply_put_blob(struct state *state, const Brood__PutBlob *command,
+                    struct apply_result *result);
+void apply_delete_blob(struct state *state, const Brood__DeleteBlob *command,
+                       struct apply_result *result);
+/* The cluster has each blob that the spec names. `field` is to blame; NULL: the artifact is. */
+bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
+                       struct fault *fault);
+
 /* ---- overlap.c: children that may live twice */
 /* Records that the child's process may still run on the lost node. */
 void overlap_begin(struct state *state, struct child_record *next, const char *node);

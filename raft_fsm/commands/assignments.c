@@ -246,7 +246,8 @@ static struct child_record *without_node(struct state *state, const struct child
     }
     handoff_give_up(state, next, "its node was lost before it answered");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
-    *was_wanted = !next->want_down;
+    *was_wanted = !next->want_down && next->prefetch == NULL;
+    child_set_prefetch(next, NULL);
     string_set(&next->previous_node, child->node);
     string_set(&next->node, NULL);
     string_set(&next->misplaced, NULL);
@@ -399,7 +400,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     if (status->incarnation < child->incarnation) return false; /* older than what is known */
     bool hands_over = handoff_is_news(child, status);
     bool says_nothing = says_nothing_new(child, status);
-    if (says_nothing && !hands_over) return false;
+    if (says_nothing && !hands_over && !prefetch_is_news(child, status)) return false;
     note_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
     uint32_t ends = child_note_ends(next, child, status);
@@ -413,6 +414,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
         child_settle(state, next);
     }
     handoff_take_status(state, next, status);
+    prefetch_take_status(state, next, status);
     bool moves = next->want_down && !child->want_down;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
     state_store_child(state, next, says_nothing && !moves ? NULL : type);

@@ -36,7 +36,10 @@ void child_settle(const struct state *state, struct child_record *next)
     }
     next->state = next->reported_state;
     string_set(&next->reason, next->reported_reason);
-    if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
+    if (next->prefetch != NULL) {
+        g_free(next->reason);
+        next->reason = prefetch_reason(next);
+    } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
         g_autofree char *overlap = overlap_reason(next);
         string_set(&next->reason, overlap != NULL           ? overlap
                                   : next->misplaced != NULL ? next->misplaced
@@ -47,6 +50,7 @@ void child_settle(const struct state *state, struct child_record *next)
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
 {
     handoff_give_up(state, next, "it is stopped before it has answered");
+    child_set_prefetch(next, NULL);
     next->want_down = true;
     next->wanted_index = state->revision;
     if (stop_within_ms >= 0) {
@@ -130,6 +134,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
         return false;
     if (old != NULL && !check_not_removing(old, "", &result->fault)) return false;
     if (old == NULL && !check_name_free(state, command->spec->name, "/name", result)) return false;
+    if (!check_blobs_exist(state, command->spec, NULL, &result->fault)) return false;
     bool joins = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
     if (joins && !check_room(state, command->spec->supervisor, old == NULL, result)) return false;
     result->created = old == NULL;
@@ -187,9 +192,9 @@ static void update_assigned(struct state *state, struct child_record *next,
                             const Brood__PlanStep *step, bool restarts)
 {
     next->wanted_index = state->revision; /* a new shutdown_ms applies even during a stop */
-    if (next->want_down) return;
+    if (next->want_down || next->prefetch != NULL) return;
     if (restarts) {
-        string_set(&next->reason, "its spec has changed");
+        string_set(&next->reason, REASON_UPDATED);
         child_want_down(state, next, -1);
         return;
     }
@@ -203,7 +208,7 @@ static void child_update(struct state *state, const struct child_record *old,
                          const Brood__PlanStep *step)
 {
     struct child_record *next = child_copy(old);
-    message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
+    message_autofree Brood__ChildSpec *before = spec_unpack(child_assigned_spec(old));
     bool restarts = spec_needs_restart(before, message);
     bool changes_life = spec_changes_life(before, message);
     spec_unref(next->spec);
@@ -217,6 +222,8 @@ static void child_update(struct state *state, const struct child_record *old,
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
         next->held = true; /* the old process outlives the lease, and may no longer overlap */
     }
+    if (restarts) child_keep_folder(next, before);
+    prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
     if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
     if (next->node == NULL) update_idle(state, next, step, changes_life);

@@ -114,8 +114,7 @@ static void undo(struct state *state, const struct deployment *ended)
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
         const struct child_record *child = state_child(state, step->name);
-        spec_unref(step->before);
-        step->before = child != NULL && !child->removing ? spec_ref(child->spec) : NULL;
+        step_set_spec(state, &step->before, child != NULL && !child->removing ? child->spec : NULL);
     }
 }
 

@@ -113,6 +113,7 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
                              "'%s' is the stand-in of a rollout", spec->name);
         if (old != NULL && !check_not_removing(old, "/children", &result->fault)) return false;
         if (old == NULL && !check_name_free(state, spec->name, "/children", result)) return false;
+        if (!check_blobs_exist(state, spec, "/children", &result->fault)) return false;
         if (old != NULL && !check_owner(old, spec, command->adopt, result)) return false;
         if (old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0) {
             size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, spec->supervisor));

@@ -22,6 +22,15 @@ void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__S
     deployment_edit(state, step->deployment)->changed = true;
 }
 
+void step_set_spec(struct state *state, struct spec **place, const struct spec *spec)
+{
+    struct spec *old = *place;
+    *place = spec != NULL ? spec_ref(spec) : NULL;
+    blobs_count_spec(state->blobs, spec, 1);
+    blobs_count_spec(state->blobs, old, -1);
+    spec_unref(old);
+}
+
 bool step_is_job(const struct step *step)
 {
     return (step->target != NULL && step->target->restart == BROOD__RESTART_POLICY__TEMPORARY) ||
@@ -88,7 +97,7 @@ static void step_pass(struct state *state, struct step *step)
 static char *failure_of(const struct child_record *child)
 {
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
-        child->state == BROOD__CHILD_STATE__FAILED)
+        child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
     g_autofree char *end = child->exit_oom ? g_strdup("out of memory")
                            : child->exit_signal != NULL
@@ -131,12 +140,12 @@ static void judge(struct state *state, struct step *step)
     }
     if (step->stand_in != STAND_IN_STARTS && spec_equal(child->spec, step->target)) {
         step->generation = child->generation;
-        spec_unref(step->target);
-        step->target = spec_ref(child->spec); /* one copy for both */
+        step_set_spec(state, &step->target, child->spec); /* one copy for both */
     }
     bool given_up = child->state == BROOD__CHILD_STATE__FAILED &&
                     child->desired == BROOD__DESIRED__DESIRED_RUNNING;
-    if (given_up || step->failures >= step->deployment->head->update->max_failures) {
+    if (given_up || prefetch_has_failed(child) ||
+        step->failures >= step->deployment->head->update->max_failures) {
         g_autofree char *reason = failure_of(child);
         step_fail(state, step, child, reason);
     } else if (reload_has_failed(step, child)) {
@@ -155,6 +164,7 @@ static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
 {
     struct room_request room = {.supervisor = spec->supervisor, .field = ""};
     if (!check_supervisor_room(state, &room, &result->fault)) return false;
+    if (!check_blobs_exist(state, spec, "", &result->fault)) return false;
     if (state_child(state, spec->name) != NULL) return true;
     if (state_child_count(state) >= LIMIT_CHILDREN)
         return fault_set(&result->fault, FAULT_LIMIT, "",
@@ -166,6 +176,10 @@ static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
 static void retry(struct state *state, const struct step *step)
 {
     const struct child_record *child = subject_of(state, step);
+    if (prefetch_has_failed(child)) {
+        prefetch_again(state, child);
+        return;
+    }
     bool is_down =
         child->state == BROOD__CHILD_STATE__FAILED || child->state == BROOD__CHILD_STATE__BACKOFF;
     bool is_stale = child->reload_trouble != NULL && child->reloaded_index == child->reload_index;
@@ -269,8 +283,7 @@ static void reverse_step(struct state *state, struct step *step)
         return;
     }
     if (step->stand_in == STAND_IN_STARTS || child_is_up(child)) remove_stand_in(state, step);
-    spec_unref(step->target);
-    step->target = step->before != NULL ? spec_ref(step->before) : NULL;
+    step_set_spec(state, &step->target, step->before);
     step->action = step->target == NULL ? STEP_ACTION(DELETE)
                    : exists             ? STEP_ACTION(UPDATE)
                                         : STEP_ACTION(CREATE);

@@ -39,6 +39,8 @@ void deployments_advance(struct state *state);
 void apply_deployment_timeout(struct state *state, const Brood__DeploymentTimeout *command,
                               struct apply_result *result);
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next);
+/* Changes `target` or `before` of a step in an active deployment; `spec` may be NULL. */
+void step_set_spec(struct state *state, struct spec **place, const struct spec *spec);
 /* Removes its stand-ins, and leaves all other children as they are. */
 void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
                  const char *reason);

@@ -179,6 +179,10 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         step->before =
             (ProtobufCBinaryData){old->spec->size, g_memdup2(old->spec->packed, old->spec->size)};
         step->after = (ProtobufCBinaryData){size, g_steal_pointer(&packed)};
+        if (old->prefetch != NULL) { /* what runs is older still */
+            message_free(before);
+            before = spec_unpack(old->prefetch->outgoing);
+        }
         step->restarts = runs_again(old, before, put->spec);
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
         if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);

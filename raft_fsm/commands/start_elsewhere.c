@@ -9,6 +9,7 @@ static bool is_of_its_node(Brood__ChildStatus__Failure failure)
 {
     return failure == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND ||
            failure == BROOD__CHILD_STATUS__FAILURE__BAD_USER ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT ||
            failure == BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY ||
            failure == BROOD__CHILD_STATUS__FAILURE__START_FAILED;
 }

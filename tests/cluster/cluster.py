@@ -37,7 +37,7 @@ class Cluster:
         self.brood = os.path.join(self.directory, "bin", "brood")
         place = os.path.dirname(self.brood)
         os.makedirs(place, exist_ok=True)
-        for name in ("brood", "brood-warden", "brood-runner"):
+        for name in ("brood", "brood-warden", "brood-runner", "brood-unpack"):
             shutil.copy2(os.path.join(build, name), os.path.join(place, name + ".new"))
             os.rename(os.path.join(place, name + ".new"), os.path.join(place, name))
 

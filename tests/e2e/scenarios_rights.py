@@ -16,10 +16,11 @@ ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
     "read operate elsewhere here admin own other": "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
-        GET nodes/{name}, GET cluster, GET deployments""",
+        GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}""",
     "read operate here admin": """GET names/{name}, POST names/{name}/check, GET children/{name}, GET children/{name}/logs,
         GET children/{name}/events, GET supervisors/{name}, GET children/{name}/generations, GET deployments/{id}""",
-    "read operate admin": "GET /metrics",
+    "read operate admin": "GET /metrics, GET blobs",
+    "elsewhere here admin": "PUT blobs/{sha256}",
     "operate here admin": """POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start, POST children/{name}/stop,
         POST children/{name}/restart, POST children/{name}/move, POST children/{name}/signal, POST groups/{group}/messages,
         POST groups/{group}/call, POST children/{name}/reload""",
@@ -30,9 +31,9 @@ ALLOWED = {
         POST deployments/{id}/abort, POST deployments/{id}/rollback""",
     "admin": """PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke, POST nodes/{name}/confirm-dead, PATCH cluster,
         GET cluster/trace, GET cluster/self, POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
-        GET cluster/snapshot, GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id}""",
-    "own": "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, POST agents/{name}/reports",
-    "": "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, POST agents/{name}/join",
+        GET cluster/snapshot, GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id}, DELETE blobs/{sha256}, GET blobs/{sha256}/content""",
+    "own": "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, POST agents/{name}/reports, GET agents/{name}/blobs/{sha256}",
+    "": "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, POST agents/{name}/join, PUT blobs/{sha256}/copy",
 }
 
 
@@ -76,7 +77,7 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
                "here": holder(cluster, "here", "deploy supervisor:shop", "deploy prefix:shop-"), "admin": {},
                "own": node_holder(cluster, "n1"), "other": node_holder(cluster, "n2")}
     names = {"children": "web", "names": "web", "members": "web", "supervisors": "shop", "groups": "front", "nodes": "n1", "agents": "n1",
-             "servers": "3", "tokens": new_token(cluster, "spare", "read all")["id"], "deployments": deployment, "": "app.js"}
+             "servers": "3", "tokens": new_token(cluster, "spare", "read all")["id"], "deployments": deployment, "blobs": "0" * 64, "": "app.js"}
     allowed = {route.strip(): who.split() for who, routes in ALLOWED.items() for route in routes.split(",")}
     routes = {f"{route['method']} {route['path'].removeprefix('/v1/')}": route for route in cluster.ask("GET", "/v1/routes")["items"]}
     expect_equal(set(routes) ^ set(allowed), set(), "routes that only the server or only ALLOWED has")

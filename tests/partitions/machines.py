@@ -118,14 +118,16 @@ class Wires:
 
 class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine → variables of its programs.
-    `sealed`: the servers use TLS, and each has files of its own (`desk`)."""
+    `sealed`: the servers use TLS, and each has files of its own (`desk`).
+    `private_disks`: each machine has its data on a disk that no other sees, and does not see the folder `workspace`."""
 
     def __init__(self, tools, directory, servers=3, agents=3, lease_ms=2000, offsets=None, preload=None, small_disk=None,
-                 sealed=False):
+                 sealed=False, private_disks=False):
         super().__init__(tools, directory, 0, servers, agents)
         self.lease_ms, self.clock = lease_ms, tools.clock
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
         self.expected_overlaps = False
+        self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
         self.sealed, self.desk = sealed, None
         self.front = 1  # the server that is asked when no other is named
         self.servers = [f"s{number}" for number in range(1, servers + 1)]
@@ -176,6 +178,10 @@ class Machines(Cluster):
         """The command that runs its arguments in the machine's cgroup and namespaces."""
         enter = ["sh", "-c", 'echo $$ >"$0" && exec "$@"', os.path.join(self.cgroup, machine, "cgroup.procs"),
                  "nsenter", f"--net=/run/netns/{machine}"]
+        if self.private_disks:
+            own = os.path.join(self.data, f"server-{machine[1:]}" if machine in self.servers else f"agent-{machine}")
+            mount = 'for place in "$0" "$1"; do mkdir -p "$place" && mount -t tmpfs -o size=160m none "$place" || exit; done; shift; exec "$@"'
+            enter += ["unshare", "--mount", "sh", "-c", mount, own, self.workspace]
         offset = self.offsets.get(machine)
         if offset:
             enter += ["unshare", "--time", "--boottime", str(offset), "--monotonic", str(offset)]

@@ -82,6 +82,8 @@ static void open_trial(struct trial *trial, uint64_t id, size_t count)
                                         .transfer = transfer};
 
     trial->directory = g_dir_make_tmp("brood-http-XXXXXX", NULL);
+    http_options.data_dir = trial->directory;
+    http_options.blob_bytes_max = http_options.blob_grace_ms = UINT32_MAX;
     trial->raft = g_strdup_printf("127.0.0.1:%u", port_take());
     trial->options = (struct server_options){.id = id,
                                              .data_dir = trial->directory,

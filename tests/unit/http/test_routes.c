@@ -54,6 +54,11 @@ START_TEST(every_route_says_where_it_runs_and_whom_it_is_for)
             ck_assert_msg(route->where != ON_LEADER, "%s refuses ?stale", path);
             continue;
         }
+        if (route->right == RIGHT_SERVER &&
+            g_str_has_suffix(path, "/copy")) { /* to each one's disk */
+            ck_assert_int_eq(route->where, HERE);
+            continue;
+        }
         bool bypasses_log = g_str_has_suffix(path, "/messages") || g_str_has_suffix(path, "/call");
         ck_assert_msg(route->where == (bypasses_log ? ON_LEADER_OR_STALE : ON_LEADER), "%s", path);
         ck_assert_msg((route->right == RIGHT_READ) == g_str_has_suffix(path, "/check"), "%s", path);

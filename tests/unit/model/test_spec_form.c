@@ -103,6 +103,10 @@ static const struct decision {
     {"command", "'command':['/bin/true']", "'command':['/bin/true','x']", true},
     {"env", "", "'env':{'A':''}", true},
     {"cwd", "", "'cwd':'/srv'", true},
+    {"artifacts", "",
+     "'artifacts':[{'unpack':true,'blob':'0123456789abcdef0123456789abcdef"
+     "0123456789abcdef0123456789abcdef'}]",
+     true},
     {"user", "", "'user':'x'", true},
     {"umask", "", "'umask':'0'", true},
     {"env_files", "", "'env_files':['/a']", true},

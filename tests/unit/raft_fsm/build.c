@@ -258,6 +258,42 @@ Brood__Command *rebalance_command(const struct state *state, bool done)
     return command;
 }
 
+Brood__Command *put_blob(const char *sum, uint64_t asked_index)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_BLOB);
+    command->put_blob = message_new(&brood__put_blob__descriptor);
+    command->put_blob->sha256 = g_strdup(sum);
+    command->put_blob->asked_index = asked_index;
+    return command;
+}
+
+Brood__Command *delete_blob(const char *sum)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_DELETE_BLOB);
+    command->delete_blob = message_new(&brood__delete_blob__descriptor);
+    command->delete_blob->sha256 = g_strdup(sum);
+    return command;
+}
+
+Brood__Command *with_blob(Brood__Command *put, const char *sum)
+{
+    Brood__Artifact *artifact = message_new(&brood__artifact__descriptor);
+    artifact->blob = g_strdup(sum);
+    artifact->to = g_strdup("run");
+    put->put_child->spec->artifacts = g_memdup2(&artifact, sizeof artifact);
+    put->put_child->spec->n_artifacts = 1;
+    return put;
+}
+
+Brood__Command *report_fetched(const struct state *state, const char *name, const char *trouble)
+{
+    Brood__Command *command = report(state, name, BROOD__CHILD_STATE__RUNNING, false);
+    Brood__ChildStatus *status = command->report->report->children[0];
+    MESSAGE_SET(status, fetched, state_child(state, name)->prefetch->index);
+    status->fetch_trouble = g_strdup(trouble);
+    return command;
+}
+
 Brood__Command *put_channel_child(const char *name)
 {
     Brood__Command *command = put_child(name, "/bin/true");

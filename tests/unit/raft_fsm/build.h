@@ -8,6 +8,7 @@
 
 Suite *suite_children(void);
 Suite *suite_apply(void);
+Suite *suite_artifacts(void);
 Suite *suite_manifest(void);
 Suite *suite_supervisors(void);
 Suite *suite_nodes(void);
@@ -51,6 +52,13 @@ Brood__Command *create_token(const char *text);
 Brood__Command *revoke_token(const char *id);
 /* Gives the command a caller, and returns it. */
 Brood__Command *by_token(const char *id, Brood__Command *command);
+
+Brood__Command *put_blob(const char *sum, uint64_t asked_index);
+Brood__Command *delete_blob(const char *sum);
+/* Gives the spec of a put_child this one artifact, and returns the command. */
+Brood__Command *with_blob(Brood__Command *put, const char *sum);
+/* The child runs, and its prefetch has ended; `trouble` NULL: well. */
+Brood__Command *report_fetched(const struct state *state, const char *name, const char *trouble);
 
 /* With a channel; always the same spec. */
 Brood__Command *put_channel_child(const char *name);

@@ -5,6 +5,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/build.c \
 	tests/unit/raft_fsm/build.h \
 	tests/unit/raft_fsm/test_apply.c \
+	tests/unit/raft_fsm/test_artifacts.c \
 	tests/unit/raft_fsm/test_child_map.c \
 	tests/unit/raft_fsm/test_children.c \
 	tests/unit/raft_fsm/test_cluster.c \

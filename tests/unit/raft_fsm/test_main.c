@@ -12,6 +12,7 @@ int main(void)
     srunner_add_suite(runner, suite_names());
     srunner_add_suite(runner, suite_handoff());
     srunner_add_suite(runner, suite_overlap());
+    srunner_add_suite(runner, suite_artifacts());
     srunner_add_suite(runner, suite_sibling_restart());
     srunner_add_suite(runner, suite_snapshot());
     srunner_add_suite(runner, suite_properties());

@@ -25,11 +25,30 @@ static Brood__Command *random_conflict(GRand *random, const struct state *state,
     return command;
 }
 
+static char *random_sum(GRand *random)
+{
+    return g_strnfill(64, (char)g_rand_int_range(random, 'a', 'd'));
+}
+
+/* Pushes or removes a blob, or ends the child's prefetch. */
+static Brood__Command *random_artifact_command(GRand *random, const struct state *state,
+                                               const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL && child->prefetch != NULL)
+        return report_fetched(state, name, g_rand_boolean(random) ? "HTTP status 404" : NULL);
+    g_autofree char *sum = random_sum(random);
+    return g_rand_int_range(random, 0, 4) > 0 ? put_blob(sum, state_revision(state))
+                                              : delete_blob(sum);
+}
+
 static Brood__Command *random_put(GRand *random, const char *name)
 {
     char program[16];
     g_snprintf(program, sizeof program, "/bin/%d", g_rand_int_range(random, 0, 3));
     Brood__Command *command = put_child(name, program);
+    g_autofree char *sum = random_sum(random);
+    if (g_rand_int_range(random, 0, 3) == 0) with_blob(command, sum);
     if (g_rand_int_range(random, 0, 3) < 2) command->put_child->spec->supervisor = g_strdup("shop");
     if (g_rand_int_range(random, 0, 4) == 0) {
         command->put_child->spec->has_restart = true;
@@ -58,6 +77,7 @@ static Brood__Command *random_put(GRand *random, const char *name)
 static Brood__Command *random_child_command(GRand *random, const struct state *state,
                                             const char *name)
 {
+    if (g_rand_int_range(random, 0, 10) == 0) return random_artifact_command(random, state, name);
     switch (g_rand_int_range(random, 0, 10)) {
     case 0:
     case 1: return random_put(random, name);

@@ -1,0 +1,286 @@
+#include "agent/artifacts/cache.h"
+#include "agent/artifacts/tree.h"
+#include "agent/log.h"
+#include "base/message.h"
+#include "model/artifact.h"
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define THREADS 8 /* its own: those of libuv's pool are few, and starts wait for them */
+
+enum job_kind { JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
+
+struct job {
+    enum job_kind kind;
+    char *folder;                 /* "" for JOB_MEASURE */
+    struct artifact_order *order; /* of JOB_FETCH */
+    atomic_bool cancelled;
+    GError *error;
+    GQueue waits; /* for the folder; the loop's alone */
+};
+
+struct artifact_wait {
+    struct job *job;
+    struct artifact_order *order; /* NULL: it is the job's */
+    artifact_fetched *done;
+    void *data;
+};
+
+/* A folder on the disk, or what was left of making or removing it. */
+struct entry {
+    char *folder;
+    uint64_t bytes;
+    int64_t made_ns;
+};
+
+struct artifact_cache {
+    struct artifact_cache_options options;
+    char *path;
+    GThreadPool *threads;
+    GAsyncQueue *finished; /* struct job */
+    uv_async_t wake;
+    GHashTable *jobs;    /* folder → the one job that works on it */
+    GHashTable *entries; /* file name → struct entry; JOB_MEASURE's while there is one */
+    bool trim_again;     /* the disk has changed since that job began */
+    bool disk_full;      /* the next trim removes all that it may */
+};
+
+/* ---------------------------------------------------------------- in the threads */
+
+static void entry_free(void *data)
+{
+    g_free(((struct entry *)data)->folder);
+    g_free(data);
+}
+
+static GHashTable *entries_new(void)
+{
+    return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, entry_free);
+}
+
+/* A whole folder does not change, so it is walked only once. */
+static void measure(struct artifact_cache *cache)
+{
+    g_autoptr(GHashTable) before = cache->entries;
+    g_autoptr(GDir) listing = g_dir_open(cache->path, 0, NULL);
+    cache->entries = entries_new();
+    for (const char *name; listing != NULL && (name = g_dir_read_name(listing)) != NULL;) {
+        g_autofree char *path = g_build_filename(cache->path, name, NULL);
+        const struct entry *known = g_hash_table_lookup(before, name);
+        size_t size = strspn(name, "0123456789abcdef");
+        struct stat status;
+        if (size == 0 || lstat(path, &status) != 0) continue;
+        struct entry *entry = g_new(struct entry, 1);
+        entry->folder = g_strndup(name, size);
+        entry->bytes = known != NULL && name[size] == '\0' ? known->bytes : tree_bytes(path);
+        entry->made_ns = (int64_t)status.st_ctim.tv_sec * 1000000000 + status.st_ctim.tv_nsec;
+        g_hash_table_insert(cache->entries, g_strdup(name), entry);
+    }
+}
+
+/* The message may quote an archive. */
+static void make_printable(GError *error)
+{
+    g_autofree char *raw = error->message;
+    error->message = g_utf8_make_valid(raw, -1);
+    for (char *c = error->message; *c != '\0'; c++)
+        if (g_ascii_iscntrl(*c)) *c = '?';
+}
+
+static void run(void *item, void *data)
+{
+    struct job *job = item;
+    struct artifact_cache *cache = data;
+    g_autofree char *path = g_build_filename(cache->path, job->folder, NULL);
+    switch (job->kind) {
+    case JOB_FETCH:
+        artifacts_install(job->order, path, cache->options.unpacker, &job->cancelled, &job->error);
+        break;
+    case JOB_REMOVE: artifacts_uninstall(path, &job->error); break;
+    case JOB_MEASURE: measure(cache); break;
+    }
+    if (job->error != NULL) make_printable(job->error);
+    g_async_queue_push(cache->finished, job);
+    uv_async_send(&cache->wake);
+}
+
+/* ---------------------------------------------------------------- jobs and their waits */
+
+static void wait_free(void *data)
+{
+    struct artifact_wait *wait = data;
+    g_clear_pointer(&wait->order, artifact_order_free);
+    g_free(wait);
+}
+
+static void job_free(void *data)
+{
+    struct job *job = data;
+    g_queue_clear_full(&job->waits, wait_free);
+    g_clear_pointer(&job->order, artifact_order_free);
+    g_clear_error(&job->error);
+    g_free(job->folder);
+    g_free(job);
+}
+
+static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, const char *folder,
+                             struct artifact_order *order)
+{
+    struct job *job = g_new0(struct job, 1);
+    job->kind = kind;
+    job->folder = g_strdup(folder);
+    job->order = order;
+    g_hash_table_insert(cache->jobs, job->folder, job);
+    g_thread_pool_push(cache->threads, job, NULL);
+    return job;
+}
+
+/* Whether the job's outcome is the wait's too. The same files may be asked of another URL. */
+static bool job_serves(const struct job *job, const struct artifact_wait *wait)
+{
+    if (job->kind != JOB_FETCH || job->cancelled) return false;
+    for (guint i = 0; wait->order != NULL && i < wait->order->artifacts->len; i++)
+        if (!message_equal(job->order->artifacts->pdata[i], wait->order->artifacts->pdata[i]))
+            return false;
+    return true;
+}
+
+static void enqueue(struct artifact_cache *cache, const char *folder, struct artifact_wait *wait)
+{
+    wait->job = g_hash_table_lookup(cache->jobs, folder);
+    if (wait->job == NULL)
+        wait->job = job_begin(cache, JOB_FETCH, folder, g_steal_pointer(&wait->order));
+    g_queue_push_tail(&wait->job->waits, wait);
+}
+
+struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
+                                           struct artifact_order *order, artifact_fetched *done,
+                                           void *data)
+{
+    g_autofree char *folder =
+        artifacts_folder((Brood__Artifact **)order->artifacts->pdata, order->artifacts->len);
+    struct artifact_wait *wait = g_new(struct artifact_wait, 1);
+    *wait = (struct artifact_wait){.order = order, .done = done, .data = data};
+    enqueue(cache, folder, wait);
+    return wait;
+}
+
+void artifact_wait_cancel(struct artifact_wait *wait)
+{
+    struct job *job = wait->job;
+    g_queue_remove(&job->waits, wait);
+    wait_free(wait);
+    for (const GList *at = job->waits.head; at != NULL; at = at->next)
+        if (job_serves(job, at->data)) return;
+    job->cancelled = true;
+}
+
+bool artifact_cache_has(const struct artifact_cache *cache, const char *folder)
+{
+    const struct job *job = g_hash_table_lookup(cache->jobs, folder);
+    g_autofree char *path = g_build_filename(cache->path, folder, NULL);
+    return (job == NULL || job->kind != JOB_REMOVE) && access(path, F_OK) == 0;
+}
+
+/* ---------------------------------------------------------------- the bound */
+
+void artifact_cache_trim(struct artifact_cache *cache)
+{
+    cache->trim_again = g_hash_table_contains(cache->jobs, "");
+    if (!cache->trim_again) job_begin(cache, JOB_MEASURE, "", NULL);
+}
+
+static int compare_ages(const void *a, const void *b)
+{
+    const struct entry *one = a, *other = b;
+    return (one->made_ns > other->made_ns) - (one->made_ns < other->made_ns);
+}
+
+/* Chosen here and not in a thread, so that no start can come to need a folder meanwhile. */
+static void remove_oldest(struct artifact_cache *cache)
+{
+    g_autoptr(GList) entries = g_list_sort(g_hash_table_get_values(cache->entries), compare_ages);
+    uint64_t bytes = 0, bytes_max = cache->disk_full ? 0 : cache->options.bytes_max;
+    cache->disk_full = false;
+    for (const GList *at = entries; at != NULL; at = at->next)
+        bytes += ((const struct entry *)at->data)->bytes;
+    if (bytes <= bytes_max) return;
+    g_autoptr(GHashTable) needed = g_hash_table_new(g_str_hash, g_str_equal);
+    cache->options.list_needed(needed, cache->options.data);
+    for (const GList *at = entries; at != NULL && bytes > bytes_max; at = at->next) {
+        const struct entry *entry = at->data;
+        if (g_hash_table_contains(needed, entry->folder)) continue;
+        bytes -= entry->bytes;
+        if (!g_hash_table_contains(cache->jobs, entry->folder))
+            job_begin(cache, JOB_REMOVE, entry->folder, NULL);
+    }
+}
+
+/* ---------------------------------------------------------------- the whole */
+
+static void job_finish(struct artifact_cache *cache, struct job *job)
+{
+    g_hash_table_steal(cache->jobs, job->folder);
+    if (job->kind == JOB_MEASURE) remove_oldest(cache);
+    else if (job->error == NULL)
+        log_info("artifacts %s folder=%s", job->kind == JOB_FETCH ? "fetched" : "removed",
+                 job->folder);
+    else if (!job->cancelled)
+        log_warning("artifacts folder=%s: %s", job->folder, job->error->message);
+    for (struct artifact_wait *wait; (wait = g_queue_pop_head(&job->waits)) != NULL;) {
+        if (job_serves(job, wait)) {
+            wait->done(job->error, wait->data);
+            wait_free(wait);
+        } else {
+            enqueue(cache, job->folder, wait);
+        }
+    }
+    if (g_error_matches(job->error, G_FILE_ERROR, G_FILE_ERROR_NOSPC)) cache->disk_full = true;
+    if (job->kind == JOB_FETCH || cache->trim_again) artifact_cache_trim(cache);
+    job_free(job);
+}
+
+static void on_wake(uv_async_t *wake)
+{
+    struct artifact_cache *cache = wake->data;
+    for (int count = g_async_queue_length(cache->finished); count > 0; count--)
+        job_finish(cache, g_async_queue_pop(cache->finished));
+}
+
+struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
+                                           const struct artifact_cache_options *options)
+{
+    struct artifact_cache *cache = g_new0(struct artifact_cache, 1);
+    cache->options = *options;
+    cache->path = g_build_filename(options->data_dir, ARTIFACTS_DIRECTORY, NULL);
+    cache->threads = g_thread_pool_new(run, cache, THREADS, FALSE, NULL);
+    cache->finished = g_async_queue_new();
+    cache->jobs = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, job_free);
+    cache->entries = entries_new();
+    uv_async_init(loop, &cache->wake, on_wake);
+    cache->wake.data = cache;
+    return cache;
+}
+
+static void cancel_job(void *folder, void *job, void *data)
+{
+    (void)folder, (void)data;
+    ((struct job *)job)->cancelled = true;
+}
+
+static void on_closed(uv_handle_t *wake)
+{
+    g_free(wake->data);
+}
+
+void artifact_cache_close(struct artifact_cache *cache)
+{
+    g_hash_table_foreach(cache->jobs, cancel_job, NULL);
+    g_thread_pool_free(cache->threads, TRUE, TRUE);
+    g_async_queue_unref(cache->finished);
+    g_hash_table_unref(cache->jobs);
+    g_hash_table_unref(cache->entries);
+    g_free(cache->path);
+    uv_close((uv_handle_t *)&cache->wake, on_closed);
+}

@@ -1,0 +1,175 @@
+#include "agent/artifacts/install.h"
+#include "agent/artifacts/tree.h"
+#include "base/clock.h"
+#include "base/fail_errno.h"
+#include "model/artifact.h"
+#include "model/limits.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define RESERVE_BYTES (UINT64_C(64) << 20) /* at most a quarter of the disk */
+#define LOOK_MS 100
+
+struct install {
+    const struct artifact_order *order;
+    const char *unpacker;
+    const atomic_bool *cancelled;
+    const char *part, *root; /* FOLDER.part, and what in there becomes FOLDER */
+};
+
+/* `file` is where the artifact is downloaded to. */
+typedef bool step(const struct install *install, const Brood__Artifact *artifact, const char *file,
+                  GError **error);
+
+void artifact_order_free(struct artifact_order *order)
+{
+    g_ptr_array_unref(order->artifacts);
+    g_strfreev(order->blob_urls);
+    g_free(order);
+}
+
+/* The agent needs this disk for its records, without which it restarts no child. */
+static uint64_t room_bytes(const struct install *install)
+{
+    struct statvfs disk;
+    if (statvfs(install->part, &disk) != 0 || disk.f_blocks == 0) return LIMIT_UNPACK_BYTES;
+    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    uint64_t reserve_bytes = MIN(RESERVE_BYTES, (uint64_t)disk.f_blocks * disk.f_frsize / 4);
+    return free_bytes - MIN(free_bytes, reserve_bytes);
+}
+
+static bool fetch(const struct install *install, const Brood__Artifact *artifact, const char *file,
+                  GError **error)
+{
+    const struct artifact_order *order = install->order;
+    struct download download = {.urls = (char *[]){artifact->url, NULL},
+                                .sum = artifact_sum(artifact),
+                                .path = file,
+                                .size_max = LIMIT_ARTIFACT_BYTES,
+                                .room_bytes = room_bytes(install),
+                                .limit_ms = LIMIT_FETCH_MS,
+                                .cancelled = install->cancelled};
+    if (artifact->blob == NULL) return download_run(&download, error);
+    g_auto(GStrv) urls = g_new0(char *, g_strv_length(order->blob_urls) + 1);
+    for (size_t i = 0; order->blob_urls[i] != NULL; i++)
+        urls[i] = g_strconcat(order->blob_urls[i], artifact->blob, NULL);
+    download.urls = urls;
+    download.cluster = &order->credentials;
+    return download_run(&download, error);
+}
+
+/* Waits for the end of brood-unpack, whose stderr is `output`. */
+static bool await_unpacker(const struct install *install, pid_t pid, int output, GError **error)
+{
+    uint64_t deadline_ms = clock_boot_ms() + LIMIT_FETCH_MS;
+    struct pollfd closed = {.fd = output}; /* POLLHUP needs no asking */
+    int status = -1;
+    while (poll(&closed, 1, LOOK_MS) <= 0 && !*install->cancelled &&
+           clock_boot_ms() < deadline_ms) {}
+    kill(pid, SIGKILL); /* a process that is exiting keeps its status */
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {}
+    if (status == 0) return true;
+    char said[256] = "";
+    if (read(output, said, sizeof said - 1) <= 0)
+        g_snprintf(said, sizeof said, "brood-unpack ended with wait status %d", status);
+    bool full = WIFEXITED(status) && WEXITSTATUS(status) == ENOSPC;
+    g_set_error(error, G_FILE_ERROR, full ? G_FILE_ERROR_NOSPC : G_FILE_ERROR_INVAL, "unpack: %s",
+                g_strchomp(said));
+    return false;
+}
+
+static bool unpack(const struct install *install, const Brood__Artifact *artifact, const char *file,
+                   GError **error)
+{
+    if (!artifact->unpack) return true;
+    g_autofree char *target = artifact_target(artifact);
+    g_autofree char *room = g_strdup_printf("%" G_GUINT64_FORMAT, room_bytes(install));
+    const char *arguments[] = {install->unpacker, target, room, NULL}, *environment[] = {NULL};
+    int archive = open(file, O_RDONLY | O_CLOEXEC), output;
+    if (archive < 0) return fail_errno(error, "open", file);
+    GPid pid;
+    bool started = g_spawn_async_with_pipes_and_fds(
+        install->root, arguments, environment,
+        G_SPAWN_DO_NOT_REAP_CHILD | G_SPAWN_STDOUT_TO_DEV_NULL | G_SPAWN_CLOEXEC_PIPES, NULL, NULL,
+        archive, -1, -1, NULL, NULL, 0, &pid, NULL, NULL, &output, error);
+    close(archive);
+    if (!started) return false;
+    bool done = await_unpacker(install, pid, output, error);
+    close(output);
+    return done;
+}
+
+static bool place_file(const struct install *install, const Brood__Artifact *artifact,
+                       const char *file, GError **error)
+{
+    if (artifact->unpack) return true;
+    g_autofree char *target = artifact_target(artifact);
+    g_autofree char *path = g_build_filename(install->root, target, NULL);
+    g_autofree char *folder = g_path_get_dirname(path);
+    return (g_mkdir_with_parents(folder, 0755) == 0 && chmod(file, 0755) == 0 &&
+            rename(file, path) == 0) ||
+           fail_errno(error, "make", target);
+}
+
+static bool for_each(const struct install *install, step *take, GError **error)
+{
+    for (guint i = 0; i < install->order->artifacts->len; i++) {
+        const Brood__Artifact *artifact = install->order->artifacts->pdata[i];
+        g_autofree char *file = g_strdup_printf("%s/%u", install->part, i);
+        if (take(install, artifact, file, error)) continue;
+        g_autofree char *source = artifact_describe(artifact);
+        g_prefix_error(error, "%s: ", source);
+        return false;
+    }
+    return true;
+}
+
+/* With exactly this mode, whatever the umask. */
+static bool make_folder(const char *path, mode_t mode, GError **error)
+{
+    return ((mkdir(path, mode) == 0 || errno == EEXIST) && chmod(path, mode) == 0) ||
+           fail_errno(error, "make", path);
+}
+
+/* The agent writes below the root only after the links there were checked. The second adoption
+ * gives their modes to the folders that it made. */
+static bool fill(const struct install *install, GError **error)
+{
+    const char *root = install->root;
+    return tree_remove(root, error) && make_folder(root, 0755, error) &&
+           for_each(install, fetch, error) && for_each(install, unpack, error) &&
+           tree_adopt(root, error) && for_each(install, place_file, error) &&
+           tree_adopt(root, error) && tree_sync(root, error);
+}
+
+bool artifacts_install(const struct artifact_order *order, const char *path, const char *unpacker,
+                       const atomic_bool *cancelled, GError **error)
+{
+    g_assert(error != NULL);
+    if (access(path, F_OK) == 0) return true;
+    g_autofree char *cache = g_path_get_dirname(path);
+    g_autofree char *part = g_strconcat(path, ".part", NULL);
+    g_autofree char *root = g_build_filename(part, "root", NULL);
+    struct install install = {order, unpacker, cancelled, part, root};
+    bool done = make_folder(cache, 0711, error) && make_folder(part, 0700, error) &&
+                fill(&install, error) &&
+                (rename(root, path) == 0 || fail_errno(error, "make", path));
+    if (!g_error_matches(*error, G_FILE_ERROR, G_FILE_ERROR_AGAIN)) tree_remove(part, NULL);
+    return done;
+}
+
+bool artifacts_uninstall(const char *path, GError **error)
+{
+    g_autofree char *part = g_strconcat(path, ".part", NULL);
+    g_autofree char *gone =
+        g_strconcat(path, ".gone", NULL); /* it loses its name while it is whole */
+    return tree_remove(part, error) && tree_remove(gone, error) &&
+           (rename(path, gone) == 0 || errno == ENOENT || fail_errno(error, "remove", path)) &&
+           tree_remove(gone, error);
+}

@@ -1,0 +1,219 @@
+/* needs.c — follows the assignments: which folders each child needs or may return to, and the fetch
+ * for its next generation (raft_fsm/commands/prefetch.c). Nothing of it is kept on disk: the next
+ * agent finds the same assignments and the same folders. */
+#include "agent/agent_internal.h"
+#include "base/clock.h"
+#include "base/message.h"
+#include "model/artifact.h"
+
+#define RETRY_FIRST_MS 2000
+#define RETRY_LAST_MS 300000
+#define LINGER_MS                                                                                  \
+    60000 /* between two epochs a child is not known here, and needs its folders soon */
+#define NEVER UINT64_MAX
+
+struct need {
+    struct agent *agent;
+    char *name;
+    GHashTable *folders;
+    bool gone;       /* the agent has forgotten the child */
+    uint64_t due_ms; /* when to fetch; if it is gone, when to give up its folders */
+
+    uint64_t fetch_index; /* of its assignment */
+    struct artifact_wait *wait;
+    bool tried;
+    char *trouble;     /* of the last attempt */
+    uint64_t retry_ms; /* the wait after that */
+};
+
+struct artifact_needs {
+    struct artifact_cache *cache;
+    GHashTable *children; /* name → struct need */
+    struct deadline timer;
+    uint64_t due_ms;
+};
+
+static void set_due(struct need *need, uint64_t due_ms)
+{
+    struct artifact_needs *needs = need->agent->artifacts;
+    need->due_ms = due_ms;
+    needs->due_ms = MIN(needs->due_ms, due_ms);
+    deadline_set(&needs->timer, needs->due_ms);
+}
+
+static void end_prefetch(struct need *need)
+{
+    g_clear_pointer(&need->wait, artifact_wait_cancel);
+    g_clear_pointer(&need->trouble, g_free);
+    need->fetch_index = need->retry_ms = 0;
+    need->tried = false;
+    need->due_ms = NEVER;
+}
+
+static void need_free(void *data)
+{
+    struct need *need = data;
+    end_prefetch(need);
+    g_hash_table_unref(need->folders);
+    g_free(need->name);
+    g_free(need);
+}
+
+static struct need *need_of(const struct agent *agent, const char *name)
+{
+    return agent->artifacts != NULL ? g_hash_table_lookup(agent->artifacts->children, name) : NULL;
+}
+
+static struct artifact_wait *fetch(struct agent *agent, Brood__Artifact *const *artifacts,
+                                   size_t count, artifact_fetched *done, void *data)
+{
+    struct artifact_order *order = g_new0(struct artifact_order, 1);
+    g_autofree char *path = g_strdup_printf("/v1/agents/%s/blobs/", agent->options->name);
+    order->artifacts = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < count; i++)
+        g_ptr_array_add(order->artifacts, message_copy(&artifacts[i]->base));
+    order->blob_urls = session_urls(agent->session, path);
+    order->credentials.tls = agent->options->tls;
+    order->credentials.token = agent->options->token;
+    return artifact_cache_fetch(agent->artifacts->cache, order, done, data);
+}
+
+static void on_prefetched(const GError *error, void *data)
+{
+    struct need *need = data;
+    const char *trouble = error != NULL ? error->message : NULL;
+    bool is_news = !need->tried || g_strcmp0(trouble, need->trouble) != 0;
+    need->wait = NULL;
+    need->tried = true;
+    g_free(need->trouble);
+    need->trouble = g_strdup(trouble);
+    need->retry_ms = CLAMP(2 * need->retry_ms, RETRY_FIRST_MS, RETRY_LAST_MS);
+    if (error != NULL) set_due(need, clock_boot_ms() + need->retry_ms);
+    if (is_news) agent_report(need->agent, need->name);
+}
+
+/* Returns whether the need is over. */
+static gboolean do_if_due(gpointer name, gpointer value, gpointer agent)
+{
+    struct need *need = value;
+    if (need->due_ms > clock_boot_ms()) {
+        set_due(need, need->due_ms);
+        return FALSE;
+    }
+    const Brood__Assignment *assignment = supervisor_assignment(need->agent->supervisor, name);
+    need->due_ms = NEVER;
+    if (!need->gone && assignment != NULL && assignment->n_fetch > 0)
+        need->wait = fetch(agent, assignment->fetch, assignment->n_fetch, on_prefetched, need);
+    return need->gone;
+}
+
+static void on_timer(void *data)
+{
+    struct artifact_needs *needs = ((struct agent *)data)->artifacts;
+    needs->due_ms = NEVER;
+    if (g_hash_table_foreach_remove(needs->children, do_if_due, data) > 0)
+        artifact_cache_trim(needs->cache);
+}
+
+static void list_needed(GHashTable *folders, void *data)
+{
+    const struct artifact_needs *needs = data;
+    GHashTableIter children, own;
+    gpointer need, folder;
+    g_hash_table_iter_init(&children, needs->children);
+    while (g_hash_table_iter_next(&children, NULL, &need)) {
+        g_hash_table_iter_init(&own, ((struct need *)need)->folders);
+        while (g_hash_table_iter_next(&own, &folder, NULL))
+            g_hash_table_add(folders, folder);
+    }
+}
+
+static struct artifact_needs *needs_open(struct agent *agent)
+{
+    struct artifact_needs *needs = g_new0(struct artifact_needs, 1);
+    struct artifact_cache_options options = {.data_dir = agent->options->data_dir,
+                                             .unpacker = agent->options->unpacker,
+                                             .bytes_max = agent->options->artifact_cache_bytes,
+                                             .list_needed = list_needed,
+                                             .data = needs};
+    needs->cache = artifact_cache_open(&agent->loop, &options);
+    needs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
+    needs->due_ms = NEVER;
+    deadline_open(&needs->timer, &agent->loop, on_timer, agent);
+    return needs;
+}
+
+static struct need *need_add(struct agent *agent, const char *name)
+{
+    if (agent->artifacts == NULL) agent->artifacts = needs_open(agent);
+    struct need *need = g_new(struct need, 1);
+    *need = (struct need){.agent = agent, .name = g_strdup(name), .due_ms = NEVER};
+    need->folders = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_hash_table_insert(agent->artifacts->children, need->name, need);
+    return need;
+}
+
+static void note_folders(struct need *need, const Brood__Assignment *assignment)
+{
+    const Brood__ChildSpec *spec = assignment->spec;
+    guint before = g_hash_table_size(need->folders);
+    /* An assignment to stop has the new spec already, while the process still uses the old files.
+     */
+    if (assignment->want == BROOD__ASSIGNMENT__WANT__UP) g_hash_table_remove_all(need->folders);
+    if (spec->n_artifacts > 0)
+        g_hash_table_add(need->folders, artifacts_folder(spec->artifacts, spec->n_artifacts));
+    if (assignment->n_fetch > 0)
+        g_hash_table_add(need->folders, artifacts_folder(assignment->fetch, assignment->n_fetch));
+    for (size_t i = 0; i < assignment->n_keep; i++)
+        g_hash_table_add(need->folders, g_strdup(assignment->keep[i]));
+    if (g_hash_table_size(need->folders) < before)
+        artifact_cache_trim(need->agent->artifacts->cache);
+}
+
+void agent_artifacts_follow(struct agent *agent, const char *name)
+{
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
+    struct need *need = need_of(agent, name);
+    if (assignment == NULL) {
+        if (need == NULL) return;
+        end_prefetch(need);
+        need->gone = true;
+        set_due(need, clock_boot_ms() + LINGER_MS);
+        return;
+    }
+    if (need == NULL &&
+        assignment->spec->n_artifacts + assignment->n_fetch + assignment->n_keep == 0)
+        return;
+    if (need == NULL) need = need_add(agent, name);
+    note_folders(need, assignment);
+    if (!need->gone && need->fetch_index == assignment->fetch_index) return;
+    end_prefetch(need);
+    need->gone = false;
+    need->fetch_index = assignment->fetch_index;
+    if (assignment->n_fetch > 0) set_due(need, clock_boot_ms());
+}
+
+struct artifact_wait *agent_artifacts_await(struct agent *agent, const Brood__ChildSpec *spec,
+                                            artifact_fetched *done, void *data)
+{
+    agent_artifacts_follow(agent, spec->name);
+    g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
+    if (folder == NULL || artifact_cache_has(agent->artifacts->cache, folder)) return NULL;
+    return fetch(agent, spec->artifacts, spec->n_artifacts, done, data);
+}
+
+void agent_artifacts_show(const struct agent *agent, Brood__ChildStatus *status)
+{
+    const struct need *need = need_of(agent, status->name);
+    if (need == NULL || !need->tried) return;
+    MESSAGE_SET(status, fetched, need->fetch_index);
+    status->fetch_trouble = need->trouble;
+}
+
+void agent_artifacts_close(struct agent *agent)
+{
+    if (agent->artifacts == NULL) return;
+    g_hash_table_unref(agent->artifacts->children);
+    artifact_cache_close(agent->artifacts->cache);
+    deadline_close(&agent->artifacts->timer);
+}

@@ -1,0 +1,116 @@
+#include "agent/artifacts/tree.h"
+#include "base/fail_errno.h"
+#include "model/artifact.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define OPEN_FOLDERS 16
+
+/* nftw passes nothing of the caller's. */
+static _Thread_local struct {
+    const char *root;
+    GError **error;
+    uint64_t bytes;
+} walking;
+
+/* Returns 0 to go on, or 1 with an error. */
+typedef int visitor(const char *path, const struct stat *status, int kind, struct FTW *place);
+
+static bool walk(const char *root, visitor *visit, GError **error)
+{
+    walking.root = root;
+    walking.error = error;
+    walking.bytes = 0;
+    int result = nftw(root, visit, OPEN_FOLDERS, FTW_PHYS | FTW_DEPTH);
+    return result < 0 ? fail_errno(error, "read", root) : result == 0;
+}
+
+static int failed(const char *what, const char *path)
+{
+    return !fail_errno(walking.error, what, path);
+}
+
+static int refuse(const char *path, const char *why)
+{
+    g_set_error(walking.error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'.%.100s' %s",
+                path + strlen(walking.root), why);
+    return 1;
+}
+
+static int adopt_one(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    if (kind == FTW_DNR || kind == FTW_NS) return refuse(path, "cannot be read");
+    if (status->st_uid != geteuid() && lchown(path, geteuid(), getegid()) != 0)
+        return failed("take over", path);
+    if (kind == FTW_SL) {
+        g_autofree char *target = g_file_read_link(path, walking.error);
+        if (target == NULL) return 1;
+        bool inside = artifact_link_stays_inside(target, (unsigned)place->level - 1);
+        return inside ? 0 : refuse(path, "is a link that leads out of its folder");
+    }
+    if (kind != FTW_DP && !S_ISREG(status->st_mode)) return refuse(path, "is a special file");
+    mode_t mode = kind == FTW_DP || (status->st_mode & 0111) != 0 ? 0755 : 0644;
+    bool good = (status->st_mode & 07777) == mode || chmod(path, mode) == 0;
+    return good ? 0 : failed("set the mode of", path);
+}
+
+bool tree_adopt(const char *root, GError **error)
+{
+    return walk(root, adopt_one, error);
+}
+
+static int begin_sync(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    (void)status, (void)place;
+    if (kind != FTW_F) return 0;
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return failed("open", path);
+    sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE);
+    close(file);
+    return 0;
+}
+
+static int finish_sync(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    (void)status, (void)place;
+    if (kind == FTW_SL) return 0;
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return failed("open", path);
+    int result = fsync(file) == 0 ? 0 : failed("sync", path);
+    close(file);
+    return result;
+}
+
+/* In two rounds, so that one commit of the journal serves many files. */
+bool tree_sync(const char *root, GError **error)
+{
+    return walk(root, begin_sync, error) && walk(root, finish_sync, error);
+}
+
+static int measure_one(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    (void)path, (void)place;
+    if (kind != FTW_NS) walking.bytes += (uint64_t)status->st_blocks * 512;
+    return 0;
+}
+
+uint64_t tree_bytes(const char *root)
+{
+    walk(root, measure_one, NULL);
+    return walking.bytes;
+}
+
+static int remove_one(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    (void)status, (void)kind, (void)place;
+    return remove(path) == 0 ? 0 : failed("remove", path);
+}
+
+bool tree_remove(const char *root, GError **error)
+{
+    return (access(root, F_OK) != 0 && errno == ENOENT) || walk(root, remove_one, error);
+}

@@ -1,0 +1,174 @@
+#include "client/download.h"
+#include "base/clock.h"
+#include "client/curl_tls.h"
+#include "client/easy.h"
+#include "client/summed_file.h"
+#include <curl/curl.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#define FRUITLESS_ROUNDS 3 /* in a row, over all sources */
+#define PAUSE_MS 250       /* between two rounds */
+#define SILENCE_S 30L
+#define CLUSTER_SILENCE_S 5L /* another server has the file too */
+#define REDIRECTS 10L
+#define BUFFER_BYTES (256L * 1024)
+
+struct transfer {
+    const struct download *download;
+    struct summed_file *file;
+    uint64_t deadline_ms;
+    uint64_t fitting_size; /* up to which the file may grow on this disk */
+    uint64_t furthest;     /* that any attempt came */
+    bool hopeful;          /* this round came further, or a server only asks for patience */
+    GError *error;         /* of the attempt under way */
+};
+
+static size_t on_bytes(char *bytes, size_t one, size_t count, void *data)
+{
+    struct transfer *transfer = data;
+    uint64_t size = summed_file_size(transfer->file) + one * count;
+    if (size > transfer->download->size_max) {
+        g_set_error(&transfer->error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
+                    "it has more than %" G_GUINT64_FORMAT " bytes", transfer->download->size_max);
+    } else if (size > transfer->fitting_size) {
+        g_set_error_literal(&transfer->error, G_FILE_ERROR, G_FILE_ERROR_NOSPC, g_strerror(ENOSPC));
+    } else if (summed_file_append(transfer->file, bytes, one * count, &transfer->error)) {
+        transfer->hopeful |= size > transfer->furthest;
+        transfer->furthest = MAX(transfer->furthest, size);
+        return one * count;
+    }
+    return CURL_WRITEFUNC_ERROR;
+}
+
+static bool is_over(const struct transfer *transfer)
+{
+    return *transfer->download->cancelled || clock_boot_ms() >= transfer->deadline_ms;
+}
+
+static int on_progress(void *transfer, curl_off_t size, curl_off_t got, curl_off_t to_send,
+                       curl_off_t sent)
+{
+    (void)size, (void)got, (void)to_send, (void)sent;
+    return is_over(transfer);
+}
+
+static CURL *easy_for(struct transfer *transfer, const char *url)
+{
+    long silence_s = transfer->download->cluster != NULL ? CLUSTER_SILENCE_S : SILENCE_S;
+    CURL *easy = curl_easy_init();
+    g_assert(easy != NULL);
+    easy_set_common(easy, url);
+    curl_easy_setopt(easy, CURLOPT_FAILONERROR, 1L);
+    curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT, silence_s);
+    curl_easy_setopt(easy, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    curl_easy_setopt(easy, CURLOPT_LOW_SPEED_TIME, silence_s);
+    curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, BUFFER_BYTES);
+    curl_easy_setopt(easy, CURLOPT_RESUME_FROM_LARGE, (curl_off_t)summed_file_size(transfer->file));
+    curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_bytes);
+    curl_easy_setopt(easy, CURLOPT_WRITEDATA, transfer);
+    curl_easy_setopt(easy, CURLOPT_XFERINFOFUNCTION, on_progress);
+    curl_easy_setopt(easy, CURLOPT_XFERINFODATA, transfer);
+    curl_easy_setopt(easy, CURLOPT_NOPROGRESS, 0L);
+    return easy;
+}
+
+/* One request, for the rest of the file. */
+static CURLcode perform(struct transfer *transfer, const char *url, long *status)
+{
+    const struct download_credentials *cluster = transfer->download->cluster;
+    struct tls_credentials *tls = cluster != NULL ? tls_watch_current(cluster->tls) : NULL;
+    CURL *easy = easy_for(transfer, url);
+    if (cluster != NULL) {
+        curl_tls_set(easy, tls, NULL);
+        curl_easy_setopt(easy, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
+        curl_easy_setopt(easy, CURLOPT_XOAUTH2_BEARER, cluster->token);
+        curl_easy_setopt(easy, CURLOPT_PROXY, "");
+    } else {
+        curl_easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 1L);
+        curl_easy_setopt(easy, CURLOPT_MAXREDIRS, REDIRECTS);
+    }
+    CURLcode code = curl_easy_perform(easy);
+    curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, status);
+    curl_easy_cleanup(easy);
+    tls_credentials_unref(tls);
+    return code;
+}
+
+static bool is_whole(struct transfer *transfer)
+{
+    return strcmp(summed_file_sum(transfer->file), transfer->download->sum) == 0;
+}
+
+/* Returns NULL once the file is whole. The texts have no times or counts: the same trouble must
+ * read the same, or each attempt would be news for the log. */
+static GError *try_source(struct transfer *transfer, const char *url)
+{
+    bool resumes = summed_file_size(transfer->file) > 0;
+    long status = 0;
+    CURLcode code = perform(transfer, url, &status);
+    GError *error = g_steal_pointer(&transfer->error);
+    if (error != NULL || is_whole(transfer)) return error;
+    if (code == CURLE_OK || (resumes && (code == CURLE_RANGE_ERROR || status == 416))) {
+        g_autofree char *found = g_strdup(summed_file_sum(transfer->file));
+        if (!summed_file_reset(transfer->file, &error)) return error;
+        if (resumes) return try_source(transfer, url); /* it cannot, or the beginning was bad */
+        return g_error_new(G_FILE_ERROR, G_FILE_ERROR_INVAL, "its sha256 is %s, not %s", found,
+                           transfer->download->sum);
+    }
+    if (code != CURLE_HTTP_RETURNED_ERROR) {
+        return g_error_new_literal(G_FILE_ERROR, G_FILE_ERROR_AGAIN,
+                                   is_over(transfer) ? "it took too long"
+                                                     : curl_easy_strerror(code));
+    }
+    transfer->hopeful |= status == 429 && transfer->download->cluster != NULL;
+    bool passes = status >= 500 || status == 408 || status == 429;
+    return g_error_new(G_FILE_ERROR, passes ? G_FILE_ERROR_AGAIN : G_FILE_ERROR_INVAL,
+                       "HTTP status %ld", status);
+}
+
+/* Returns NULL, or else an error that may pass if any source had such a one. */
+static GError *try_sources(struct transfer *transfer)
+{
+    g_autoptr(GError) kept = g_error_new_literal(G_FILE_ERROR, G_FILE_ERROR_INVAL, "nobody has it");
+    for (char *const *url = transfer->download->urls; *url != NULL; url++) {
+        g_autoptr(GError) error = try_source(transfer, *url);
+        if (error == NULL ||
+            (error->code != G_FILE_ERROR_AGAIN && error->code != G_FILE_ERROR_INVAL))
+            return g_steal_pointer(&error);
+        if (kept->code == G_FILE_ERROR_AGAIN) continue;
+        g_error_free(kept);
+        kept = g_steal_pointer(&error);
+    }
+    return g_steal_pointer(&kept);
+}
+
+static bool complete(struct transfer *transfer, GError **error)
+{
+    for (unsigned fruitless = 0;; g_usleep(PAUSE_MS * 1000)) {
+        transfer->hopeful = false;
+        g_autoptr(GError) failure = try_sources(transfer);
+        if (failure == NULL) return true;
+        fruitless = transfer->hopeful ? 0 : fruitless + 1;
+        if (failure->code != G_FILE_ERROR_AGAIN || fruitless == FRUITLESS_ROUNDS ||
+            is_over(transfer)) {
+            g_propagate_error(error, g_steal_pointer(&failure));
+            return false;
+        }
+    }
+}
+
+bool download_run(const struct download *download, GError **error)
+{
+    struct summed_file *file = summed_file_open(download->path, O_RDWR | O_CREAT, error);
+    if (file == NULL) return false;
+    struct transfer transfer = {.download = download,
+                                .file = file,
+                                .deadline_ms = clock_boot_ms() + download->limit_ms,
+                                .fitting_size = summed_file_size(file) + download->room_bytes};
+    bool done =
+        (is_whole(&transfer) || complete(&transfer, error)) && summed_file_sync(file, error);
+    summed_file_close(file);
+    return done;
+}

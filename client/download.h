@@ -1,0 +1,37 @@
+/* download.h — gets a file of a known sum over HTTP, and resumes where it was cut. Blocks: for a
+ * thread that has no loop. */
+#ifndef BROOD_CLIENT_DOWNLOAD_H
+#define BROOD_CLIENT_DOWNLOAD_H
+
+#include "tls/watch.h"
+#include <glib.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* How this process and the cluster's servers know each other. */
+struct download_credentials {
+    struct tls_watch *tls; /* NULL: plain HTTP */
+    const char *token;     /* or NULL */
+};
+
+struct download {
+    char *const *urls; /* of the same file, tried in turn; NULL-terminated */
+    /* For the cluster's own servers, which are asked directly and may not redirect. NULL for all
+     * others: they get no credentials, through the environment's proxy if there is one. */
+    const struct download_credentials *cluster;
+    const char *sum;
+    const char *path;             /* what it holds already is taken for the file's beginning */
+    uint64_t size_max;            /* of the file, in bytes */
+    uint64_t room_bytes;          /* that may be added to the disk */
+    uint64_t limit_ms;            /* of all attempts together */
+    const atomic_bool *cancelled; /* ends it within a second */
+};
+
+/* True when `path` has the sum, and is synced.
+ * errors  G_FILE_ERROR_AGAIN  the network or a server failed; `path` has what came so far
+ *         G_FILE_ERROR_INVAL  every source refuses, or has another file
+ *         others              of the disk */
+bool download_run(const struct download *download, GError **error);
+
+#endif

@@ -1,0 +1,99 @@
+#include "client/summed_file.h"
+#include "base/fail_errno.h"
+#include "base/new_file.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <gnutls/crypto.h>
+#include <unistd.h>
+
+#define DIGEST_BYTES 32
+#define READ_BYTES (128 * 1024)
+/* Written out in steps of this size. Left to the end, all of it would stand before the next fsync
+ * of the Raft log, or of a child's database. */
+#define FLUSH_BYTES (1024 * 1024)
+
+struct summed_file {
+    char *path;
+    int descriptor;
+    gnutls_hash_hd_t hash; /* GLib's does not use the processor's instructions for it */
+    uint64_t size, flushed;
+    char sum[2 * DIGEST_BYTES + 1];
+};
+
+static bool read_all(struct summed_file *file)
+{
+    g_autofree char *buffer = g_malloc(READ_BYTES);
+    for (ssize_t size; (size = read(file->descriptor, buffer, READ_BYTES)) != 0;) {
+        if (size < 0 && errno == EINTR) continue;
+        if (size < 0) return false;
+        gnutls_hash(file->hash, buffer, (size_t)size);
+        file->size += (uint64_t)size;
+    }
+    return true;
+}
+
+struct summed_file *summed_file_open(const char *path, int flags, GError **error)
+{
+    struct summed_file *file = g_new0(struct summed_file, 1);
+    if (gnutls_hash_init(&file->hash, GNUTLS_DIG_SHA256) != 0) g_error("GnuTLS has no SHA-256");
+    file->path = g_strdup(path);
+    file->descriptor = open(path, flags | O_APPEND | O_CLOEXEC, 0600);
+    if (file->descriptor >= 0 && read_all(file)) return file;
+    fail_errno(error, file->descriptor < 0 ? "open" : "read", path);
+    summed_file_close(file);
+    return NULL;
+}
+
+void summed_file_close(struct summed_file *file)
+{
+    if (file == NULL) return;
+    if (file->descriptor >= 0) close(file->descriptor);
+    gnutls_hash_deinit(file->hash, NULL);
+    g_free(file->path);
+    g_free(file);
+}
+
+bool summed_file_append(struct summed_file *file, const void *bytes, size_t size, GError **error)
+{
+    if (!new_file_write_all(file->descriptor, bytes, size))
+        return fail_errno(error, "write", file->path);
+    gnutls_hash(file->hash, bytes, size);
+    file->size += size;
+    for (; file->size - file->flushed >= FLUSH_BYTES; file->flushed += FLUSH_BYTES)
+        sync_file_range(file->descriptor, (off_t)file->flushed, FLUSH_BYTES, SYNC_FILE_RANGE_WRITE);
+    return true;
+}
+
+bool summed_file_reset(struct summed_file *file, GError **error)
+{
+    uint8_t digest[DIGEST_BYTES];
+    gnutls_hash_output(file->hash, digest); /* which also resets it */
+    file->size = file->flushed = 0;
+    return ftruncate(file->descriptor, 0) == 0 || fail_errno(error, "empty", file->path);
+}
+
+bool summed_file_sync(struct summed_file *file, GError **error)
+{
+    return fsync(file->descriptor) == 0 || fail_errno(error, "sync", file->path);
+}
+
+uint64_t summed_file_size(const struct summed_file *file)
+{
+    return file->size;
+}
+
+const char *summed_file_sum(struct summed_file *file)
+{
+    uint8_t digest[DIGEST_BYTES];
+    gnutls_hash_hd_t copy = gnutls_hash_copy(file->hash);
+    if (copy == NULL) g_error("GnuTLS cannot copy a hash");
+    gnutls_hash_deinit(copy, digest);
+    for (size_t i = 0; i < DIGEST_BYTES; i++)
+        g_snprintf(file->sum + 2 * i, 3, "%02x", digest[i]);
+    return file->sum;
+}
+
+int summed_file_descriptor(const struct summed_file *file)
+{
+    return file->descriptor;
+}

@@ -1,0 +1,27 @@
+/* summed_file.h — a large file that is written from start to end, and its SHA-256. Blocks; one
+ * thread at a time. */
+#ifndef BROOD_CLIENT_SUMMED_FILE_H
+#define BROOD_CLIENT_SUMMED_FILE_H
+
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct summed_file;
+/* Opens `path` with these flags of open(2), a new one with mode 0600, and reads what it has. */
+struct summed_file *summed_file_open(const char *path, int flags, GError **error);
+/* Accepts NULL. */
+void summed_file_close(struct summed_file *file);
+
+bool summed_file_append(struct summed_file *file, const void *bytes, size_t size, GError **error);
+/* Makes it empty. */
+bool summed_file_reset(struct summed_file *file, GError **error);
+bool summed_file_sync(struct summed_file *file, GError **error);
+
+uint64_t summed_file_size(const struct summed_file *file);
+/* Of all that it has now, in hexadecimal digits. Borrowed until the next call. */
+const char *summed_file_sum(struct summed_file *file);
+/* It stays the file's. */
+int summed_file_descriptor(const struct summed_file *file);
+
+#endif

@@ -1,0 +1,73 @@
+/* blobs.c — the records of blobs. Their bytes travel through http/blobs/. */
+#include "raft_fsm/blobs.h"
+#include "base/message.h"
+#include "http/api/handlers.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "model/json.h"
+
+bool blobs_interest(struct request *request, struct waiter_interest *interest)
+{
+    interest->kind = WAITER_EVENTS;
+    interest->topics = 1u << BROOD__EVENT__TOPIC__BLOB;
+    interest->name = request->arguments[0]; /* NULL for the list */
+    return true;
+}
+
+static char *render(const struct state *state, const Brood__Blob *blob, size_t *size)
+{
+    Brood__Blob shown = *blob;
+    MESSAGE_SET(&shown, used, state_uses_blob(state, blob->sha256));
+    return json_encode_text(&shown.base, size);
+}
+
+void blobs_list(struct request *request)
+{
+    struct list list;
+    if (!list_open(&list, request)) return;
+    const struct state *state = request_read_lock(request);
+    for (const Brood__Blob *blob = state_next_blob(state, list.after);
+         blob != NULL && list_has_room(&list); blob = state_next_blob(state, blob->sha256)) {
+        size_t size = 0;
+        g_autofree char *text = render(state, blob, &size);
+        list_add(&list, blob->sha256, text, size);
+    }
+    request_read_unlock(request);
+    list_answer(&list);
+}
+
+void blobs_answer(struct request *request, unsigned status)
+{
+    const struct state *state = request_read_lock(request);
+    const Brood__Blob *blob = state_blob(state, request->arguments[0]);
+    size_t size = 0;
+    char *text = blob != NULL ? render(state, blob, &size) : NULL;
+    request->etag = blob != NULL ? blob->modify_index : 0;
+    request_read_unlock(request);
+    if (text != NULL) response_json(request, status, text, size);
+    else
+        response_problem(request, FAULT_NOT_FOUND, "", "there is no blob %s",
+                         request->arguments[0]);
+}
+
+void blobs_get(struct request *request)
+{
+    blobs_answer(request, MHD_HTTP_OK);
+}
+
+static void on_deleted(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    if (request->dry_run) response_action(request, MHD_HTTP_OK, "delete");
+    else response_empty(request, MHD_HTTP_NO_CONTENT);
+}
+
+void blobs_delete(struct request *request)
+{
+    Brood__DeleteBlob asked = BROOD__DELETE_BLOB__INIT;
+    Brood__Condition condition;
+    if (!request_check_empty(request) || !request_condition(request, &condition, &asked.condition))
+        return;
+    asked.sha256 = (char *)request->arguments[0];
+    request_write(request, COMMAND(DELETE_BLOB, .delete_blob = &asked), on_deleted);
+}

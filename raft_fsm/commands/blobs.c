@@ -1,0 +1,77 @@
+/* blobs.c — a blob is entered once the servers have its file, and stays while a spec names it. */
+#include "raft_fsm/blobs.h"
+#include "base/message.h"
+#include "model/artifact.h"
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+
+bool check_put_blob(const struct state *state, const Brood__PutBlob *command,
+                    struct apply_result *result)
+{
+    if (!sha256_check(command->sha256, "/sha256", &result->fault)) return false;
+    result->created = state_blob(state, command->sha256) == NULL;
+    if (!result->created) return true;
+    /* It may have been this one, and then the servers are deleting the files that they promised. */
+    if (command->asked_index < state->blobs->removed_index) {
+        return fault_set(&result->fault, FAULT_UNAVAILABLE, "",
+                         "blobs were removed while this one was copied: push it again");
+    }
+    if (g_tree_nnodes(state->blobs->records) < LIMIT_BLOBS) return true;
+    return fault_set(&result->fault, FAULT_LIMIT, "",
+                     "the cluster has %d blobs, and no more are allowed", LIMIT_BLOBS);
+}
+
+void apply_put_blob(struct state *state, const Brood__PutBlob *command, struct apply_result *result)
+{
+    if (!check_put_blob(state, command, result)) return;
+    const Brood__Blob *old = state_blob(state, command->sha256);
+    Brood__Blob blob = BROOD__BLOB__INIT;
+    blob.sha256 = command->sha256;
+    MESSAGE_SET(&blob, size_bytes, command->size_bytes);
+    MESSAGE_SET(&blob, pushed_at, state->stamp_ms);
+    MESSAGE_SET(&blob, create_index, old != NULL ? old->create_index : state->revision);
+    MESSAGE_SET(&blob, modify_index, state->revision);
+    blobs_insert(state->blobs, &blob);
+    result->changed = true;
+    state_add_event(state, BROOD__EVENT__TOPIC__BLOB, result->created ? "created" : "updated",
+                    command->sha256, -1, -1, NULL);
+}
+
+bool check_delete_blob(const struct state *state, const Brood__DeleteBlob *command,
+                       struct apply_result *result)
+{
+    const Brood__Blob *blob = state_blob(state, command->sha256);
+    if (blob == NULL)
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no blob %.64s",
+                         command->sha256);
+    if (!check_condition(command->condition, blob->modify_index, &result->fault)) return false;
+    if (!state_uses_blob(state, blob->sha256)) return true;
+    return fault_set(&result->fault, FAULT_CONFLICT, "",
+                     "the blob %.12s is named by a generation that runs, or may be returned to",
+                     blob->sha256);
+}
+
+void apply_delete_blob(struct state *state, const Brood__DeleteBlob *command,
+                       struct apply_result *result)
+{
+    if (!check_delete_blob(state, command, result)) return;
+    g_tree_remove(state->blobs->records, command->sha256);
+    state->blobs->removed_index = state->revision;
+    result->changed = true;
+    state_add_event(state, BROOD__EVENT__TOPIC__BLOB, "removed", command->sha256, -1, -1, NULL);
+}
+
+bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
+                       struct fault *fault)
+{
+    for (size_t i = 0; i < spec->n_artifacts; i++) {
+        const char *sum = spec->artifacts[i]->blob;
+        if (sum == NULL || state_blob(state, sum) != NULL) continue;
+        g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
+        return fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,
+                         "'%s' names the blob %.64s, which the cluster does not have: 'brood push' "
+                         "the file first",
+                         spec->name, sum);
+    }
+    return true;
+}

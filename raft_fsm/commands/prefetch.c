@@ -1,0 +1,84 @@
+/* prefetch.c — a child whose new spec has other artifacts is stopped only once its node has them.
+ * Until then its assignment stays that of the outgoing generation, so a fetch that is slow or fails
+ * takes nothing away, and a return to that generation restarts nothing. */
+#include "model/artifact.h"
+#include "model/limits.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static char *folder_of(const Brood__ChildSpec *spec)
+{
+    return artifacts_folder(spec->artifacts, spec->n_artifacts);
+}
+
+void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
+                     const Brood__ChildSpec *before, const Brood__ChildSpec *after)
+{
+    if (old->prefetch == NULL && (old->pid == 0 || old->want_down || after->n_artifacts == 0))
+        return;
+    g_autofree char *has = folder_of(before);
+    g_autofree char *needs = folder_of(after);
+    struct prefetch prefetch = {.outgoing = child_assigned_spec(old), .index = state->revision};
+    child_set_prefetch(next, needs != NULL && g_strcmp0(has, needs) != 0 ? &prefetch : NULL);
+    next->has_run = next->has_run || next->pid != 0; /* in case it returns to what runs */
+    child_settle(state, next);
+}
+
+bool prefetch_is_news(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    const struct prefetch *prefetch = child->prefetch;
+    return prefetch != NULL && status->fetched == prefetch->index &&
+           (status->fetch_trouble == NULL ||
+            g_strcmp0(status->fetch_trouble, prefetch->trouble) != 0);
+}
+
+void prefetch_take_status(struct state *state, struct child_record *next,
+                          const Brood__ChildStatus *status)
+{
+    if (!prefetch_is_news(next, status)) return;
+    if (status->fetch_trouble == NULL) {
+        string_set(&next->reason, REASON_UPDATED);
+        child_want_down(state, next, -1);
+        return;
+    }
+    string_set(&next->prefetch->trouble, status->fetch_trouble);
+    child_settle(state, next);
+    state_note_child(state, next, "fetch_failed", status->fetch_trouble);
+}
+
+bool prefetch_has_failed(const struct child_record *child)
+{
+    return child->prefetch != NULL && child->prefetch->trouble != NULL;
+}
+
+void prefetch_again(struct state *state, const struct child_record *child)
+{
+    struct child_record *next = child_copy(child);
+    next->prefetch->index = next->wanted_index = state->revision;
+    string_set(&next->prefetch->trouble, NULL);
+    child_settle(state, next);
+    state_store_child(state, next, "state");
+}
+
+char *prefetch_reason(const struct child_record *child)
+{
+    const char *trouble = child->prefetch->trouble;
+    return g_strdup_printf("generation %" G_GUINT64_FORMAT " runs on %s%s",
+                           child->assigned_generation,
+                           trouble != NULL ? "because the new artifacts cannot be fetched: "
+                                           : "while the new artifacts are fetched",
+                           trouble != NULL ? trouble : "");
+}
+
+void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before)
+{
+    bool ran_well = next->has_run && next->failure == BROOD__CHILD_STATUS__FAILURE__NONE &&
+                    (next->node == NULL || next->ready);
+    if (!ran_well || before->n_artifacts == 0) return;
+    g_autofree char *folder = folder_of(before);
+    char *kept[LIMIT_KEPT_FOLDERS] = {folder};
+    size_t count = 1;
+    for (char **at = next->kept_folders; at != NULL && *at != NULL; at++)
+        if (count < LIMIT_KEPT_FOLDERS && strcmp(*at, folder) != 0) kept[count++] = *at;
+    strings_set(&next->kept_folders, kept, count);
+}

@@ -1,0 +1,123 @@
+/* Blobs and prefetches, in orders of events that real processes rarely give. */
+#include "model/limits.h"
+#include "tests/unit/raft_fsm/build.h"
+
+#define A "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+#define B "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+#define C "cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc"
+#define DONE(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
+
+static struct state *state;
+
+static void set_up(void)
+{
+    state = state_new();
+    DONE(put_blob(A, 0));
+    DONE(put_blob(B, 0));
+    DONE(put_blob(C, 0));
+    DONE(register_node("n1", "n1", "boot"));
+    DONE(with_blob(put_child("web", "/run"), A));
+    DONE(assign(state, "web", "n1"));
+    DONE(report(state, "web", BROOD__CHILD_STATE__RUNNING, false));
+}
+
+static void tear_down(void)
+{
+    state_free(state);
+}
+
+static const struct child_record *web(void)
+{
+    return state_child(state, "web");
+}
+
+static void restore(void)
+{
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    state_free(state);
+    state = snapshot_restore(bytes->data, bytes->len, NULL);
+}
+
+START_TEST(the_answer_to_an_earlier_prefetch_stops_nothing)
+{
+    DONE(with_blob(put_child("web", "/run"), B));
+    Brood__Command *late = report_fetched(state, "web", NULL);
+    DONE(with_blob(put_child("web", "/run"), C));
+    DONE(late);
+    ck_assert(!web()->want_down);
+    ck_assert_str_eq(child_assigned_spec(web())->blobs[0], A);
+    DONE(report_fetched(state, "web", NULL));
+    ck_assert(web()->want_down);
+}
+END_TEST
+
+START_TEST(a_return_to_what_runs_restarts_nothing_also_after_a_snapshot)
+{
+    DONE(with_blob(put_child("web", "/other"), B));
+    DONE(report_fetched(state, "web", "HTTP status 404"));
+    restore();
+    ck_assert_str_eq(web()->prefetch->trouble, "HTTP status 404");
+    ck_assert_int_eq(apply_code(state, delete_blob(A)), FAULT_CONFLICT);
+    struct apply_result result = apply(state, with_blob(put_child("web", "/run"), A));
+    ck_assert(!((const Brood__PlanStep *)result.plan->pdata[0])->restarts);
+    apply_result_clear(&result);
+    ck_assert(!web()->want_down && web()->prefetch == NULL && web()->assigned_generation == 3);
+}
+END_TEST
+
+START_TEST(a_job_that_completes_during_a_prefetch_runs_its_new_spec)
+{
+    DONE(with_blob(put_child("web", "/run"), B));
+    DONE(report(state, "web", BROOD__CHILD_STATE__COMPLETED, true));
+    ck_assert_int_eq(web()->state, BROOD__CHILD_STATE__PENDING);
+}
+END_TEST
+
+START_TEST(a_push_that_began_before_a_removal_is_refused)
+{
+    Brood__Command *late = put_blob(B, state_revision(state));
+    DONE(delete_blob(B));
+    ck_assert_int_eq(apply_code(state, late), FAULT_UNAVAILABLE);
+    ck_assert_int_eq(apply_code(state, with_blob(put_child("web", "/run"), B)), FAULT_NOT_FOUND);
+    DONE(put_blob(B, state_revision(state)));
+}
+END_TEST
+
+START_TEST(a_blob_is_used_until_its_generation_leaves_the_history)
+{
+    DONE(put_child("web", "/0"));
+    for (int i = 1; i <= LIMIT_GENERATIONS; i++) {
+        g_autofree char *program = g_strdup_printf("/%d", i);
+        if (i == LIMIT_GENERATIONS / 2) restore();
+        ck_assert_int_eq(apply_code(state, delete_blob(A)), FAULT_CONFLICT);
+        DONE(put_child("web", program));
+    }
+    DONE(delete_blob(A));
+}
+END_TEST
+
+START_TEST(the_number_of_blobs_is_bounded)
+{
+    for (int i = 3; i <= LIMIT_BLOBS; i++) {
+        g_autofree char *sum = g_strdup_printf("%064d", i);
+        ck_assert_int_eq(apply_code(state, put_blob(sum, 0)),
+                         i < LIMIT_BLOBS ? FAULT_NONE : FAULT_LIMIT);
+    }
+    DONE(put_blob(A, 0));
+}
+END_TEST
+
+Suite *suite_artifacts(void)
+{
+    Suite *suite = suite_create("artifacts");
+    TCase *tests = tcase_create("artifacts");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, the_answer_to_an_earlier_prefetch_stops_nothing);
+    tcase_add_test(tests, a_return_to_what_runs_restarts_nothing_also_after_a_snapshot);
+    tcase_add_test(tests, a_job_that_completes_during_a_prefetch_runs_its_new_spec);
+    tcase_add_test(tests, a_push_that_began_before_a_removal_is_refused);
+    tcase_add_test(tests, the_number_of_blobs_is_bounded);
+    tcase_add_test(tests, a_blob_is_used_until_its_generation_leaves_the_history);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
