@@ -1,5 +1,6 @@
 /* fuzz_log.c — any bytes as an entry of the log: it is refused, or the state keeps its invariants
  * and can be saved. */
+#include "raft_fsm/deployments.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_state.h"
 
@@ -15,6 +16,7 @@ static void build(struct state *state)
     fuzz_apply(state, put_supervisor("shop", 4));
     fuzz_apply(state, put_child("waiting", "/bin/true"));
     fuzz_apply(state, child_request("db", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    fuzz_apply(state, fuzz_release("1"));
 }
 
 static struct state *new_state(void)
@@ -72,6 +74,10 @@ void fuzz_seed(GPtrArray *corpus)
     add(corpus, by_token("t-2", create_token("{'name':'n1','kind':'node'}")));
     add(corpus, by_token("t-1", revoke_token("t-1")));
     add(corpus, revoke_token("node-n1"));
+    uint64_t deployment = state_step(state, "web")->deployment->head->create_index;
+    add(corpus, fuzz_release("2"));
+    add(corpus, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    add(corpus, deployment_timeout(deployment, deployment, deployment));
     add(corpus, put_supervisor("shop", 1));
     add(corpus, delete_supervisor("shop"));
     add(corpus, register_node("n1", "another", "boot"));

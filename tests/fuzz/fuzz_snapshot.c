@@ -79,5 +79,8 @@ void fuzz_seed(GPtrArray *corpus)
     fuzz_apply(state, report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     fuzz_apply(state, node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
     add(corpus, state);
+    fuzz_apply(state, fuzz_release("1"));
+    fuzz_apply(state, fuzz_release("2"));
+    add(corpus, state);
     state_free(state);
 }

@@ -24,6 +24,12 @@ tests_fuzz_fuzz_variables_SOURCES = tests/fuzz/fuzz_variables.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_variables_LDADD = $(MODEL_LIBS)
 tests_fuzz_fuzz_variables_DEPENDENCIES = model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_delta
+tests_fuzz_fuzz_delta_SOURCES = tests/fuzz/fuzz_delta.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_delta_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_delta_LDADD = $(BASE_LIBS)
+tests_fuzz_fuzz_delta_DEPENDENCIES = base/libbase.a
+
 FUZZ_STATE = tests/fuzz/fuzz_state.c tests/fuzz/fuzz_state.h tests/unit/raft_fsm/build.c
 # These two make their seeds with the builders of the state machine's unit tests.
 if HAVE_CHECK

@@ -7,6 +7,7 @@
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_habits.h"
+#include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include <string.h>
 
@@ -38,6 +39,7 @@ void checks_open(const struct checks_options *options)
 {
     memset(&checks, 0, sizeof checks);
     checks.options = *options;
+    rollouts_open();
     checks.live = g_ptr_array_new();
     checks.pasts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.entries = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
@@ -54,6 +56,7 @@ void checks_close(void)
     g_hash_table_unref(checks.digests);
     g_hash_table_unref(checks.done);
     g_hash_table_unref(checks.lost);
+    rollouts_close();
 }
 
 static uint64_t digest_of(const void *bytes, size_t size)
@@ -363,6 +366,7 @@ static void check_once(const struct state *state, const uint8_t *bytes, size_t s
     if (before == NULL) {
         look_at(state, bytes, size, result);
         follow_supervisors(state);
+        rollouts_check(state);
         g_hash_table_insert(checks.done, g_steal_pointer(&key),
                             g_memdup2(&result->revision, sizeof result->revision));
     } else if (*before != result->revision) {
@@ -400,6 +404,7 @@ bool __wrap_state_apply_entry(struct state *state, const uint8_t *entry, size_t 
 bool __wrap_state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
                               struct apply_result *result)
 {
+    rollouts_before(state);
     bool applied = __real_state_apply_entry(state, entry, size, result);
     uint64_t revision = state_revision(state);
     checks.applied = MAX(checks.applied, revision);
@@ -497,6 +502,9 @@ char *checks_unsettled(bool *waits)
         if (state == NULL || state_revision(state) + 4 < state_revision(settling.state))
             return g_strdup_printf("server %u is behind", i);
     }
+    char *rolling = rollouts_unsettled(settling.state);
+    *waits = rolling != NULL;
+    if (rolling != NULL) return rolling;
     state_each_child(settling.state, NULL, visit_child, &settling);
     *waits = settling.waits;
     return settling.why != NULL ? settling.why : find_strays(settling.state);

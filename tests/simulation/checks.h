@@ -38,8 +38,8 @@ void checks_acknowledged(uint64_t revision);
 void checks_forget_history(void);
 
 /* After the last fault: returns the first thing that has not settled, for g_free, or NULL.
- * `waits` is set when that is a child which is delayed for exhausting its restart budget too
- * often. */
+ * `waits` is set when that is a rollout, or a child which is delayed for exhausting its restart
+ * budget too often. */
 char *checks_unsettled(bool *waits);
 /* Checks that all servers have the same state, and that its invariants hold. */
 void checks_states(void);

@@ -25,6 +25,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/node.c tests/simulation/node.h \
 	tests/simulation/process_habits.c tests/simulation/process_habits.h \
 	tests/simulation/recovery.c tests/simulation/recovery.h \
+	tests/simulation/rollouts.c tests/simulation/rollouts.h \
 	tests/simulation/raft_disk.c tests/simulation/raft_disk.h tests/simulation/raft_wire.c tests/simulation/raft_wire.h \
 	tests/simulation/scenario.c tests/simulation/scenario.h \
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \

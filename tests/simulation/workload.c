@@ -6,6 +6,7 @@
 #include "tests/simulation/http.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_habits.h"
+#include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include <string.h>
 
@@ -149,6 +150,12 @@ static char *describe(const Brood__Command *command)
             command->child_request->node != NULL ? command->child_request->node : "");
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
         return g_strdup_printf("put supervisor %s", command->put_supervisor->spec->name);
+    case BROOD__COMMAND__KIND_APPLY_MANIFEST: return g_strdup(command->idempotency_key);
+    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+        return g_strdup_printf("%s d-%" G_GUINT64_FORMAT,
+                               json_enum_name(&brood__deployment_request__kind__descriptor,
+                                              command->deployment_request->kind),
+                               command->deployment_request->deployment);
     default:
         return g_strdup_printf(
             "%s %s",
@@ -352,5 +359,6 @@ void workload_open(const struct workload_options *options)
 void workload_begin(void)
 {
     submit_supervisors();
+    if (world_seed() % 3 == 1) rollouts_begin(workload.options.until);
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 #include "tests/unit/raft_fsm/build.h"
 #include "base/message.h"
 #include "model/json.h"
+#include "model/manifest.h"
 #include <string.h>
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)
@@ -291,6 +292,45 @@ Brood__Command *report_fetched(const struct state *state, const char *name, cons
     Brood__ChildStatus *status = command->report->report->children[0];
     MESSAGE_SET(status, fetched, state_child(state, name)->prefetch->index);
     status->fetch_trouble = g_strdup(trouble);
+    return command;
+}
+
+Brood__Command *apply_manifest(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *text = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    cJSON *json = cJSON_Parse(g_strdelimit(text, "'", '"'));
+    struct manifest manifest;
+    struct fault fault;
+    if (!manifest_from_json(json, &manifest, &fault)) g_error("%s: %s", text, fault.detail);
+    Brood__ApplyManifest borrowed = BROOD__APPLY_MANIFEST__INIT;
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_APPLY_MANIFEST);
+    manifest_to_command(&manifest, &borrowed);
+    command->apply_manifest = message_copy(&borrowed.base);
+    manifest_clear(&manifest);
+    cJSON_Delete(json);
+    return command;
+}
+
+Brood__Command *deployment_request(uint64_t deployment, Brood__DeploymentRequest__Kind kind)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST);
+    command->deployment_request = message_new(&brood__deployment_request__descriptor);
+    command->deployment_request->deployment = deployment;
+    command->deployment_request->kind = kind;
+    return command;
+}
+
+Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
+                                   uint64_t deadline_index)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT);
+    command->deployment_timeout = message_new(&brood__deployment_timeout__descriptor);
+    command->deployment_timeout->deployment = deployment;
+    MESSAGE_SET(command->deployment_timeout, stable_index, stable_index);
+    MESSAGE_SET(command->deployment_timeout, deadline_index, deadline_index);
     return command;
 }
 

@@ -10,6 +10,7 @@ Suite *suite_children(void);
 Suite *suite_apply(void);
 Suite *suite_artifacts(void);
 Suite *suite_manifest(void);
+Suite *suite_rollout(void);
 Suite *suite_supervisors(void);
 Suite *suite_nodes(void);
 Suite *suite_cluster(void);
@@ -52,6 +53,11 @@ Brood__Command *create_token(const char *text);
 Brood__Command *revoke_token(const char *id);
 /* Gives the command a caller, and returns it. */
 Brood__Command *by_token(const char *id, Brood__Command *command);
+/* From JSON that is written with single quotes. */
+Brood__Command *apply_manifest(const char *format, ...) G_GNUC_PRINTF(1, 2);
+Brood__Command *deployment_request(uint64_t deployment, Brood__DeploymentRequest__Kind kind);
+Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
+                                   uint64_t deadline_index);
 
 Brood__Command *put_blob(const char *sum, uint64_t asked_index);
 Brood__Command *delete_blob(const char *sum);

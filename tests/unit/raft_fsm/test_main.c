@@ -20,6 +20,7 @@ int main(void)
     srunner_add_suite(runner, suite_spec_change());
     srunner_add_suite(runner, suite_apply());
     srunner_add_suite(runner, suite_manifest());
+    srunner_add_suite(runner, suite_rollout());
     srunner_add_suite(runner, suite_supervisors());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

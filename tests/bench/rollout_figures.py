@@ -1,0 +1,77 @@
+"""What applies, rollouts and kept generations cost."""
+
+import json
+import time
+
+from bench import NOWHERE, cpu_ns, group, median, memory_kib, say
+from harness import expect_equal, wait_until
+
+WRITES = 50
+
+
+def spec(number, release):
+    """A release changes it in two places."""
+    return {"name": f"k{number:05}", "command": [f"/srv/app/1.{release}/run", "--port", "8080"], "env": {"MODE": "prod"},
+            "meta": {"version": f"1.{release}"}, **NOWHERE}
+
+
+def revision(cluster):
+    return cluster.ask("GET", "/v1/cluster")["index"]
+
+
+def measure_writes(cluster, name, method, path, bodies):
+    leader, times = cluster.leader(), []
+    pid = cluster.pid(f"server-{leader}")
+    before = cpu_ns(pid)
+    for body in bodies:
+        began = time.monotonic()
+        answer = cluster.request(method, path, body, server=leader, headers={"Content-Type": "application/json"})
+        times.append(time.monotonic() - began)
+        expect_equal(answer.status, 200, name)
+    say(f"{name}_p50", median(times) * 1000, "ms")
+    say(f"{name}_leader_processor", (cpu_ns(pid) - before) / len(times) / 1e6, "ms")
+
+
+def measure_one_change(cluster):
+    """The children are stopped, so that the deployment has nothing to watch in the others, as when they run well."""
+    others = [spec(number, 0) for number in range(1, 1000)]
+    for step in cluster.apply([spec(0, 0), *others])["plan"]:
+        cluster.ask("POST", f"/v1/children/{step['name']}/stop", status=(200, 202))
+    before = revision(cluster)
+    measure_writes(cluster, "apply_1_of_1000", "POST", "/v1/apply",
+                   [json.dumps({"children": [spec(0, 1 + i), *others]}).encode() for i in range(WRITES)])
+    say("apply_1_of_1000_entries", (revision(cluster) - before) / WRITES, "entries")
+    say("apply_1_of_1000_touched", sum(child["modify_index"] > before for child in cluster.children()), "children")
+    measure_writes(cluster, "put_1_of_1000", "PUT", "/v1/children/k00000", [json.dumps(spec(0, i)).encode() for i in range(WRITES)])
+
+
+def measure_entries(cluster):
+    for changed in (0, 5, 20):
+        children = [{"name": f"web-{i}", "command": ["/bin/sleep", f"10000{changed * (i < changed)}"]} for i in range(20)]
+        before = revision(cluster)
+        cluster.ask("POST", "/v1/apply?wait=running", {"update": {"stable_ms": 1}, "children": children}, timeout=120)
+        if changed:
+            say(f"rollout_{changed}_of_20_entries_each", (revision(cluster) - before) / changed, "entries")
+
+
+def measure_generations(cluster):
+    """A fresh server, and one after 20 more releases; then the same again, when nothing is left to grow."""
+    for release in range(41):
+        for start in range(0, 10000, 1000):
+            cluster.apply([spec(number, release) for number in range(start, start + 1000)])
+        wait_until("the last child has its reason", lambda: cluster.child("k09999")["reason"], 60)
+        if release % 20 == 0:
+            say(f"server_rss_10000_specs_{release}_releases", memory_kib(cluster.pid("server-1"))[0] / 1024, "MiB")
+            say(f"snapshot_10000_specs_{release}_releases", len(cluster.get("/v1/cluster/snapshot").body) / 2**20, "MiB")
+    expect_equal(len(cluster.ask("GET", "/v1/children/k00000/generations")["items"]), 21, "kept generations")
+
+
+@group
+def rollout_figures(bench):
+    """An apply that changes one child of 1000, beside a PUT; log entries of a rollout; memory for 20 generations of 10000 specs."""
+    for servers, measure in ((3, measure_one_change), (1, measure_entries), (1, measure_generations)):
+        cluster = bench.cluster(servers=servers, agents=1, lease_ms=10000)
+        try:
+            measure(cluster)
+        finally:
+            cluster.stop()

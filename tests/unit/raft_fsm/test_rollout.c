@@ -1,0 +1,382 @@
+/* Deployments, command by command. A second state applies the same commands, and is restored from
+ * a snapshot before each: it is the leader that has just taken over, and must not differ. */
+#include "base/message.h"
+#include "model/json.h"
+#include "model/limits.h"
+#include "raft_fsm/deployments.h"
+#include "raft_fsm/era.h"
+#include "raft_fsm/history.h"
+#include "tests/unit/raft_fsm/build.h"
+#include <string.h>
+
+#define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
+
+static struct state *state;
+static uint64_t current; /* the deployment of the last answer */
+
+static void expect_same(GByteArray *a, GByteArray *b)
+{
+    ck_assert(a->len == b->len && memcmp(a->data, b->data, a->len) == 0);
+    g_byte_array_unref(a);
+    g_byte_array_unref(b);
+}
+
+static enum fault_code ask(Brood__Command *command)
+{
+    struct snapshot *held = snapshot_take(state);
+    GByteArray *before = snapshot_serialise(held);
+    struct state *successor = snapshot_restore(before->data, before->len, NULL);
+    ck_assert_ptr_nonnull(successor);
+    enum fault_code code = apply_code(successor, message_copy(&command->base));
+    struct apply_result result = apply(state, command);
+    if (result.deployment != 0) current = result.deployment;
+    expect_same(bytes_of(state), bytes_of(successor));
+    expect_same(before, snapshot_serialise(held));
+    apply_result_clear(&result);
+    snapshot_free(held);
+    state_free(successor);
+    return code;
+}
+#define DO(command) ck_assert_int_eq(ask(command), FAULT_NONE)
+
+static Brood__Command *release(int number, const char *update)
+{
+    return apply_manifest("{'supervisor':'shop','update':{%s},'children':"
+                          "[{'name':'web','count':3,'command':['%d']}]}",
+                          update, number);
+}
+
+/* Does what leader and agent would, until the child runs or is gone. */
+static void bring_up(const char *name)
+{
+    if (state_child(state, name)->want_down)
+        DO(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
+    if (state_child(state, name) == NULL) return;
+    if (state_child(state, name)->node == NULL) ask(assign(state, name, "n1"));
+    if (state_child(state, name)->incarnation == 0)
+        ask(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
+}
+
+static void pass(const char *name)
+{
+    bring_up(name);
+    DO(deployment_timeout(current, state_revision(state), 0));
+}
+
+static void crash(const char *name)
+{
+    DO(report(state, name, BROOD__CHILD_STATE__BACKOFF, false));
+}
+
+/* "running: 2/done 2/starting 1/waiting": each step's child has this program, and the step this
+ * state. */
+static const char *picture(void)
+{
+    static char text[256];
+    const struct deployment *deployment = state_deployment(state, current);
+    int size = g_snprintf(
+        text, sizeof text,
+        "%s:", json_enum_name(&brood__deployment__state__descriptor, (int)deployment->head->state));
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct child_record *child = state_child(state, deployment->steps[i].name);
+        message_autofree Brood__ChildSpec *spec = child != NULL ? spec_unpack(child->spec) : NULL;
+        size += g_snprintf(text + size, sizeof text - (size_t)size, " %s/%s",
+                           spec != NULL ? spec->command[0] : "-",
+                           json_enum_name(&brood__deployment_step__state__descriptor,
+                                          (int)deployment->steps[i].state));
+    }
+    return text;
+}
+#define EXPECT(text) ck_assert_str_eq(picture(), text)
+
+static void set_up(void)
+{
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+    DO(release(1, ""));
+    pass("web-0"), pass("web-1"), pass("web-2");
+    EXPECT("succeeded: 1/done 1/done 1/done");
+}
+
+static void tear_down(void)
+{
+    state_free(state);
+}
+
+START_TEST(max_parallel_are_replaced_and_the_next_when_one_is_stable)
+{
+    DO(release(2, "'max_parallel':2"));
+    EXPECT("running: 2/starting 2/starting 1/waiting");
+    bring_up("web-1");
+    DO(deployment_timeout(current, state_revision(state) - 1, 0));
+    EXPECT("running: 2/starting 2/watching 1/waiting");
+    pass("web-1");
+    DO(deployment_timeout(current, 0, current)); /* decided before that progress */
+    EXPECT("running: 2/starting 2/done 2/starting");
+}
+END_TEST
+
+START_TEST(a_crash_of_the_old_generation_does_not_count_and_that_child_is_next)
+{
+    DO(release(2, ""));
+    crash("web-0"), crash("web-2"), pass("web-0");
+    EXPECT("running: 2/done 1/waiting 2/starting");
+}
+END_TEST
+
+START_TEST(nothing_is_replaced_while_a_member_of_its_group_is_down)
+{
+    DO(put_child("other", "x"));
+    DO(put_member("front", "other", false));
+    DO(put_member("front", "web-2", false));
+    DO(release(2, "'on_failure':'pause'"));
+    pass("web-0"), pass("web-1");
+    EXPECT("running: 2/done 2/done 1/waiting");
+    ck_assert_str_eq(state_deployment(state, current)->head->reason,
+                     "'web-2' waits until 'other' is ready");
+    DO(deployment_timeout(current, 0, state_revision(state)));
+    EXPECT("paused: 2/done 2/done 1/failed");
+    DO(deployment_request(current, REQUEST(RESUME)));
+    bring_up("other");
+    EXPECT("running: 2/done 2/done 2/starting");
+}
+END_TEST
+
+START_TEST(a_child_that_has_passed_and_then_dies_turns_the_rollout_back)
+{
+    DO(release(2, ""));
+    pass("web-0"), bring_up("web-1"), crash("web-0");
+    EXPECT("running: 1/starting 2/waiting 1/skipped");
+    pass("web-0"), pass("web-1");
+    EXPECT("rolled_back: 1/done 1/done 1/skipped");
+}
+END_TEST
+
+START_TEST(a_restart_begins_the_stable_time_again)
+{
+    DO(release(2, "'max_failures':2"));
+    bring_up("web-0");
+    uint64_t seen = state_revision(state);
+    DO(report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false));
+    DO(deployment_timeout(current, seen, 0));
+    EXPECT("running: 2/watching 1/waiting 1/waiting");
+}
+END_TEST
+
+START_TEST(a_rollback_that_fails_leaves_alone_what_runs)
+{
+    DO(release(2, ""));
+    pass("web-0"), bring_up("web-1"), crash("web-1"), bring_up("web-1"), crash("web-1");
+    EXPECT("failed: 2/skipped 1/failed 1/skipped");
+    ck_assert(!state_child(state, "web-0")->want_down);
+}
+END_TEST
+
+/* Superseded while it is active, or aborted before. */
+START_TEST(the_way_back_leads_past_an_unfinished_release)
+{
+    DO(release(2, ""));
+    pass("web-0"), bring_up("web-1");
+    if (_i == 1) DO(deployment_request(current, REQUEST(ABORT)));
+    DO(release(3, ""));
+    bring_up("web-0"), crash("web-0"), pass("web-0"), pass("web-1");
+    EXPECT("rolled_back: 1/done 1/done 1/skipped");
+}
+END_TEST
+
+START_TEST(the_same_manifest_joins_and_a_write_to_a_child_supersedes)
+{
+    uint64_t first = current;
+    DO(release(1, ""));
+    ck_assert_uint_eq(current, first);
+    DO(release(2, ""));
+    DO(deployment_request(current, REQUEST(PAUSE)));
+    pass("web-0");
+    DO(release(2, ""));
+    EXPECT("paused: 2/done 1/waiting 1/waiting");
+    DO(put_child("web-2", "9"));
+    EXPECT("aborted: 2/done 1/skipped 9/skipped");
+    ck_assert_int_eq(ask(deployment_request(current, REQUEST(RESUME))), FAULT_CONFLICT);
+    ck_assert_int_eq(ask(deployment_request(current, REQUEST(ROLLBACK))), FAULT_CONFLICT);
+}
+END_TEST
+
+START_TEST(a_broken_release_fails_each_time_that_it_is_applied)
+{
+    for (int i = 0; i < 2; i++) {
+        DO(release(2, "'on_failure':'continue'"));
+        bring_up("web-0"), crash("web-0"), pass("web-1"), pass("web-2");
+        EXPECT("failed: 2/failed 2/done 2/done");
+    }
+}
+END_TEST
+
+START_TEST(a_broken_stand_in_never_touches_its_child)
+{
+    DO(release(2, "'start_first':true"));
+    bring_up("web-0.next"), crash("web-0.next");
+    EXPECT("rolled_back: 1/skipped 1/skipped 1/skipped");
+    ck_assert(state_child(state, "web-0.next")->removing);
+    ck_assert_uint_eq(state_child(state, "web-0")->generation, 1);
+}
+END_TEST
+
+START_TEST(a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job)
+{
+    DO(apply_manifest("{'supervisor':'shop','max_restarts':9,'prune':true,'update':{},'children':["
+                      "{'name':'job','restart':'transient','command':['j']},"
+                      "{'name':'web','count':2,'command':['2'],'after':{'job':'completed'}}]}"));
+    pass("job");
+    EXPECT("running: j/starting 1/waiting 1/waiting 1/waiting");
+    Brood__Command *end = report(state, "job", BROOD__CHILD_STATE__COMPLETED, true);
+    end->report->report->children[0]->incarnation = 1;
+    DO(end);
+    pass("web-0");
+    EXPECT("running: j/done 2/done 2/starting 1/waiting");
+    pass("web-1"), pass("web-2");
+    EXPECT("succeeded: j/done 2/done 2/done -/done");
+    uint64_t undone = current;
+    DO(deployment_request(undone, REQUEST(ROLLBACK)));
+    DO(deployment_request(undone, REQUEST(ROLLBACK)));
+    pass("web-2"), pass("web-0"), pass("web-1");
+    EXPECT("succeeded: j/skipped 1/done 1/done 1/done");
+    ck_assert(state_deployment(state, undone)->head->state == DEPLOYMENT(ROLLED_BACK));
+    ck_assert(!state_supervisor(state, "shop")->spec->has_max_restarts);
+}
+END_TEST
+
+START_TEST(prune_takes_the_children_of_its_owner_alone_and_no_job)
+{
+    DO(apply_manifest("{'supervisor':'old','owner':'a','children':[{'name':'x','command':['x']},"
+                      "{'name':'job','command':['j'],'restart':'temporary'}]}"));
+    DO(apply_manifest(
+        "{'supervisor':'kept','owner':'a','children':[{'name':'y','command':['y']}]}"));
+    DO(apply_manifest("{'supervisor':'shop','owner':'a','prune':true,'keep_supervisors':['kept'],"
+                      "'children':[{'name':'z','command':['z']}]}"));
+    EXPECT("running: z/starting -/done");
+    ck_assert_ptr_null(state_child(state, "x"));
+    DO(apply_manifest("{'supervisor':'kept','prune':true,'allow_empty':true,'children':[]}"));
+    EXPECT("succeeded:");
+    ck_assert_int_eq(
+        ask(apply_manifest(
+            "{'supervisor':'kept','owner':'b','children':[{'name':'y','command':['y']}]}")),
+        FAULT_CONFLICT);
+}
+END_TEST
+
+START_TEST(a_recovery_pauses_a_rollout)
+{
+    DO(release(2, ""));
+    DO(era_command_new(state, 2000, NULL));
+    EXPECT("paused: 2/starting 1/waiting 1/waiting");
+}
+END_TEST
+
+START_TEST(generations_are_bounded_in_number_and_in_bytes)
+{
+    for (int i = 1; i <= 30; i++) {
+        g_autofree char *small = g_strdup_printf("/srv/%d/run", i),
+                        *large = g_strnfill(5000, (char)('A' + i));
+        apply_code(state, put_child("small", small));
+        apply_code(state, put_child("large", large));
+    }
+    g_autoptr(GArray) small = child_generations(state_child(state, "small"));
+    g_autoptr(GArray) large = child_generations(state_child(state, "large"));
+    ck_assert_uint_eq(small->len, 1 + LIMIT_GENERATIONS);
+    ck_assert_uint_eq(large->len, 1 + LIMIT_HISTORY_BYTES / 5000);
+    message_autofree Brood__ChildSpec *oldest =
+        spec_unpack(g_array_index(small, struct generation, LIMIT_GENERATIONS).spec);
+    ck_assert_str_eq(oldest->command[0], "/srv/10/run");
+}
+END_TEST
+
+START_TEST(deployments_are_bounded)
+{
+    g_autofree char *large = g_strnfill(50000, 'x');
+    for (unsigned i = 0; i <= LIMIT_DEPLOYMENTS_BYTES / 100000 + 2; i++)
+        apply_code(state,
+                   apply_manifest("{'children':[{'name':'a','command':['%u','%s']}]}", i, large));
+    ck_assert_ptr_null(state_deployment(state, current));
+    for (int i = 0; i <= LIMIT_ROLLOUTS; i++)
+        ck_assert_int_eq(
+            apply_code(state, apply_manifest(
+                                  "{'update':{},'children':[{'name':'a%d','command':['a']}]}", i)),
+            i < LIMIT_ROLLOUTS ? FAULT_NONE : FAULT_LIMIT);
+}
+END_TEST
+
+#define PICK(random, ...)                                                                          \
+    ((const char *[]){__VA_ARGS__})[g_rand_int_range(                                              \
+        random, 0, (gint32)G_N_ELEMENTS(((const char *[]){__VA_ARGS__})))]
+
+static Brood__Command *random_manifest(GRand *random)
+{
+    const char *policy = PICK(random, "", "'update':{},", "'update':{'start_first':true},",
+                              "'update':{'start_first':true,'stable_ms':0,'on_failure':'pause'},",
+                              "'update':{'max_parallel':2,'on_failure':'continue'},",
+                              "'strategy':'one_for_all','update':{'stable_ms':0},");
+    const char *after = PICK(random, "", "", "'job':'completed'", "'job':'ready'");
+    int number = g_rand_int_range(random, 0, 9);
+    return apply_manifest("{'supervisor':'shop','prune':true,'adopt':true,%s'children':["
+                          "{'name':'web','count':%d,'command':['%d'],'after':{%s}},"
+                          "{'name':'job','restart':'transient','command':['j']}]}",
+                          policy, 1 + number / 3, number % 3, after);
+}
+
+static void random_move(GRand *random)
+{
+    const char *name = PICK(random, "web-0", "web-1", "web-2", "web-0.next", "web-1.next", "job");
+    int dice = g_rand_int_range(random, 0, 100), kind = g_rand_int_range(random, 0, 4);
+    if (dice < 6) ask(random_manifest(random));
+    else if (dice < 10) ask(deployment_request(current, (Brood__DeploymentRequest__Kind)kind));
+    else if (dice < 25) ask(deployment_timeout(current, state_revision(state), 0));
+    else if (dice < 27) ask(deployment_timeout(current, 0, state_revision(state)));
+    else if (dice < 31) ask(report(state, name, BROOD__CHILD_STATE__BACKOFF, false));
+    else if (dice < 34)
+        ask(report(state, name, kind ? BROOD__CHILD_STATE__COMPLETED : BROOD__CHILD_STATE__FAILED,
+                   true));
+    else if (dice < 35) ask(report_spent(state, name));
+    else if (dice < 36) ask(kind ? put_child(name, "9") : delete_supervisor("shop"));
+    else if (dice < 39)
+        ask(child_request(name, (Brood__ChildRequest__Kind)(kind + dice % 2), NULL));
+    else if (state_child(state, name) != NULL) bring_up(name);
+}
+
+START_TEST(whatever_happens_a_deployment_ends_by_its_deadlines)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    for (int i = 0; i < 200; i++)
+        random_move(random);
+    for (int i = 0; i < 20; i++)
+        DO(deployment_timeout(current, state_revision(state), state_revision(state)));
+    ck_assert_msg(!g_str_has_prefix(picture(), "running"), "%s", picture());
+}
+END_TEST
+
+Suite *suite_rollout(void)
+{
+    Suite *suite = suite_create("rollout");
+    TCase *tests = tcase_create("rollout");
+    const char *seeds = g_getenv("ROLLOUT_SEEDS");
+    tcase_set_timeout(tests, 120);
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, max_parallel_are_replaced_and_the_next_when_one_is_stable);
+    tcase_add_test(tests, a_crash_of_the_old_generation_does_not_count_and_that_child_is_next);
+    tcase_add_test(tests, nothing_is_replaced_while_a_member_of_its_group_is_down);
+    tcase_add_test(tests, a_child_that_has_passed_and_then_dies_turns_the_rollout_back);
+    tcase_add_test(tests, a_restart_begins_the_stable_time_again);
+    tcase_add_test(tests, a_rollback_that_fails_leaves_alone_what_runs);
+    tcase_add_loop_test(tests, the_way_back_leads_past_an_unfinished_release, 0, 2);
+    tcase_add_test(tests, the_same_manifest_joins_and_a_write_to_a_child_supersedes);
+    tcase_add_test(tests, a_broken_release_fails_each_time_that_it_is_applied);
+    tcase_add_test(tests, a_broken_stand_in_never_touches_its_child);
+    tcase_add_test(tests, a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job);
+    tcase_add_test(tests, prune_takes_the_children_of_its_owner_alone_and_no_job);
+    tcase_add_test(tests, a_recovery_pauses_a_rollout);
+    tcase_add_test(tests, generations_are_bounded_in_number_and_in_bytes);
+    tcase_add_test(tests, deployments_are_bounded);
+    tcase_add_loop_test(tests, whatever_happens_a_deployment_ends_by_its_deadlines, 0,
+                        seeds != NULL ? atoi(seeds) : 15);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
