@@ -8,6 +8,7 @@
 #include "http/response.h"
 #include "model/json.h"
 #include "model/limits.h"
+#include "model/manifest.h"
 #include "raft_fsm/deployments.h"
 
 #include <string.h>
@@ -35,9 +36,11 @@ static char *reason_of(const struct state *state, const struct step *step)
 {
     const Brood__Deployment *head = step->deployment->head;
     g_autofree char *name = step_subject(step);
+    g_autofree char *stand_in = g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
     const struct child_record *child = state_child(state, name);
     for (size_t i = head->n_failing; i > 0 && step->state == STEP(FAILED); i--)
-        if (strcmp(head->failing[i - 1]->name, name) == 0)
+        if (strcmp(head->failing[i - 1]->name, name) == 0 ||
+            strcmp(head->failing[i - 1]->name, stand_in) == 0)
             return g_strdup(head->failing[i - 1]->reason);
     bool is_live = step->state == STEP(STARTING) && deployment_is_active(step->deployment);
     return is_live && child != NULL ? child_condition(child) : g_strdup("");

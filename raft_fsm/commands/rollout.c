@@ -93,17 +93,20 @@ static void step_pass(struct state *state, struct step *step)
 
 /* ------------------------------------------------------------------ judging */
 
-/* A child that was restarted at once has no reason any more. For g_free. */
+/* How it ended. While it starts again, its agent says that in brackets; once it runs, only its last
+ * exit does. For g_free. */
 static char *failure_of(const struct child_record *child)
 {
+    const char *bracket = strchr(child->reason, '(');
+    if (child->state == BROOD__CHILD_STATE__STARTING && bracket != NULL &&
+        g_str_has_suffix(bracket, ")"))
+        return g_strndup(bracket + 1, strlen(bracket) - 2);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
         child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
-    g_autofree char *end = child->exit_oom ? g_strdup("out of memory")
-                           : child->exit_signal != NULL
-                               ? g_strconcat("killed by ", child->exit_signal, NULL)
-                               : g_strdup_printf("exit code %d", child->exit_code);
-    return g_strconcat(end, child->reason[0] != '\0' ? "; now " : "", child->reason, NULL);
+    if (child->exit_oom) return g_strdup("out of memory");
+    if (child->exit_signal != NULL) return g_strconcat("killed by ", child->exit_signal, NULL);
+    return g_strdup_printf("exit code %d", child->exit_code);
 }
 
 /* A rollback cannot put the files back, but the process still has what it had read before. */
@@ -225,16 +228,18 @@ static void note_block(struct state *state, struct deployment *deployment, const
     deployment->changed = true;
 }
 
-/* Children that are down go first: replacing them costs nothing, and the others wait for them. */
+/* Children that are down go first: replacing them costs nothing, and the others wait for them. So
+ * do those that are up between two crashes. */
 static void begin_steps(struct state *state, struct deployment *deployment)
 {
     struct gate gate;
     gate_open(&gate, state, deployment);
-    for (int up = 0; up <= 1; up++) {
+    for (int sound = 0; sound <= 1; sound++) {
         for (size_t i = 0; i < deployment->step_count; i++) {
             struct step *step = &deployment->steps[i];
-            if (step->state != STEP(WAITING) || child_is_up(state_child(state, step->name)) != up)
-                continue;
+            if (step->state != STEP(WAITING)) continue;
+            bool is_sound = step->failures == 0 && child_is_up(state_child(state, step->name));
+            if (is_sound != sound) continue;
             enum gate_answer answer = gate_ask(&gate, step);
             if (answer == GATE_GO) step_begin(state, step);
             else if (answer == GATE_NEVER) step_skip(state, step);
@@ -282,7 +287,9 @@ static void reverse_step(struct state *state, struct step *step)
         step_skip(state, step);
         return;
     }
-    if (step->stand_in == STAND_IN_STARTS || child_is_up(child)) remove_stand_in(state, step);
+    g_autofree char *stand_in = g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
+    if (step->stand_in == STAND_IN_STARTS || !child_is_up(state_child(state, stand_in)))
+        remove_stand_in(state, step);
     step_set_spec(state, &step->target, step->before);
     step->action = step->target == NULL ? STEP_ACTION(DELETE)
                    : exists             ? STEP_ACTION(UPDATE)

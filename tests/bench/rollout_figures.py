@@ -1,10 +1,12 @@
 """What applies, rollouts and kept generations cost."""
 
 import json
+import signal
 import time
 
 from bench import NOWHERE, cpu_ns, group, median, memory_kib, say
-from harness import expect_equal, wait_until
+from cluster import Cluster
+from harness import expect_equal, free_port, wait_until
 
 WRITES = 50
 
@@ -21,7 +23,7 @@ def revision(cluster):
 
 def measure_writes(cluster, name, method, path, bodies):
     leader, times = cluster.leader(), []
-    pid = cluster.pid(f"server-{leader}")
+    pid = cluster.server(leader).process.pid
     before = cpu_ns(pid)
     for body in bodies:
         began = time.monotonic()
@@ -54,24 +56,39 @@ def measure_entries(cluster):
             say(f"rollout_{changed}_of_20_entries_each", (revision(cluster) - before) / changed, "entries")
 
 
+class ShortLog(Cluster):
+    """The log in memory, up to 32 MiB after so many writes with or without generations, would hide what they take."""
+
+    def new_server(self, number):
+        server = super().new_server(number)
+        server.flags = ["--snapshot-threshold", "64", "--snapshot-trailing", "16"]
+        return server
+
+
 def measure_generations(cluster):
-    """A fresh server, and one after 20 more releases; then the same again, when nothing is left to grow."""
-    for release in range(41):
+    """The snapshot's size is the state alone. The resident size also has what the allocator keeps of the writes."""
+    server = cluster.server(1)
+    for release in range(21):
         for start in range(0, 10000, 1000):
             cluster.apply([spec(number, release) for number in range(start, start + 1000)])
         wait_until("the last child has its reason", lambda: cluster.child("k09999")["reason"], 60)
         if release % 20 == 0:
-            say(f"server_rss_10000_specs_{release}_releases", memory_kib(cluster.pid("server-1"))[0] / 1024, "MiB")
+            say(f"server_rss_10000_specs_{release}_releases", memory_kib(server.process.pid)[0] / 1024, "MiB")
             say(f"snapshot_10000_specs_{release}_releases", len(cluster.get("/v1/cluster/snapshot").body) / 2**20, "MiB")
+            server.end(signal.SIGTERM)
+            cluster.start(120)
+            say(f"server_rss_10000_specs_{release}_releases_restarted", memory_kib(server.process.pid)[0] / 1024, "MiB")
     expect_equal(len(cluster.ask("GET", "/v1/children/k00000/generations")["items"]), 21, "kept generations")
 
 
 @group
 def rollout_figures(bench):
     """An apply that changes one child of 1000, beside a PUT; log entries of a rollout; memory for 20 generations of 10000 specs."""
-    for servers, measure in ((3, measure_one_change), (1, measure_entries), (1, measure_generations)):
-        cluster = bench.cluster(servers=servers, agents=1, lease_ms=10000)
+    for kind, servers, agents, measure in ((Cluster, 3, 0, measure_one_change), (Cluster, 1, 1, measure_entries),
+                                           (ShortLog, 1, 0, measure_generations)):
+        cluster = kind(bench.options, bench.directory(), free_port(), servers, agents)
         try:
+            cluster.start()
             measure(cluster)
         finally:
             cluster.stop()

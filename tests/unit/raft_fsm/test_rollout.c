@@ -152,6 +152,15 @@ START_TEST(a_child_that_has_passed_and_then_dies_turns_the_rollout_back)
 }
 END_TEST
 
+START_TEST(the_child_that_crashed_returns_first_although_it_is_up_again)
+{
+    DO(release(2, ""));
+    pass("web-0"), bring_up("web-1");
+    DO(report(state, "web-1", BROOD__CHILD_STATE__RUNNING, false));
+    EXPECT("running: 2/waiting 1/starting 1/skipped");
+}
+END_TEST
+
 START_TEST(a_restart_begins_the_stable_time_again)
 {
     DO(release(2, "'max_failures':2"));
@@ -364,6 +373,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_crash_of_the_old_generation_does_not_count_and_that_child_is_next);
     tcase_add_test(tests, nothing_is_replaced_while_a_member_of_its_group_is_down);
     tcase_add_test(tests, a_child_that_has_passed_and_then_dies_turns_the_rollout_back);
+    tcase_add_test(tests, the_child_that_crashed_returns_first_although_it_is_up_again);
     tcase_add_test(tests, a_restart_begins_the_stable_time_again);
     tcase_add_test(tests, a_rollback_that_fails_leaves_alone_what_runs);
     tcase_add_loop_test(tests, the_way_back_leads_past_an_unfinished_release, 0, 2);
