@@ -182,33 +182,38 @@ static bool is_empty(yaml_document_t *document)
            root->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 }
 
-/* Looks ahead, so that no time goes into loading what node_read would refuse. */
-static bool check_depth(const char *text, size_t size, GError **error)
+/* Looks ahead, so that no time goes into loading what is too deep. Once it is loaded, `!!str 010`
+ * looks like `010`, which matters to a reader with a function for plain scalars. */
+static bool check_events(const char *text, const struct reader *reader)
 {
     yaml_parser_t parser;
     yaml_event_t event;
+    const char *wrong = NULL;
     int depth = 0;
     if (!yaml_parser_initialize(&parser)) g_error("start the YAML parser: no memory");
-    yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
-    while (depth <= DEPTH_MAX && yaml_parser_parse(&parser, &event) &&
-           event.type != YAML_NO_EVENT) {
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text, reader->size);
+    while (wrong == NULL && yaml_parser_parse(&parser, &event) && event.type != YAML_NO_EVENT) {
         depth += event.type == YAML_SEQUENCE_START_EVENT || event.type == YAML_MAPPING_START_EVENT;
         depth -= event.type == YAML_SEQUENCE_END_EVENT || event.type == YAML_MAPPING_END_EVENT;
-        if (depth > DEPTH_MAX) {
-            g_set_error(error, G_MARKUP_ERROR, G_MARKUP_ERROR_PARSE, "line %zu: nested too deeply",
-                        event.start_mark.line + 1);
+        if (depth > DEPTH_MAX) wrong = "nested too deeply";
+        if (reader->plain != NULL && event.type == YAML_SCALAR_EVENT &&
+            event.data.scalar.tag != NULL)
+            wrong = "tags are not understood here";
+        if (wrong != NULL) {
+            g_set_error(reader->error, G_MARKUP_ERROR, G_MARKUP_ERROR_PARSE, "line %zu: %s",
+                        event.start_mark.line + 1, wrong);
         }
         yaml_event_delete(&event);
     }
     yaml_parser_delete(&parser);
-    return depth <= DEPTH_MAX;
+    return wrong == NULL;
 }
 
 static cJSON *parse(const char *text, size_t size, struct reader reader)
 {
     GError **error = reader.error;
     reader.size = size;
-    if (!check_depth(text, size, error)) return NULL;
+    if (!check_events(text, &reader)) return NULL;
     yaml_parser_t parser;
     if (!yaml_parser_initialize(&parser)) g_error("start the YAML parser: no memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);

@@ -94,6 +94,7 @@ static double number_of(const struct service *service, const cJSON *value,
 {
     if (value == NULL) return otherwise;
     g_autofree char *text = g_ascii_strdown(value->valuestring ?: "", -1);
+    if (strcmp(text, "0") == 0) return 0; /* needs no unit */
     double number = strcmp(text, "-1") == 0 ? INFINITY : text_sum(text, units);
     if (isnan(number)) refuse(service, value->string);
     return units == bytes ? trunc(number) : round(number);

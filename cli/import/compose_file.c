@@ -234,7 +234,7 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
     if (map_get(file, "include") != NULL || cJSON_GetArraySize(documents) > 1)
         import_fail(import,
                     "for include or several documents: docker compose config | brood import -");
-    if (!cJSON_IsObject(services)) return map_new(import);
+    if (!cJSON_IsObject(services) || import->error != NULL) return map_new(import);
     interpolate_tree(compose, services);
     for (cJSON *service = services->child; service != NULL; service = service->next)
         if (cJSON_IsObject(service)) normalise(import, service, path_directory(import, path));

@@ -87,7 +87,10 @@ static void read_file(struct import *import, const char *path)
 static const char *format_of_entry(struct import *import, const char *path)
 {
     if (text_matches(path, "\\.(conf|ini)$")) {
-        const char *format = format_of_file(path, file_text(import, path));
+        const char *whole = path_from(import, path, "../supervisord.conf"); /* includes the rest */
+        if (strcmp(path, whole) != 0 && file_exists(import, "/", whole)) return NULL;
+        g_autoptr(GString) bytes = import->machine->read(path, NULL);
+        const char *format = format_of_file(path, bytes ? bytes->str : file_text(import, path));
         return text_among(format, "supervisord") ? format : NULL;
     }
     const char *target = text_keep(import, import->machine->link(path));

@@ -4,6 +4,7 @@
 
 #define WORK_BYTES (64u * 1024 * 1024)
 #define ALLOCATION_BYTES 64 /* charged for each, so that many small ones count too */
+#define ITEMS_MAX 8192
 #define MATCH_GROUPS 10
 
 static void delete_tree(void *tree)
@@ -49,6 +50,13 @@ void import_charge(struct import *import, size_t bytes)
     import->bytes += bytes + ALLOCATION_BYTES;
     if (import->bytes > WORK_BYTES)
         import_fail(import, "the input expands to more than %u MiB", WORK_BYTES >> 20);
+}
+
+bool import_allows(struct import *import, size_t items)
+{
+    if (items > ITEMS_MAX)
+        import_fail(import, "it has more than %d lines, words or keys", ITEMS_MAX);
+    return items <= ITEMS_MAX;
 }
 
 void *import_allocate(struct import *import, size_t size)
@@ -177,7 +185,8 @@ double text_signal(const char *text)
 void tree_charge(struct import *import, const cJSON *tree)
 {
     import_charge(import, strlen(tree->string ?: "") + strlen(tree->valuestring ?: ""));
-    for (const cJSON *item = tree->child; item != NULL; item = item->next)
+    size_t count = 0;
+    for (const cJSON *item = tree->child; item && import_allows(import, ++count); item = item->next)
         tree_charge(import, item);
 }
 
@@ -303,7 +312,8 @@ static const char *decode(struct import *import, const char *bytes)
 {
     cJSON *lines = text_lines(import, g_str_has_prefix(bytes, "\xef\xbb\xbf") ? bytes + 3 : bytes);
     unsigned number = 1;
-    for (cJSON *line = lines->child; line != NULL; line = line->next, number++) {
+    for (cJSON *line = lines->child; line && import_allows(import, number);
+         line = line->next, number++) {
         char *text = line->valuestring, *first = text + strspn(text, BLANKS);
         if (g_str_has_suffix(text, "\r")) text[strlen(text) - 1] = '\0';
         if (g_utf8_validate(text, -1, NULL)) continue;

@@ -27,6 +27,8 @@ reader_function systemd_read, supervisord_read, procfile_read, service_directory
 void import_fail(struct import *import, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* Counts work. Variables, instances and includes multiply an input; too much fails the import. */
 void import_charge(struct import *import, size_t bytes);
+/* Fails the import, and is false, if a list or map is too long: maps are searched linearly. */
+bool import_allows(struct import *import, size_t items);
 void *import_allocate(struct import *import, size_t size); /* zeroed */
 
 char *text_keep(struct import *import, char *text); /* takes it over; NULL stays NULL */

@@ -76,7 +76,7 @@ static void override_settings(struct unit *unit, const char *shown)
     }
     const char *soft = property(import, shown, "LimitNOFILESoft");
     const char *hard = property(import, shown, "LimitNOFILE");
-    if (soft && hard && (strcmp(soft, "1024") != 0 || unit_next(unit, NULL, "LimitNOFILE") != NULL))
+    if (soft && hard && strcmp(soft, "1024") != 0)
         override(unit, "LimitNOFILE", text_format(import, "%s:%s", soft, hard));
     override(unit, "EnvironmentFile", "");
     for (const cJSON *line = text_lines(import, shown)->child; line != NULL; line = line->next) {

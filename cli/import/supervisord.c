@@ -32,9 +32,11 @@ static char *clean_line(struct import *import, const char *text, const char *her
     GString *line = g_string_new(NULL);
     for (const char *at = text; *at != '\0'; at++) {
         if ((*at == ';' || *at == '#') && (at == text || g_ascii_isspace(at[-1]))) break;
-        g_string_append_c(line, *at);
+        size_t size = strncmp(at, "%(here)s", 8) == 0 ? 8 : at[0] == '%' && at[1] == '%' ? 2 : 1;
+        if (size == 8) g_string_append(line, here);
+        else g_string_append_len(line, at, (gssize)size);
+        at += size - 1;
     }
-    g_string_replace(line, "%(here)s", here, 0);
     return g_strstrip(text_keep(import, g_string_free(line, FALSE)));
 }
 
@@ -135,7 +137,7 @@ static double as_integer(const char *text)
 
 static double as_octal(const char *text)
 {
-    double mode = text_integer(text, 8);
+    double mode = text_integer(g_str_has_prefix(text, "0O") ? text + 2 : text, 8);
     return mode >= 0 && mode <= 07777 ? mode : NAN;
 }
 
@@ -185,7 +187,7 @@ static cJSON *read_environment(const struct section *section, const char *text)
     for (; (parts = text_match(import, text, token)) != NULL; text += strlen(parts[0]), count++) {
         if (text_among(parts[1], "\" '") || (count % 4 == 1 && *parts[1] != '=')) good = false;
         if (count % 4 == 0) name = parts[1];
-        if (count % 4 != 2) continue;
+        if (count % 4 != 2 || !import_allows(import, count)) continue;
         char *value = text_keep(import, g_strdup(parts[1] + strspn(parts[1], "'\"")));
         for (size_t size = strlen(value); size > 0 && strchr("'\"", value[size - 1]); size--)
             value[size - 1] = '\0';
@@ -303,7 +305,7 @@ static struct section find_group(const struct section *global, const char *progr
     for (const cJSON *item = global->file->child; item != NULL; item = item->next) {
         group.name = item->string;
         if (g_str_has_prefix(group.name, "group:") &&
-            list_has(text_split(group.import, get(&group, "programs"), "," BLANKS), program))
+            list_has(text_split(global->import, get(&group, "programs"), "," BLANKS), program))
             return group;
     }
     return (struct section){.name = NULL};

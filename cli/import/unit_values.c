@@ -93,12 +93,13 @@ struct unit_value unit_text(struct unit *unit, const char *key)
 cJSON *unit_words(struct unit *unit, const char *keys)
 {
     cJSON *words = list_new(unit->import);
+    size_t count = 0;
     for (const struct unit_line *line = unit_list(unit, keys); line != NULL;
          line = unit_next(unit, line, keys)) {
         const char *text = line->value;
         for (const char *word; (word = words_next(unit->import, &text, QUOTING_UNIT)) != NULL;) {
             word = unit_expand(unit, line, word);
-            if (word != NULL) list_append(words, word);
+            if (word != NULL && import_allows(unit->import, ++count)) list_append(words, word);
         }
         if (text == NULL) unit_ignore(unit, line);
     }

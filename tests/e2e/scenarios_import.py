@@ -39,3 +39,14 @@ def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     expect_equal(done.returncode, 0, done.stderr)
     wait_until("its shell has replaced the variable", lambda: marks.read_text().endswith("\ngood a b\n"), 20 * cluster.slow)
     expect("not checked: good: the cluster has" in cluster.run("import", "--check", good).stderr, "a second one was started")
+
+    # supervisord would run this job four times; `run` must be found in its directory.
+    folder = pathlib.Path(cluster.directory, "more")
+    (folder / "sv").mkdir(parents=True)
+    (folder / "sv/run").write_text("#!/bin/sh\nexec sleep 1000\n")
+    (folder / "sv/run").chmod(0o755)
+    (folder / "once.conf").write_text(f"[program:once]\ncommand=sh -c 'echo once >>{marks}'\nautorestart=false\n")
+    cluster.run("apply", "-f", "-", stdin=cluster.run("import", str(folder)).stdout)
+    cluster.wait_state("sv", "running")
+    cluster.wait_state("once", "completed")
+    expect_equal(marks.read_text().count("once"), 1, "runs of the job")
