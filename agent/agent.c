@@ -426,7 +426,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->accounts = account_lookups_open(&agent->loop);
     agent->channels = channels_open(&agent->loop);
     agent_handoff_open(agent);
-    if ((agent->store = store_open(options->data_dir, error)) == NULL) return false;
+    agent->store = store_open(options->data_dir, options->secret_keys, error);
+    if (agent->store == NULL) return false;
     if (store_identity(agent->store)->was_copied) {
         log_warning("the data directory was copied or restored: this is another agent now id=%s",
                     store_identity(agent->store)->id);

@@ -22,6 +22,7 @@ struct agent_options {
     const char *token;        /* the node's, for the servers alone; NULL: it has none */
     const char *pid_file;     /* NULL: <data_dir>/agent.pid */
     char *const *warden_argv; /* replaces a warden that dies; NULL: exit instead */
+    const struct secret_keys *secret_keys; /* NULL: secrets are stored plain */
 };
 
 /* Runs until the warden sends SIGTERM or SIGINT (a clean leave: 0), or until a fatal error (1).

@@ -6,6 +6,7 @@
 #include "agent/port_owner.h"
 #include "base/message.h"
 #include "model/artifact.h"
+#include "model/secrets.h"
 #include "model/signals.h"
 #include "model/spec.h"
 #include <errno.h>
@@ -241,12 +242,32 @@ bool launch_knows_own(struct launch *launch)
     return known;
 }
 
+/* Another try may help: the next epoch fetches the values again, perhaps from another server. */
+static bool check_secrets(const Brood__ChildSpec *spec, struct start_failure *failure)
+{
+    const Brood__ChildStatus__Failure class = BROOD__CHILD_STATUS__FAILURE__START_FAILED;
+    const Brood__SecretEntry *missing = secrets_find_missing(spec);
+    if (missing == NULL) return true;
+    const char *key = missing->value->sealed_with;
+    if (key == NULL) {
+        *failure =
+            start_failure_of(class, true, "this node lacks its secret '%.64s'", missing->key);
+    } else {
+        *failure = start_failure_of(class, true,
+                                    "its secret '%.64s' cannot be opened: put the key %s back "
+                                    "into --secrets-key-file, or set the secret again",
+                                    missing->key, key);
+    }
+    return false;
+}
+
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure)
 {
     g_assert(account != NULL || assignment->spec->user == NULL);
     const Brood__ChildSpec *spec = assignment->spec;
+    if (!check_secrets(spec, failure)) return false;
     if (account == NULL) account = own_account(launch, failure);
     if (account == NULL) return false;
     g_autofree char *data_dir = g_build_filename(launch->data_dir, "data", spec->name, NULL);

@@ -22,6 +22,7 @@ agent_libagent_a_SOURCES = \
 	agent/record_file.c agent/record_file.h \
 	agent/renewer.c agent/renewer.h \
 	agent/runner_order.c agent/runner_order.h \
+	agent/secret_files.c agent/secret_files.h \
 	agent/session.c agent/session.h \
 	agent/stop_signal.c agent/stop_signal.h \
 	agent/store.c agent/store.h \
@@ -52,6 +53,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/pulse.c agent/decide/pulse.h \
 	agent/decide/reports.c agent/decide/reports.h \
 	agent/decide/restart_policy.c agent/decide/restart_policy.h \
+	agent/decide/secret_mask.c agent/decide/secret_mask.h \
 	agent/decide/start_failure.c agent/decide/start_failure.h \
 	agent/decide/supervisor.c agent/decide/supervisor.h \
 	agent/decide/supervisor_child.c agent/decide/supervisor_child.h \

@@ -2,6 +2,7 @@
 #include "agent/decide/end_mark.h"
 #include "agent/disk_thread.h"
 #include "agent/record_file.h"
+#include "agent/secret_files.h"
 #include "agent/waits.h"
 #include "base/message.h"
 #include <errno.h>
@@ -27,6 +28,7 @@ struct store {
     char *directory;
     struct disk_thread *disk; /* all writes */
     struct record_file *records;
+    struct secret_files *secrets;
     struct identity identity;
     /* The disk thread's while it is busy. A write may outlast its caller, so it points to copies.
      */
@@ -84,7 +86,7 @@ static bool open_identity(struct store *store, GError **error)
                                  identity_settle(identity, store->directory, error));
 }
 
-struct store *store_open(const char *directory, GError **error)
+struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error)
 {
     if (g_mkdir_with_parents(directory, 0711) != 0) {
         fail(error, "make directory", directory);
@@ -95,6 +97,7 @@ struct store *store_open(const char *directory, GError **error)
     g_autofree char *records = g_build_filename(directory, "children.records", NULL);
     if (open_identity(store, error) &&
         (store->records = record_file_open(records, error)) != NULL) {
+        store->secrets = secret_files_open(directory, keys, store->records);
         store->disk = disk_thread_new();
         return store;
     }
@@ -115,6 +118,7 @@ void store_close(struct store *store)
     clear_write(store);
     g_free(store->directory);
     record_file_close(store->records);
+    secret_files_close(store->secrets);
     identity_close(&store->identity);
     g_free(store);
 }
@@ -141,6 +145,26 @@ static void write_end(struct record_file *records, const struct write *write, GE
     record_file_mark(records, write->name, mark, error);
 }
 
+static bool has_secrets(const Brood__AgentRecord *record)
+{
+    const Brood__Assignment *assignment = record != NULL ? record->assignment : NULL;
+    return assignment != NULL && assignment->spec != NULL && assignment->spec->n_secrets > 0;
+}
+
+static void write_record(struct store *store, const struct write *write, GError **error)
+{
+    message_autofree Brood__AgentRecord *record =
+        brood__agent_record__unpack(NULL, write->size, write->bytes);
+    if (!has_secrets(record)) {
+        if (record_file_append(store->records, write->name, write->bytes, write->size, error))
+            secret_files_remove(store->secrets, write->name, error);
+    } else if (secret_files_put(store->secrets, record->assignment, error)) {
+        size_t size;
+        g_autofree uint8_t *rest = message_pack(&record->base, &size);
+        record_file_append(store->records, write->name, rest, size, error);
+    }
+}
+
 static void write_in_thread(void *data)
 {
     struct store *store = data;
@@ -149,11 +173,12 @@ static void write_in_thread(void *data)
     unsigned wait = waits_begin("writing to '%s'", store->directory);
     switch (write->kind) {
     case WRITE_FILE: store_write_file(write->name, write->bytes, write->size, error); break;
-    case WRITE_RECORD:
-        record_file_append(store->records, write->name, write->bytes, write->size, error);
-        break;
+    case WRITE_RECORD: write_record(store, write, error); break;
     case WRITE_END: write_end(store->records, write, error); break;
-    case WRITE_GONE: record_file_mark(store->records, write->name, RECORD_GONE, error); break;
+    case WRITE_GONE:
+        if (record_file_mark(store->records, write->name, RECORD_GONE, error))
+            secret_files_remove(store->secrets, write->name, error);
+        break;
     }
     waits_end(wait);
 }
@@ -219,6 +244,7 @@ bool store_save_servers(struct store *store, const char *given, const char *serv
 /* ---------------------------------------------------------------- reading */
 
 struct reader {
+    const struct secret_files *secrets;
     void (*found)(const Brood__AgentRecord *record, void *data);
     void *data;
 };
@@ -232,6 +258,7 @@ static void read_record(const struct record *stored, void *data)
         g_strcmp0(record->status->name, stored->name) != 0)
         return;
     end_mark_apply(record->status, stored->mark);
+    if (has_secrets(record)) secret_files_get(reader->secrets, record->assignment);
     reader->found(record, reader->data);
 }
 
@@ -239,7 +266,7 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
                 void *data, GError **error)
 {
     g_assert(!disk_thread_is_busy(store->disk));
-    struct reader reader = {found, data};
+    struct reader reader = {store->secrets, found, data};
     return record_file_each(store->records, read_record, &reader, error);
 }
 

@@ -11,14 +11,16 @@
 
 #include "agent/identity.h"
 #include "model/brood.pb-c.h"
+#include "model/secret_keys.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 struct store;
-/* Creates the directory and the agent's identity if needed. */
-struct store *store_open(const char *directory, GError **error);
+/* Creates the directory and the agent's identity if needed. Borrows `keys`, which seal the
+ * children's secrets and may be NULL. */
+struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error);
 void store_close(struct store *store);
 /* A copied directory gets a new identity, and loses the records and the lease. */
 const struct identity *store_identity(const struct store *store);

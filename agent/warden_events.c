@@ -63,7 +63,7 @@ static void attach(struct agent *agent, const struct warden_identity *identity, 
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, identity->name);
     logs_attach(agent->logs, identity->name, identity->epoch, identity->incarnation, output,
-                assignment != NULL ? assignment->spec->logs : NULL);
+                assignment != NULL ? assignment->spec : NULL);
     channels_attach(agent->channels, identity->name, identity->epoch, identity->incarnation,
                     channel, adopted);
 }

@@ -157,6 +157,21 @@ char *api_url_of(const struct api *api, const char *address)
     return g_strconcat(endpoints_use_tls(api->endpoints) ? "https://" : "http://", address, NULL);
 }
 
+uv_loop_t *api_loop(struct api *api)
+{
+    return &api->loop;
+}
+
+struct client *api_client(struct api *api)
+{
+    return api->client;
+}
+
+struct endpoints *api_endpoints(struct api *api)
+{
+    return api->endpoints;
+}
+
 void api_limit(struct api *api, int64_t limit_ms)
 {
     api->deadline_ms = monotonic_ms() + limit_ms;

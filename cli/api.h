@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <uv.h>
 
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(cJSON, cJSON_Delete)
 
@@ -24,6 +25,11 @@ void api_close(struct api *api);
 /* As g_autofree, for a local `struct api *`. */
 #define api_autoclose __attribute__((cleanup(api_cleanup)))
 void api_cleanup(struct api **api);
+
+/* Borrowed, for a command that has many requests under way. The client has TLS and the token. */
+uv_loop_t *api_loop(struct api *api);
+struct client *api_client(struct api *api);
+struct endpoints *api_endpoints(struct api *api);
 
 /* Limits all later requests together to `limit_ms`; after that they fail as if no server answered.
  */

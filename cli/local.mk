@@ -16,6 +16,7 @@ cli_libcli_a_SOURCES = \
 	cli/pages.c cli/pages.h \
 	cli/plan_text.c cli/plan_text.h \
 	cli/rollout.c cli/rollout.h \
+	cli/secrets.c cli/secrets.h \
 	cli/show.c cli/show.h \
 	cli/spec_options.c cli/spec_options.h \
 	cli/status.c cli/status.h \
@@ -45,6 +46,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/rebalance.c \
 	cli/commands/run.c \
 	cli/commands/tls.c cli/commands/status.c \
+	cli/commands/secret.c \
 	cli/commands/supervisors.c
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
 
@@ -77,13 +79,14 @@ brood_SOURCES = cli/main.c \
 	cli/commands/agent.c \
 	cli/commands/complete.c \
 	cli/commands/dev.c \
+	cli/commands/discovery.c \
 	cli/commands/manual.c \
 	cli/commands/server_check.c \
 	cli/commands/server.c \
 	cli/commands/server_recover.c \
 	cli/commands/snapshot.c \
 	cli/commands/token.c
-brood_LDADD = $(CLI_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
+brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
 # The program says itself what its man pages have, and what a shell may complete.
 manualdir = $(mandir)/man1

@@ -249,6 +249,11 @@ static void show_spec(const cJSON *spec)
     show_hooks(json_member(spec, "hooks"), json_member(spec, "reload"));
     words_field("env files", json_member(spec, "env_files"));
     pairs_field("env", json_member(spec, "env"));
+    const cJSON *secret = NULL;
+    cJSON_ArrayForEach(secret, json_member(spec, "secrets"))
+    {
+        field("secret", "%s, set at %s", secret->string, text_or(secret, "set_at", "?"));
+    }
     field("cwd", "%s", text_or(spec, "cwd", ""));
     field("user", "%s", text_or(spec, "user", ""));
     field("description", "%s", text_or(spec, "description", ""));

@@ -1,10 +1,11 @@
 #include "cli/spec_options.h"
 #include "cli/command.h"
+#include "cli/secrets.h"
 #include <string.h>
 
 static char **given_env, **given_ports, **given_require, **given_prefer, **given_groups,
     **given_meta;
-static char **given_success, **given_success_signals;
+static char **given_secrets, **given_success, **given_success_signals;
 static char *given_cwd, *given_user, *given_umask, *given_restart, *given_supervisor;
 static char *given_partition, *given_shutdown, *given_stop_signal, *given_description;
 static gboolean given_channel;
@@ -20,6 +21,9 @@ static int given_nice, given_oom_score_adjust;
 const GOptionEntry spec_options[] = {
     {"env", 'e', 0, G_OPTION_ARG_FILENAME_ARRAY, &given_env,
      "Set an environment variable (repeatable)", "KEY=VALUE"},
+    {"secret", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &given_secrets,
+     "Set a variable that is never shown, from this environment or a file (repeatable)",
+     "KEY[=@FILE]"},
     {"cwd", 0, 0, G_OPTION_ARG_FILENAME, &given_cwd, "Working directory (default: /)", "DIR"},
     {"user", 'u', 0, G_OPTION_ARG_FILENAME, &given_user, "User to run as", "USER[:GROUP]"},
     {"umask", 0, 0, G_OPTION_ARG_FILENAME, &given_umask, "File mode creation mask (default: 0022)",
@@ -357,6 +361,7 @@ cJSON *spec_from_options(const char *name, char **command)
         add_texts(placement, "prefer", given_prefer);
     }
     bool good = add_each(spec, "env", given_env, "env", spec_add_pair, "KEY=VALUE") &&
+                spec_add_secrets(spec, given_secrets) &&
                 add_each(spec, "meta", given_meta, "meta", spec_add_pair, "KEY=VALUE") &&
                 add_each(spec, "ports", given_ports, "port", spec_add_port, "LABEL=NUMBER") &&
                 add_policies(spec) && add_daemon(spec);

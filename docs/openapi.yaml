@@ -1890,8 +1890,9 @@ paths:
     get:
       tags: ["cluster"]
       summary: "Download a point-in-time snapshot of the whole state"
-      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs and any secrets in them, so treat it as a secret."
+      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs, with their secrets as they are stored."
       parameters:
+        - {"name": "plain_secrets", "in": "query", "description": "Download it even if it holds secrets that are not sealed", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1901,6 +1902,9 @@ paths:
           description: "The file"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "409":
+          description: "It would hold secrets that are not sealed, and plain_secrets is not given"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         "504":
           description: "This server did not catch up with the leader’s revision in time. The leader’s own state is not affected"
@@ -2175,6 +2179,7 @@ components:
         description: {"type": "string"}
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"type": "object", "additionalProperties": false, "properties": {"set": {"type": "boolean"}, "set_at": {"type": "string", "format": "date-time", "nullable": true}, "sealed_with": {"type": "string", "nullable": true, "description": "The id of its key; null: it is stored plain"}}}]}}
         cwd: {"type": "string", "nullable": true}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}}
         user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}

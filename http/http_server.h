@@ -21,9 +21,10 @@ struct http_options {
     uint64_t blob_bytes_max, blob_grace_ms; /* see blobs/store.h and blobs/upkeep.h */
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;
-    struct tls_watch *tls;    /* borrowed; NULL: plain HTTP, here and to the others */
-    bool insecure;            /* by --insecure: an alarm */
-    const char *const *hosts; /* its DNS names, for origin_host_is_known */
+    struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP, here and to the others */
+    bool insecure;                         /* by --insecure: an alarm */
+    const char *const *hosts;              /* its DNS names, for origin_host_is_known */
+    const struct secret_keys *secret_keys; /* borrowed; NULL: secrets are stored plain */
     /* What GET /v1/cluster/self answers: JSON text for g_free, called in an HTTP thread. NULL: the
      * route is not there. */
     char *(*self_json)(void *data);

@@ -8,6 +8,8 @@
 #include "http/sender.h"
 #include "model/json.h"
 #include "model/limits.h"
+#include "model/secret_keys.h"
+#include "model/secrets.h"
 
 #include <string.h>
 
@@ -560,6 +562,14 @@ static bool may_write(struct request *request, const Brood__Command *command)
     return allowed || gate_refuse(request, &fault);
 }
 
+static void seal_secrets(const struct request *request, Brood__Command *command)
+{
+    size_t count;
+    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
+    for (size_t i = 0; i < count; i++)
+        secret_keys_seal(request->thread->server->options.secret_keys, specs[i]);
+}
+
 void request_write(struct request *request, Brood__Command *command, write_done done)
 {
     g_assert(request->route->where == ON_LEADER && request->route->right != RIGHT_READ);
@@ -576,6 +586,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     command->idempotency_key = key;
     command->has_taken_revision = request->idempotency_key != NULL;
     command->taken_revision = request->taken_revision;
+    seal_secrets(request, command);
     if (request->dry_run) {
         struct apply_result result = {0};
         shared_state_try(request->thread->plane->state, command, &result);

@@ -141,7 +141,8 @@ const struct route routes[] = {
           .handle = cluster_remove_server),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, .where = ON_LEADER, .handle = cluster_transfer),
 
-    ROUTE(GET, "/v1/cluster/snapshot", ADMIN, ALL, .where = HERE_CAUGHT_UP, .handle = snapshot_get),
+    ROUTE(GET, "/v1/cluster/snapshot", ADMIN, ALL, .where = HERE_CAUGHT_UP, .handle = snapshot_get,
+          .parameters = {"plain_secrets"}),
 
     ROUTE(GET, "/v1/events", READ, EACH, .where = HERE, .handle = events_get,
           .parameters = {"after", "topic", "name", "follow"}),

@@ -3,7 +3,7 @@
  * In JSON a field has its own name and an enum value its name in lower case; a uint64 field named
  * `at` or ending in `_at` is an RFC 3339 UTC string with milliseconds; a repeated message whose
  * type's name ends in `Entry` is an object with sorted keys. `bytes` fields are not part of the
- * JSON. Pure; any thread. */
+ * JSON, and the value of a secret is one. Pure; any thread. */
 #ifndef BROOD_MODEL_JSON_H
 #define BROOD_MODEL_JSON_H
 
@@ -47,6 +47,8 @@ cJSON *json_encode(const ProtobufCMessage *message);
 /* The same as compact text, for g_free. This is the fast path of every response: it builds no
  * tree. */
 char *json_encode_text(const ProtobufCMessage *message, size_t *size);
+/* The same, but a plain secret appears as its value. Only for the node that runs the child. */
+char *json_encode_with_secrets(const ProtobufCMessage *message, size_t *size);
 
 /* An enum value's name in JSON, such as "running"; NULL when the number is not in the enum. The
  * string is static. */

@@ -2,6 +2,7 @@
 #include "base/message.h"
 #include "model/json_internal.h"
 #include "model/nearest.h"
+#include "model/secrets.h"
 #include <glib.h>
 #include <math.h>
 
@@ -121,6 +122,26 @@ static bool decode_port(const cJSON *item, const struct json_path *path, void *m
     return true;
 }
 
+/* Its value, null, or the object that an answer shows. The error quotes nothing of the item. */
+static bool decode_secret(const cJSON *item, const struct json_path *path, Brood__Secret **secret,
+                          struct fault *fault)
+{
+    const ProtobufCMessageDescriptor *type = &brood__secret__descriptor;
+    if (cJSON_IsString(item)) {
+        *secret = message_new(type);
+        secret_set_value(*secret, g_strdup(item->valuestring), strlen(item->valuestring));
+    } else if (cJSON_IsNull(item)) {
+        *secret = message_new(type);
+        MESSAGE_SET(*secret, set, false);
+    } else {
+        *secret = (Brood__Secret *)json_decode_besides(type, item, path, NULL, NULL);
+    }
+    return *secret != NULL ||
+           json_path_refuse(
+               path, fault,
+               "a secret is a string, null to remove it, or {\"set\": true} to keep it");
+}
+
 /* Reads one value into `member`, which is of the field's type. On failure it is left as it was. */
 static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *item,
                          const struct json_path *path, void *member, struct fault *fault)
@@ -171,6 +192,8 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
         *(char **)member = g_strdup(item->valuestring);
         return true;
     case PROTOBUF_C_TYPE_MESSAGE: {
+        if (field->descriptor == &brood__secret__descriptor)
+            return decode_secret(item, path, member, fault);
         ProtobufCMessage *message = json_decode_besides(field->descriptor, item, path, NULL, fault);
         if (message != NULL) *(ProtobufCMessage **)member = message;
         return message != NULL;

@@ -1,12 +1,14 @@
 /* json_encode.c — a message of the schema → JSON text, in one pass and without a tree. */
 #include "base/message.h"
 #include "model/json_internal.h"
+#include "model/secrets.h"
 #include <glib.h>
 #include <math.h>
 
 struct text {
     char *data;
     size_t size, capacity;
+    bool with_secrets;
 };
 
 #define FIRST_CAPACITY 1536 /* a child with an ordinary spec */
@@ -255,6 +257,12 @@ static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
 static void put_message(struct text *text, const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
+    if (text->with_secrets && type == &brood__secret__descriptor &&
+        secret_is_plain((const Brood__Secret *)message)) {
+        g_autofree char *value = secret_text((const Brood__Secret *)message);
+        put_string(text, value);
+        return;
+    }
     char before = '{';
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
@@ -270,14 +278,24 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
     text_put_char(text, '}');
 }
 
-char *json_encode_text(const ProtobufCMessage *message, size_t *size)
+static char *encode(const ProtobufCMessage *message, bool with_secrets, size_t *size)
 {
-    struct text text = {.data = NULL};
+    struct text text = {.with_secrets = with_secrets};
     put_message(&text, message);
     text_put_char(&text, '\0');
     if (size != NULL) *size = text.size - 1;
     /* Answers are kept by the thousand: give back what is left over. */
     return g_realloc(text.data, text.size);
+}
+
+char *json_encode_text(const ProtobufCMessage *message, size_t *size)
+{
+    return encode(message, false, size);
+}
+
+char *json_encode_with_secrets(const ProtobufCMessage *message, size_t *size)
+{
+    return encode(message, true, size);
 }
 
 cJSON *json_encode(const ProtobufCMessage *message)

@@ -21,6 +21,8 @@ model_libmodel_a_SOURCES = \
 	model/spec_privilege.c model/spec_privilege.h \
 	model/token.c model/token.h \
 	model/nearest.c model/nearest.h \
+	model/secret_keys.c model/secret_keys.h \
+	model/secrets.c model/secrets.h \
 	model/signals.c model/signals.h \
 	model/spec.c model/spec.h \
 	model/spec_diff.c model/spec_diff.h \
@@ -30,7 +32,7 @@ model_libmodel_a_SOURCES = \
 	model/variables.c model/variables.h \
 	model/spec_form.c
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
-MODEL_LIBS = model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) -lm
+MODEL_LIBS = model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) -lm
 
 BUILT_SOURCES += model/brood.pb-c.c model/brood.pb-c.h
 CLEANFILES += model/brood.pb-c.c model/brood.pb-c.h

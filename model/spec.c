@@ -6,6 +6,7 @@
 #include "model/constraint.h"
 #include "model/json_path.h"
 #include "model/limits.h"
+#include "model/secrets.h"
 #include "model/spec_rules.h"
 #include <glib.h>
 #include <string.h>
@@ -105,6 +106,29 @@ static bool check_env(const Brood__ChildSpec *spec, const struct json_path *at, 
     return true;
 }
 
+static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *at,
+                          struct fault *fault)
+{
+    struct json_path secrets = json_path_key(at, "secrets"), env = json_path_key(at, "env");
+    if (!check_count(spec->n_secrets, LIMIT_SECRETS, "secrets", "secrets", at, fault)) return false;
+    for (size_t i = 0; i < spec->n_secrets; i++) {
+        struct json_path entry = json_path_key(&secrets, spec->secrets[i]->key);
+        if (strchr(entry.key, '=') != NULL) /* not quoted: the value may follow */
+            return json_path_refuse(&secrets, fault, "the name of a secret cannot contain '='");
+        if (!check_variable(entry.key, &entry, fault)) return false;
+    }
+    for (size_t i = 0; i < spec->n_env; i++) {
+        const Brood__Secret *secret = secrets_find(spec, spec->env[i]->key);
+        if (secret == NULL || !secret->set) continue;
+        return json_path_refuse_key(
+            &env, spec->env[i]->key, fault,
+            "'%.64s' is also a secret of '%s'; null in secrets removes that", spec->env[i]->key,
+            spec->name);
+    }
+    return check_count(spec->n_env + spec->n_secrets, LIMIT_EXEC_STRINGS, "variables and secrets",
+                       "secrets", at, fault);
+}
+
 /* Command and environment travel to the warden in one message, with a NUL behind each string. */
 static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path *at,
                             struct fault *fault)
@@ -114,10 +138,18 @@ static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path
         size += strlen(spec->command[i]) + 1;
     for (size_t i = 0; i < spec->n_env; i++)
         size += strlen(spec->env[i]->key) + strlen(spec->env[i]->value) + 2;
+    for (size_t i = 0; i < spec->n_secrets; i++)
+        size += strlen(spec->secrets[i]->key) + secret_size(spec->secrets[i]->value) + 2;
     if (size <= LIMIT_EXEC_BYTES) return true;
     return json_path_refuse_key(at, "command", fault,
                                 "command and env have %zu bytes together: %u are allowed", size,
                                 LIMIT_EXEC_BYTES);
+}
+
+bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault)
+{
+    struct json_path at = json_path_start("");
+    return check_secrets(spec, &at, fault) && check_exec_size(spec, &at, fault);
 }
 
 static bool check_umask(const char *umask, const struct json_path *at, struct fault *fault)
@@ -134,7 +166,7 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
                           struct fault *fault)
 {
     if (!check_command(spec, at, fault) || !check_env(spec, at, fault) ||
-        !check_exec_size(spec, at, fault)) {
+        !check_secrets(spec, at, fault) || !check_exec_size(spec, at, fault)) {
         return false;
     }
     if (!artifacts_check(spec, at, fault)) return false;
@@ -438,7 +470,7 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 /* The fields that a process gets at its start and cannot get again. The servers or the agent apply
  * a change of any other field while the process runs. */
 static const char *const fixed_at_start[] = {
-    "command", "env",       "cwd",       "user",      "umask",       "ports",
+    "command", "env", "secrets",      "cwd",       "user",      "umask",       "ports",
     "limits",  "partition", "channel",   "env_files", "directories", "process",
     "sandbox", "hooks",     "stop_mode", "artifacts", NULL};
 /* The fields that have no effect on how a child runs. */

@@ -18,6 +18,8 @@ bool owner_check(const char *owner, const char *at, struct fault *fault);
 
 /* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);
+/* Validates again what depends on the secrets, once stored ones have been added (secrets.h). */
+bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault);
 
 /* Brings a checked spec into the one form in which equal specs have equal bytes: fields equal to
  * their defaults are unset, a sub-message without fields is removed, maps are sorted by key, groups

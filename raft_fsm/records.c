@@ -3,6 +3,7 @@
 #include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"
+#include "model/secrets.h"
 #include "model/spec.h"
 #include "raft_fsm/history.h"
 #include <string.h>
@@ -59,6 +60,9 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->partition = message->partition;
     spec->retain_ms = message->retain_ms;
     spec->channel = message->channel;
+    spec->has_secrets = message->n_secrets > 0;
+    for (size_t i = 0; i < message->n_secrets; i++)
+        spec->has_plain_secrets |= secret_is_plain(message->secrets[i]->value);
     const Brood__Ready *ready = message->ready;
     spec->has_readiness =
         ready != NULL && (ready->type != BROOD__READY__TYPE__EXEC || ready->stable_ms > 0);

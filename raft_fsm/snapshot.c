@@ -198,6 +198,20 @@ struct snapshot *snapshot_take(const struct state *state)
     return snapshot;
 }
 
+static bool find_plain_secret(const struct child_record *child, void *data)
+{
+    bool *found = data;
+    *found = child->spec->has_plain_secrets;
+    return !*found;
+}
+
+bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
+{
+    bool found = false;
+    child_map_each(snapshot->children, NULL, find_plain_secret, &found);
+    return found;
+}
+
 void snapshot_free(struct snapshot *snapshot)
 {
     if (snapshot == NULL) return;

@@ -13,6 +13,8 @@ struct snapshot;
 struct snapshot *snapshot_take(const struct state *state);
 GByteArray *snapshot_serialise(const struct snapshot *snapshot);
 void snapshot_free(struct snapshot *snapshot);
+/* Does it hold a secret that is not sealed? */
+bool snapshot_has_plain_secrets(const struct snapshot *snapshot);
 
 /* How far a snapshot has been written. Start with all zeros. */
 struct snapshot_place {

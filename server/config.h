@@ -31,6 +31,7 @@ struct config {
     bool tokens; /* they are enforced; config_check sets it where other flags imply it */
     char *admin_token_file;
     char *pid_file;
+    struct secret_keys *secret_keys;   /* of --secrets-key-file */
     char *peer_secret_file;            /* authenticates the servers to each other */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */
     bool insecure;                     /* the API has no TLS and no tokens, wherever it listens */

@@ -132,6 +132,7 @@ static bool open_http(struct run *run, GError **error)
                                          .admin_token_hash = run->tokens.admin_hash,
                                          .audit = true,
                                          .hosts = (const char *const *)hosts,
+                                         .secret_keys = run->config->secret_keys,
                                          .self_json = server_identity_json,
                                          .self_data = run->identity,
                                          .transfer = transfer,

@@ -240,6 +240,8 @@ export class ChildDrawer {
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
       spec.channel ? ['Channel', `yes: brood call ${spec.name} '…'`] : null,
       child.groups?.length ? ['Groups', child.groups.join(', ')] : null,
+      ...Object.entries(spec.secrets ?? {}).map(([name,
+        secret]) => ['Secret', `${name}, set at ${secret.set_at}`]),
       ['Restart policy', describeRestart(spec)],
       ['Readiness', describeCheck(spec.ready)],
       spec.health ? ['Health check', describeCheck(spec.health)] : null,

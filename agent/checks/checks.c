@@ -5,6 +5,7 @@
 #include "agent/checks/probe.h"
 #include "agent/decide/check_policy.h"
 #include "agent/decide/restart_policy.h"
+#include "agent/decide/secret_mask.h"
 #include "agent/log.h"
 #include "base/address.h"
 #include "base/clock.h"
@@ -178,13 +179,25 @@ static void apply_decision(struct subject *subject, const struct check_decision 
     run_due(checks, &identity);
 }
 
+/* What a child or its check says becomes a reason, a status and an event. */
+static void mask_secrets(const struct subject *subject, char *text)
+{
+    const struct child_checks *checks = subject->checks;
+    if (*text == '\0') return;
+    const Brood__Assignment *assignment =
+        checks->hooks.watched(subject->identity.name, checks->hooks.data).assignment;
+    if (assignment != NULL) secret_mask_text(assignment->spec, text);
+}
+
 static void on_answered(bool good, const char *why, void *data)
 {
     struct subject *subject = data;
     subject->probe = NULL;
     subject->command = NULL;
     subject->owns_port = good;
-    struct check_decision decision = check_answered(&subject->policy, good, why, clock_boot_ms());
+    g_autofree char *shown = g_strdup(why);
+    mask_secrets(subject, shown);
+    struct check_decision decision = check_answered(&subject->policy, good, shown, clock_boot_ms());
     apply_decision(subject, &decision);
 }
 
@@ -197,7 +210,9 @@ static void on_notice(const struct notify_message *message, void *data)
              (struct supervisor_event){.kind = EVENT_EXTEND,
                                        .limit_ms = (int64_t)message->extend_ms});
     }
-    struct check_decision decision = check_noticed(&subject->policy, message, clock_boot_ms());
+    struct notify_message shown = *message;
+    mask_secrets(subject, shown.text);
+    struct check_decision decision = check_noticed(&subject->policy, &shown, clock_boot_ms());
     apply_decision(subject, &decision);
 }
 

@@ -1,5 +1,6 @@
 #include "agent/decide/environment.h"
 #include "agent/warden/protocol.h"
+#include "model/secrets.h"
 #include <stdbool.h>
 #include <string.h>
 
@@ -108,6 +109,12 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     for (size_t i = 0; i < spec->n_env; i++) {
         if (facts->notify_socket != NULL && is_of_notify(spec->env[i]->key)) continue;
         add_own(variables, given, spec->env[i]);
+    }
+    for (size_t i = 0; i < spec->n_secrets; i++) {
+        g_autofree char *value = secret_text(spec->secrets[i]->value);
+        const Brood__StringEntry secret = {.key = spec->secrets[i]->key, .value = value};
+        if (facts->notify_socket != NULL && is_of_notify(secret.key)) continue;
+        add_own(variables, 0, &secret); /* 0: nothing in it is replaced */
     }
     g_ptr_array_add(variables, NULL);
     return (char **)g_ptr_array_free(variables, FALSE);

@@ -21,8 +21,8 @@ struct environment_facts {
 };
 
 /* BROOD_…, PATH, LANG, HOME, USER, LOGNAME, SHELL and the spec's own variables (in which ${BROOD_…}
- * is replaced; they win, but cannot change a BROOD_… one), and nothing else. A NULL-terminated
- * vector of "NAME=value" for g_strfreev. */
+ * is replaced; they win, but cannot change a BROOD_… one), its secrets, which must be plain, and
+ * nothing else. A NULL-terminated vector of "NAME=value" for g_strfreev. */
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts);
 
 /* Whether only brood sets this variable. */

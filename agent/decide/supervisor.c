@@ -2,6 +2,7 @@
 #include "agent/decide/supervisor_internal.h"
 #include "base/compare.h"
 #include "base/message.h"
+#include "model/secrets.h"
 #include "model/signals.h"
 #include "model/spec.h"
 #include <string.h>
@@ -285,6 +286,8 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     int64_t limit_ms = assignment_stop_ms(before), patience_ms = before->spec->shutdown_ms;
     bool other_signal = g_strcmp0(before->spec->stop_signal, now->spec->stop_signal) != 0;
     if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop is not taken back */
+    /* An epoch keeps the secrets that it began with. */
+    if (secrets_find_missing(before->spec) == NULL) secrets_swap(before->spec, now->spec);
     child->assignment = now;
     message_free(before);
     int64_t tighter_ms = assignment_stop_ms(now);
@@ -345,7 +348,8 @@ static bool step_want(struct supervisor *supervisor, const Brood__Assignment *as
     }
     if (known != NULL && assignment->index < known->index)
         return supervisor_stale(error, name, "an index lower than one seen");
-    if (known != NULL && assignment->index == known->index && assignment->want == known->want)
+    if (known != NULL && assignment->index == known->index && assignment->want == known->want &&
+        secrets_find_missing(known->spec) == NULL)
         return true;
     if (child->state != CHILD_DISOWNED) change_epoch(supervisor, child, assignment);
     else if (child->next != NULL) replace_epoch(supervisor, child, assignment);

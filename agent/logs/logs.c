@@ -1,6 +1,7 @@
 #include "agent/logs/logs.h"
 #include "agent/decide/last_words.h"
 #include "agent/decide/log_line.h"
+#include "agent/decide/secret_mask.h"
 #include "agent/log.h"
 #include "agent/logs/log_writer.h"
 #include "base/clock.h"
@@ -33,6 +34,7 @@ struct stream {
     uv_poll_t poll;
     struct logs *logs;
     struct log_queue *queue;
+    struct secret_mask *mask; /* NULL: its child has no secrets */
     int fd;
     bool waits;           /* it is among `logs->waiting` */
     uint64_t lost;        /* bytes, since its last line that was kept */
@@ -111,6 +113,25 @@ static struct words *words_of(const struct stream *stream)
     return words != NULL && words->stream == stream ? words : NULL;
 }
 
+static void take(struct stream *stream, enum log_room room, const char *bytes, size_t size)
+{
+    struct words *words = words_of(stream);
+    if (words != NULL) last_words_add(&words->last, bytes, size);
+    if (room == LOG_ROOM_NEVER) {
+        stream->lost += size;
+        complain(stream->logs, stream->queue, "the disk takes nothing");
+    } else {
+        keep(stream, bytes, size);
+    }
+}
+
+/* `size` 0: the stream ends. */
+static void take_masked(struct stream *stream, enum log_room room, const char *bytes, size_t size)
+{
+    g_autoptr(GString) shown = secret_mask_pass(stream->mask, bytes, size, size == 0);
+    if (shown->len > 0) take(stream, room, shown->str, shown->len);
+}
+
 enum stream_read { STREAM_READ, STREAM_EMPTY, STREAM_ENDED };
 
 /* Reads once, and discards what it has read if `room` is LOG_ROOM_NEVER. */
@@ -120,14 +141,8 @@ static enum stream_read stream_read(struct stream *stream, enum log_room room, s
     ssize_t size = read(stream->fd, buffer, most);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return STREAM_EMPTY;
     if (size <= 0) return STREAM_ENDED;
-    struct words *words = words_of(stream);
-    if (words != NULL) last_words_add(&words->last, buffer, (size_t)size);
-    if (room == LOG_ROOM_NEVER) {
-        stream->lost += (uint64_t)size;
-        complain(stream->logs, stream->queue, "the disk takes nothing");
-    } else {
-        keep(stream, buffer, (size_t)size);
-    }
+    if (stream->mask == NULL) take(stream, room, buffer, (size_t)size);
+    else take_masked(stream, room, buffer, (size_t)size);
     return STREAM_READ;
 }
 
@@ -135,6 +150,7 @@ static void stream_freed(uv_handle_t *handle)
 {
     struct stream *stream = handle->data;
     close(stream->fd);
+    secret_mask_free(stream->mask);
     g_free(stream);
 }
 
@@ -142,6 +158,7 @@ static void stream_close(struct stream *stream)
 {
     struct logs *logs = stream->logs;
     struct words *words = words_of(stream);
+    if (stream->mask != NULL) take_masked(stream, log_queue_room(stream->queue), "", 0);
     if (words != NULL) words->stream = NULL;
     if (stream->waits) g_ptr_array_remove_fast(logs->waiting, stream);
     g_hash_table_remove(logs->streams, stream);
@@ -208,7 +225,7 @@ void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits
 }
 
 void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
-                 const int output[2], const Brood__LogLimits *limits)
+                 const int output[2], const Brood__ChildSpec *spec)
 {
     static const enum log_line_stream streams[2] = {LOG_STDOUT, LOG_STDERR};
     for (int i = 0; i < 2; i++) {
@@ -226,7 +243,8 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
         stream->fd = output[i];
         stream->line =
             (struct log_line){.stream = streams[i], .epoch = epoch, .incarnation = incarnation};
-        set_limits(stream->queue, limits);
+        stream->mask = secret_mask_new(spec);
+        set_limits(stream->queue, spec != NULL ? spec->logs : NULL);
         g_hash_table_add(logs->streams, stream);
         if (i == 1) {
             struct words *words = g_new0(struct words, 1);

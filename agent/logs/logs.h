@@ -19,9 +19,10 @@ void logs_close(struct logs *logs);
  * would keep the loop running. Takes NULL. */
 void logs_detach_all(struct logs *logs);
 
-/* Takes ownership of `output` (stdout, stderr; -1: none) and reads it until end of file. */
+/* Takes ownership of `output` (stdout, stderr; -1: none) and reads it until end of file. `spec`,
+ * which may be NULL, gives the limits and the secrets to mask. */
 void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
-                 const int output[2], const Brood__LogLimits *limits);
+                 const int output[2], const Brood__ChildSpec *spec);
 
 /* Changes the limits of a running child, from its next output on. */
 void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits *limits);

@@ -6,6 +6,7 @@
 #include "cli/command.h"
 #include "cli/config_file.h"
 #include "cli/node_join.h"
+#include "cli/secrets.h"
 #include "client/endpoints.h"
 #include "model/constraint.h"
 #include "model/limits.h"
@@ -22,6 +23,8 @@ static char *option_name, *option_servers, *option_data_dir, *option_http, *opti
 static char **option_labels;
 static char *option_tls_ca, *option_tls_cert, *option_tls_key;
 static char *option_join_token_file;
+static char *option_secrets_key_file;
+static struct secret_keys *secret_keys;
 static int option_weight = 1;
 static char *option_cache_size;
 static uint64_t cache_bytes = UINT64_C(10) << 30;
@@ -54,6 +57,8 @@ static const GOptionEntry entries[] = {
      "This node's relative share of children, 1 to 1000 (default: 1)", "N"},
     {"label", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_labels,
      "Node label for placement, such as zone=a (repeatable)", "KEY=VALUE"},
+    {"secrets-key-file", 0, 0, G_OPTION_ARG_FILENAME, &option_secrets_key_file,
+     "Seal the secrets in DIR with this key; not the servers' key", "FILE"},
     {"stop-within", 0, 0, G_OPTION_ARG_FILENAME, &option_stop_within,
      "Upper limit on each child's shutdown_ms when the agent stops (default: 10m)", "DURATION"},
     {"artifact-cache-size", 0, 0, G_OPTION_ARG_FILENAME, &option_cache_size,
@@ -185,6 +190,8 @@ static bool parse(int argc, char **argv, int *exit_code)
     if (!check_options() || !option_duration("stop-within", option_stop_within, &stop_within_ms))
         return false;
     if (!option_size("artifact-cache-size", option_cache_size, &cache_bytes)) return false;
+    if (!option_secret_keys(option_secrets_key_file, &secret_keys)) return false;
+    make_absolute(&option_secrets_key_file);
     make_absolute(&option_data_dir);
     make_absolute(&option_tls_ca);
     make_absolute(&option_tls_cert);
@@ -248,6 +255,7 @@ static char **warden_arguments(const char *warden, const char *program)
     if (option_insecure) g_ptr_array_add(arguments, g_strdup("--insecure"));
     for (char **label = option_labels; label != NULL && *label != NULL; label++)
         add(arguments, "--label", *label);
+    add(arguments, "--secrets-key-file", option_secrets_key_file);
     add(arguments, "--stop-within", option_stop_within);
     add(arguments, "--artifact-cache-size", option_cache_size);
     g_autofree char *weight = g_strdup_printf("%d", option_weight);
@@ -315,6 +323,7 @@ int agent_worker_command(int argc, char **argv)
                                     .stop_within_ms = stop_within_ms,
                                     .artifact_cache_bytes = cache_bytes,
                                     .unpacker = unpacker,
+                                    .secret_keys = secret_keys,
                                     .version = PACKAGE_VERSION,
                                     .token = token,
                                     .pid_file = option_agent_pid_file,

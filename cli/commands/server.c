@@ -1,11 +1,12 @@
 /* server.c — `brood server`: its flags. The program is server/main.c. */
 #include "cli/command.h"
 #include "cli/config_file.h"
+#include "cli/secrets.h"
 #include "server/main.h"
 #include <signal.h>
 
 static struct config config = CONFIG_DEFAULTS;
-static char *disk_reserve, *snapshot_every, *blob_store_size, *blob_grace;
+static char *disk_reserve, *snapshot_every, *blob_store_size, *blob_grace, *secrets_key_file;
 
 static gboolean parse_tokens(const char *name, const char *value, void *data, GError **error)
 {
@@ -68,6 +69,8 @@ static const GOptionEntry options[] = {
      "Require tokens on a single server without TLS; with TLS they always are", NULL},
     {"admin-token-file", 0, 0, G_OPTION_ARG_FILENAME, &config.admin_token_file,
      "File with the first admin token of a new cluster; see 'brood token generate'", "FILE"},
+    {"secrets-key-file", 0, 0, G_OPTION_ARG_FILENAME, &secrets_key_file,
+     "Seal the children's secrets with this key; the same on all servers", "FILE"},
     {"pid-file", 0, 0, G_OPTION_ARG_FILENAME, &config.pid_file,
      "Write the process id here (default: DIR/server.pid)", "FILE"},
     CONFIG_FILE_OPTION,
@@ -110,6 +113,8 @@ int server_command(int argc, char **argv)
         return EXIT_USAGE;
     if (config.snapshot_every_ms < 1000)
         return command_fail(EXIT_USAGE, "--snapshot-every must be a second or more");
+    if (!option_secret_keys(secrets_key_file, &config.secret_keys)) return EXIT_USAGE;
     exit_code = server_main(&config, &error);
+    secret_keys_free(config.secret_keys);
     return error != NULL ? command_fail(EXIT_FAILED, "%s", error->message) : exit_code;
 }

@@ -118,6 +118,13 @@ static void remove_at_end_signal(const struct new_file *file)
     sigaction(SIGTERM, &action, NULL);
 }
 
+static gboolean option_plain_secrets;
+
+static const GOptionEntry save_options[] = {
+    {"plain-secrets", 0, 0, G_OPTION_ARG_NONE, &option_plain_secrets,
+     "Save even if the file will hold secrets that are not sealed", NULL},
+    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
+
 static int save(struct api *api, const char *path)
 {
     g_autoptr(GError) error = NULL;
@@ -127,6 +134,7 @@ static int save(struct api *api, const char *path)
     if (saving.file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     remove_at_end_signal(saving.file);
     struct question question = {.method = "GET", .path = "/v1/cluster/snapshot"};
+    if (option_plain_secrets) question.path = "/v1/cluster/snapshot?plain_secrets";
     api_stream(api, &question, on_bytes, &saving, &reply);
     if (reply.exit_code != EXIT_DONE) exit_code = reply_fail(&reply);
     else if (saving.error != NULL || !check_and_keep(&saving))
@@ -146,6 +154,7 @@ int snapshot_save_command(int argc, char **argv)
             "owner can read the file, because specs may contain secrets. An existing file is\n"
             "replaced only once the new one is complete.\n\n"
             "  brood snapshot save brood.snapshot",
+        .options = save_options,
         .arguments_min = 1,
         .arguments_max = 1};
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;

@@ -1,5 +1,6 @@
 #include "controlplane/decide/agent_answers.h"
 #include "base/message.h"
+#include "model/secrets.h"
 #include "model/spec.h"
 
 void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
@@ -35,6 +36,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
     assignment->spec = spec_unpack(child_assigned_spec(child));
     spec_fill_defaults(assignment->spec);
+    /* These may be the secrets of the next process, which may run on another node. */
+    if (child->want_down) secrets_drop_values(assignment->spec);
     MESSAGE_SET(assignment, generation, child->assigned_generation);
     MESSAGE_SET(assignment, epoch, child->epoch);
     MESSAGE_SET(assignment, want,

@@ -6,7 +6,9 @@
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "model/constraint.h"
+#include "model/json.h"
 #include "model/limits.h"
+#include "model/secret_keys.h"
 #include "model/spec.h"
 
 #include <string.h>
@@ -151,6 +153,17 @@ bool agents_assignments_interest(struct request *request, struct waiter_interest
     return true;
 }
 
+/* The only answer of the API that has the values of secrets. */
+static void answer_with_secrets(struct request *request, Brood__Assignments *answer)
+{
+    const struct secret_keys *keys = request->thread->server->options.secret_keys;
+    size_t size = 0;
+    for (size_t i = 0; i < answer->n_assignments; i++)
+        secret_keys_open(keys, answer->assignments[i]->spec);
+    char *text = json_encode_with_secrets(&answer->base, &size);
+    response_json(request, MHD_HTTP_OK, text, size);
+}
+
 void agents_assignments(struct request *request)
 {
     struct agent_assignments taken;
@@ -160,7 +173,7 @@ void agents_assignments(struct request *request)
     request_read_unlock(request);
     if (taken.known) {
         Brood__Assignments *answer = agent_assignments_answer(&taken);
-        response_message(request, MHD_HTTP_OK, &answer->base);
+        answer_with_secrets(request, answer);
         message_free(answer);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "this server knows no node '%s'",

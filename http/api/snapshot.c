@@ -49,10 +49,20 @@ void snapshot_get(struct request *request)
     const struct http_options *options = &request->thread->server->options;
     struct snapshot_origin origin = {
         .version = options->version, .server_id = options->server_id, .at_ms = clock_wall_ms()};
-    struct download *download = g_new0(struct download, 1);
+    bool plain_secrets = false;
+    if (!request_flag(request, "plain_secrets", &plain_secrets)) return;
 
     struct snapshot *snapshot = snapshot_take(request_read_lock(request));
     request_read_unlock(request);
+    if (!plain_secrets && snapshot_has_plain_secrets(snapshot)) {
+        snapshot_free(snapshot);
+        response_problem(
+            request, FAULT_CONFLICT, "/plain_secrets",
+            "the snapshot would show secrets that were set without --secrets-key-file; "
+            "to save it anyway, use --plain-secrets or ?plain_secrets");
+        return;
+    }
+    struct download *download = g_new0(struct download, 1);
     download->file = snapshot_file_new(snapshot, &origin);
     download->piece = g_byte_array_sized_new(PIECE_BYTES * 2);
     request_set_data(request, download, free_download);

@@ -106,7 +106,9 @@ static bool answer_again(struct state *state, const Brood__Command *command, uin
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
         /* What is left to do, child by child: nothing, unless somebody has changed them since. */
         struct apply_result now = {0};
-        check_apply_manifest(state, command->apply_manifest, &now);
+        message_autofree Brood__Command *merged = NULL;
+        if (command_merge_secrets(state, command, &merged, &now.fault))
+            check_apply_manifest(state, (merged != NULL ? merged : command)->apply_manifest, &now);
         result->plan = g_steal_pointer(&now.plan);
         result->left_over = g_steal_pointer(&now.left_over);
         apply_result_clear(&now);
@@ -162,7 +164,9 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
         if (answer_again(state, command, digest, result)) return;
     }
     state->caller = command->caller;
-    apply_kind(state, command, result);
+    message_autofree Brood__Command *merged = NULL;
+    if (command_merge_secrets(state, command, &merged, &result->fault))
+        apply_kind(state, merged != NULL ? merged : command, result);
     /* What merely follows from an agent's report is not that node's doing. */
     if (command->kind_case != BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST) state->caller = NULL;
     sibling_restarts_advance(state);
@@ -178,6 +182,9 @@ void state_try(const struct state *state, const Brood__Command *command,
 {
     memset(result, 0, sizeof *result);
     result->revision = state->revision;
+    message_autofree Brood__Command *merged = NULL;
+    if (!command_merge_secrets(state, command, &merged, &result->fault)) return;
+    if (merged != NULL) command = merged;
     switch (command->kind_case) {
     case KIND(PUT_SUPERVISOR): check_put_supervisor(state, command->put_supervisor, result); return;
     case KIND(DELETE_SUPERVISOR):

@@ -296,4 +296,9 @@ void rebalance_on_leave(struct state *state);
 /* If-Match and If-None-Match against an object's modify index; 0: there is none. */
 bool check_condition(const Brood__Condition *condition, uint64_t modify_index, struct fault *fault);
 
+/* secrets.c. If the command writes specs that have or had secrets, sets `*merged` to a copy with
+ * the specs as they are to be stored, for message_free. All other code sees only that copy. */
+bool command_merge_secrets(const struct state *state, const Brood__Command *command,
+                           Brood__Command **merged, struct fault *fault);
+
 #endif

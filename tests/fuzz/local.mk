@@ -30,6 +30,12 @@ tests_fuzz_fuzz_delta_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_delta_LDADD = $(BASE_LIBS)
 tests_fuzz_fuzz_delta_DEPENDENCIES = base/libbase.a
 
+check_PROGRAMS += tests/fuzz/fuzz_discovery
+tests_fuzz_fuzz_discovery_SOURCES = tests/fuzz/fuzz_discovery.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_discovery_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_discovery_LDADD = $(DISCOVERY_LIBS)
+tests_fuzz_fuzz_discovery_DEPENDENCIES = discovery/libdiscovery.a model/libmodel.a
+
 FUZZ_STATE = tests/fuzz/fuzz_state.c tests/fuzz/fuzz_state.h tests/unit/raft_fsm/build.c
 # These two make their seeds with the builders of the state machine's unit tests.
 if HAVE_CHECK

@@ -14,3 +14,4 @@ EXTRA_DIST += tests/partitions/run
 .PHONY: partitions
 partitions: all
 	$(top_srcdir)/tests/partitions/run --build .
+EXTRA_DIST += tests/partitions/proxies

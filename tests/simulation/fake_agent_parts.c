@@ -31,14 +31,14 @@ void logs_close(struct logs *logs)
 }
 
 void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
-                 const int output[2], const Brood__LogLimits *limits)
+                 const int output[2], const Brood__ChildSpec *spec)
 {
     (void)logs;
     (void)name;
     (void)epoch;
     (void)incarnation;
     (void)output;
-    (void)limits;
+    (void)spec;
 }
 
 void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits *limits)

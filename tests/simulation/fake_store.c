@@ -26,11 +26,12 @@ static void begin(struct identity *identity, const struct agent_node *node, unsi
     identity->instance = g_strdup_printf("start-%u-%u", node->number, start);
 }
 
-struct store *store_open(const char *directory, GError **error)
+struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error)
 {
     struct agent_node *node = node_of_process(world_current());
     struct node_disk *disk = &node->disk;
     (void)directory;
+    (void)keys;
     (void)error;
     begin(&disk->identity, node, ++disk->starts);
     return (struct store *)node;

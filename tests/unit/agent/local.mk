@@ -4,7 +4,7 @@ check_PROGRAMS += tests/unit/agent/test_agent
 tests_unit_agent_test_agent_SOURCES = tests/unit/agent/test_main.c tests/unit/cases.c tests/unit/cases.h tests/unit/busy_daemon.c tests/unit/busy_daemon.h tests/unit/agent/suites.h \
 	tests/unit/agent/fake_server.c tests/unit/agent/fake_server.h \
 	tests/unit/agent/test_agent_http.c tests/unit/agent/test_launch.c \
-	tests/unit/agent/test_message_request.c tests/unit/agent/test_session.c \
+	tests/unit/agent/test_message_request.c tests/unit/agent/test_secret_mask.c tests/unit/agent/test_session.c \
 	tests/unit/agent/test_handoff.c \
 	tests/unit/agent/scenario.c tests/unit/agent/scenario.h \
 	tests/unit/agent/test_supervisor_adoption.c tests/unit/agent/test_process_owner.c tests/unit/agent/test_channel.c tests/unit/agent/test_channel_line.c \

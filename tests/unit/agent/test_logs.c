@@ -24,7 +24,8 @@ static void attach(const char *name, uint64_t epoch)
     int out[2], err[2];
     ck_assert_int_eq(pipe2(out, O_CLOEXEC | O_NONBLOCK), 0);
     ck_assert_int_eq(pipe2(err, O_CLOEXEC | O_NONBLOCK), 0);
-    logs_attach(logs, name, epoch, 1, (int[2]){out[0], err[0]}, &limits);
+    logs_attach(logs, name, epoch, 1, (int[2]){out[0], err[0]},
+                &(Brood__ChildSpec){.logs = &limits});
     out_fd = out[1], err_fd = err[1];
 }
 
@@ -327,7 +328,8 @@ START_TEST(short_lines_of_many_children_stay_within_the_limit_of_all)
         g_autofree char *name = g_strdup_printf("loud-%d", i);
         ck_assert_int_eq(pipe2(pipes[i], O_CLOEXEC | O_NONBLOCK), 0);
         ck_assert_int_eq(write(pipes[i][1], lines, LINES), LINES);
-        logs_attach(logs, name, 1, 1, (int[2]){pipes[i][0], -1}, &limits);
+        logs_attach(logs, name, 1, 1, (int[2]){pipes[i][0], -1},
+                    &(Brood__ChildSpec){.logs = &limits});
     }
     uv_run(&loop, UV_RUN_NOWAIT);
     ssize_t queued = 0;

@@ -30,6 +30,7 @@ int main(void)
         suite_http_answer,
         suite_start_diagnosis,
         suite_last_words,
+        suite_secret_mask,
         suite_session,
         suite_agent_http,
         suite_channel_line,

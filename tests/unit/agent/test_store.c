@@ -17,7 +17,7 @@ static struct store *store;
 static void set_up(void)
 {
     directory = g_dir_make_tmp("brood-store-XXXXXX", NULL);
-    store = store_open(directory, NULL);
+    store = store_open(directory, NULL, NULL);
     ck_assert_ptr_nonnull(store);
 }
 
@@ -93,7 +93,7 @@ static char *records_path(void)
 static void open_again(void)
 {
     store_close(store);
-    store = store_open(directory, NULL);
+    store = store_open(directory, NULL, NULL);
     ck_assert_ptr_nonnull(store);
 }
 
@@ -117,7 +117,7 @@ START_TEST(what_was_cut_costs_no_more_than_itself)
     for (gsize cut = size / 2 + 4; cut < size; cut++) {
         store_close(store);
         ck_assert(g_file_set_contents(path, whole, (gssize)cut, NULL));
-        store = store_open(directory, NULL);
+        store = store_open(directory, NULL, NULL);
         expect_records("web:5 ");
         save("api epoch=1"); /* what is appended after the cut can be read */
         open_again();
@@ -132,7 +132,7 @@ START_TEST(rubbish_is_no_record)
     store_close(store);
     ck_assert(
         g_file_set_contents(path, "rubbish that is longer than a header of a record", -1, NULL));
-    store = store_open(directory, NULL);
+    store = store_open(directory, NULL, NULL);
     expect_records("");
     save("web epoch=5"), open_again(), expect_records("web:5 ");
 }
@@ -181,7 +181,7 @@ START_TEST(records_that_cannot_be_read_are_an_error)
     store = NULL;
     g_unlink(path);
     ck_assert_int_eq(symlink("/proc/self/mem", path), 0); /* can be opened, not read */
-    ck_assert_ptr_null(store_open(directory, &error));
+    ck_assert_ptr_null(store_open(directory, NULL, &error));
     ck_assert_ptr_nonnull(error);
 }
 END_TEST
@@ -247,7 +247,7 @@ START_TEST(a_copied_directory_is_another_agent)
         copy_file(copy, names[i]);
     struct store *first = store;
     struct store_lease lease;
-    store = store_open(copy, NULL);
+    store = store_open(copy, NULL, NULL);
     ck_assert_ptr_nonnull(store);
     ck_assert(store_identity(store)->was_copied);
     ck_assert_str_ne(store_identity(store)->id, id);
@@ -391,7 +391,7 @@ START_TEST(a_directory_that_cannot_be_made_is_an_error)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *path = g_build_filename(directory, "agent-id", "below", NULL);
-    ck_assert_ptr_null(store_open(path, &error));
+    ck_assert_ptr_null(store_open(path, NULL, &error));
     ck_assert(g_str_has_prefix(error->message, "make directory"));
 }
 END_TEST

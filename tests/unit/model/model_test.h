@@ -40,6 +40,7 @@ Suite *spec_form_suite(void);
 Suite *manifest_suite(void);
 Suite *constraint_suite(void);
 Suite *signals_suite(void);
+Suite *secrets_suite(void);
 Suite *message_check_suite(void);
 Suite *arena_suite(void);
 Suite *json_text_suite(void);

@@ -102,6 +102,7 @@ static const struct decision {
     {"owner", "", "'owner':'git:shop'", false},
     {"command", "'command':['/bin/true']", "'command':['/bin/true','x']", true},
     {"env", "", "'env':{'A':''}", true},
+    {"secrets", "'secrets':{'A':'x'}", "'secrets':{'A':'y'}", true},
     {"cwd", "", "'cwd':'/srv'", true},
     {"artifacts", "",
      "'artifacts':[{'unpack':true,'blob':'0123456789abcdef0123456789abcdef"

@@ -1,0 +1,24 @@
+/* secret_mask.h — replaces a child's secrets by "***" in what the child says. Pure.
+ * It finds each line of a value that has LIMIT_MASKED_MIN bytes or more, and the beginning of such
+ * a line where a text was cut. It catches accidents; a child that encodes its secret gets past it.
+ */
+#ifndef BROOD_AGENT_DECIDE_SECRET_MASK_H
+#define BROOD_AGENT_DECIDE_SECRET_MASK_H
+
+#include "model/brood.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+
+struct secret_mask;
+/* For one stream; it copies the values. NULL if there is nothing to mask, or `spec` is NULL. */
+struct secret_mask *secret_mask_new(const Brood__ChildSpec *spec);
+/* Accepts NULL. */
+void secret_mask_free(struct secret_mask *mask);
+/* Takes the stream's next bytes and returns what may be shown now; the caller frees it. Bytes that
+ * may be the beginning of a secret are held back until more come, or the stream `ends`. */
+GString *secret_mask_pass(struct secret_mask *mask, const char *bytes, size_t size, bool ends);
+
+/* Masks a text in place; it never grows. It may have been cut at its end, and before each "…". */
+void secret_mask_text(const Brood__ChildSpec *spec, char *text);
+
+#endif

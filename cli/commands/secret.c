@@ -1,0 +1,150 @@
+/* secret: list, set and remove the secrets of children; make a key to seal them with. */
+#include "base/new_file.h"
+#include "cli/api.h"
+#include "cli/command.h"
+#include "cli/secrets.h"
+#include "cli/show.h"
+#include "cli/table.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define TRIES 10 /* a child's index also moves with its status */
+
+static void print_table(const cJSON *secrets)
+{
+    static const char *const headings[] = {"VARIABLE", "SET AT", "SEALED WITH", NULL};
+    struct table *table = table_new(headings);
+    const cJSON *secret = NULL;
+    cJSON_ArrayForEach(secret, secrets)
+    {
+        table_add(table, secret->string);
+        table_add(table, json_text(secret, "set_at"));
+        table_add(table, json_text(secret, "sealed_with"));
+    }
+    show_table(table);
+}
+
+int secret_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {
+        .usage = "NAME",
+        .summary = "Lists a child's secrets, and when they were set. Nothing shows their values.\n"
+                   "See also 'brood secret set', 'brood secret rm' and 'brood secret key'.",
+        .arguments_min = 1,
+        .arguments_max = 1};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    g_autofree char *path = api_path("/v1/children/", line.arguments[0], "");
+    reply_autoclear struct reply reply = {0};
+    if (!api_get(api, path, &reply)) return reply_fail(&reply);
+    const cJSON *secrets = json_member(json_member(reply.json, "spec"), "secrets"), *secret = NULL;
+    g_autofree char *text = cJSON_PrintUnformatted(secrets);
+    if (global_options.output == OUTPUT_JSON) puts(text != NULL ? text : "{}");
+    else if (global_options.output != OUTPUT_NAME) print_table(secrets);
+    else cJSON_ArrayForEach(secret, secrets) puts(secret->string);
+    return EXIT_DONE;
+}
+
+/* Writes back the spec of `child` with one secret changed, unless the child has changed since. */
+static bool put_back(struct api *api, const char *path, cJSON *child, const char *variable,
+                     const char *value, struct reply *reply)
+{
+    cJSON *spec = json_member(child, "spec");
+    cJSON_DeleteItemFromObjectCaseSensitive(spec, "secrets");
+    cJSON *secrets = cJSON_AddObjectToObject(spec, "secrets");
+    if (value != NULL) cJSON_AddStringToObject(secrets, variable, value);
+    else cJSON_AddNullToObject(secrets, variable);
+    g_autofree char *body = cJSON_PrintUnformatted(spec);
+    g_autofree char *condition =
+        g_strdup_printf("If-Match: \"%.0f\"", json_number(child, "modify_index"));
+    const char *headers[] = {condition, NULL};
+    struct question question = {.method = "PUT", .path = path, .body = body, .headers = headers};
+    return api_ask(api, &question, reply);
+}
+
+/* `value` NULL removes it. */
+static int change(const char *name, const char *variable, const char *value)
+{
+    int exit_code = EXIT_DONE;
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    g_autofree char *path = api_path("/v1/children/", name, "");
+    reply_autoclear struct reply before = {0}, after = {0};
+    for (unsigned tries = 1;; tries++) {
+        if (!api_get(api, path, &before)) return reply_fail(&before);
+        if (put_back(api, path, before.json, variable, value, &after)) break;
+        if (after.status != 412 || tries == TRIES) return reply_fail(&after);
+    }
+    bool same = json_number(before.json, "generation") == json_number(after.json, "generation");
+    if (same && value == NULL)
+        return command_fail(EXIT_NOT_FOUND, "'%s' has no secret '%s'", name, variable);
+    const char *outcome = same ? "unchanged" : value != NULL ? "set" : "removed";
+    if (global_options.output == OUTPUT_JSON) puts(g_strchomp(after.body));
+    else printf("%s: %s %s\n", name, variable, outcome);
+    return EXIT_DONE;
+}
+
+int secret_set_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {
+        .usage = "NAME VARIABLE",
+        .summary = "Sets a secret from standard input; on a terminal, asks for it without echo.\n"
+                   "A running child is restarted if the value is new.\n\n"
+                   "  brood secret set web DB_PASSWORD <password.txt",
+        .arguments_min = 2,
+        .arguments_max = 2};
+    g_autoptr(GError) error = NULL;
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (strchr(line.arguments[1], '=') != NULL)
+        return command_fail(EXIT_USAGE, "give the value on standard input, not after '='");
+    g_autofree char *value =
+        isatty(STDIN_FILENO) ? g_strdup(getpass("Value: ")) : secret_read_file("-", &error);
+    if (value == NULL || *value == '\0')
+        return command_fail(EXIT_USAGE, "%s", error != NULL ? error->message : "no value is given");
+    return change(line.arguments[0], line.arguments[1], value);
+}
+
+int secret_remove_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {.usage = "NAME VARIABLE",
+                                .summary = "Removes a secret. A running child is restarted.\n\n"
+                                           "  brood secret rm web DB_PASSWORD",
+                                .arguments_min = 2,
+                                .arguments_max = 2};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    return change(line.arguments[0], line.arguments[1], NULL);
+}
+
+int secret_key_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {
+        .usage = "FILE",
+        .summary =
+            "Writes a new key for --secrets-key-file, readable only by its owner. All servers\n"
+            "need the same one. Keep a copy apart from the backups.\n\n"
+            "  brood secret key /etc/brood/secrets.key",
+        .plain = true,
+        .arguments_min = 1,
+        .arguments_max = 1};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    const char *path = line.arguments[0];
+    uint8_t random[32];
+    if (getentropy(random, sizeof random) != 0)
+        return command_fail(EXIT_FAILED, "get random bytes: %s", g_strerror(errno));
+    g_autofree char *key = g_base64_encode(random, sizeof random);
+    g_autofree char *text = g_strconcat(key, "\n", NULL);
+    /* Never over an existing key: all that it has sealed would be lost. */
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0 || !new_file_write_all(fd, text, strlen(text)) || fsync(fd) != 0)
+        exit_code = command_fail(EXIT_FAILED, "create '%s': %s", path, g_strerror(errno));
+    if (fd >= 0) close(fd);
+    return exit_code;
+}

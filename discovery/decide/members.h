@@ -1,0 +1,38 @@
+/* members.h — who stands behind a name or a group, as DNS answers and templates ask for it. */
+#ifndef BROOD_DISCOVERY_DECIDE_MEMBERS_H
+#define BROOD_DISCOVERY_DECIDE_MEMBERS_H
+
+#include "model/brood.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <string.h>
+
+enum members_of { MEMBERS_OF_NAME, MEMBERS_OF_GROUP };
+
+struct members {
+    enum {
+        MEMBERS_UNKNOWN, /* no server has answered yet */
+        MEMBERS_DENIED,  /* the token may not read them */
+        MEMBERS_ABSENT,  /* there is no such name or group */
+        MEMBERS_FOUND,   /* there is, though perhaps nobody is ready */
+    } outcome;
+    /* Those who are ready, sorted by name. Each has a name and an address. */
+    Brood__Name *const *ready;
+    size_t count;
+};
+
+struct members_source {
+    /* `name` is valid (model/spec.h). The result is borrowed until the next call. */
+    struct members (*find)(enum members_of kind, const char *name, void *data);
+    void *data;
+};
+
+/* 0: it has no such port. */
+static inline uint16_t member_port(const Brood__Name *member, const char *label)
+{
+    for (size_t i = 0; i < member->n_ports; i++)
+        if (strcmp(member->ports[i]->key, label) == 0) return (uint16_t)member->ports[i]->value;
+    return 0;
+}
+
+#endif

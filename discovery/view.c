@@ -1,0 +1,310 @@
+#include "discovery/view.h"
+#include "base/address.h"
+#include "base/message.h"
+#include "model/json.h"
+#include "model/limits.h"
+#include <inttypes.h>
+
+/* A server that hangs looks like one with nothing new, until these two have passed. */
+#define WAIT_MS 4000
+#define ANSWER_MS 2000
+#define PAUSE_MS 50 /* between two queries: a burst of changes costs one answer */
+#define DENIED_PAUSE_MS 5000
+#define COMPLAIN_MS 10000
+
+enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_CLUSTER };
+
+struct watch {
+    struct view *view;
+    enum watch_kind kind;
+    char *path;
+    uv_timer_t timer; /* until the next query */
+    uint64_t used_ms;
+    bool failing;
+    struct members members;
+    GPtrArray *ready; /* owns what `members` shows */
+    uint64_t index;   /* to wait for a change after; 0: do not wait */
+
+    struct client_call *call;
+    char *server;            /* that is being asked */
+    uint64_t answered_index; /* of its answer */
+    GPtrArray *gathered;     /* Brood__Name, from the pages so far */
+    char *cursor;            /* of the next page; NULL: the first */
+};
+
+struct view {
+    struct view_options options;
+    GHashTable *watches; /* path → struct watch */
+    struct watch *cluster;
+    int64_t lease_ms;
+    uint64_t retry_ms;      /* after a failure, no query is repeated before this */
+    uint64_t complained_ms; /* 0: never */
+    bool warned_away;
+};
+
+static void ask(uv_timer_t *timer);
+
+static struct watch *watch_open(struct view *view, enum watch_kind kind, const char *path)
+{
+    struct watch *watch = g_new0(struct watch, 1);
+    watch->view = view;
+    watch->kind = kind;
+    watch->path = g_strdup(path);
+    watch->ready = g_ptr_array_new_with_free_func(message_free);
+    watch->gathered = g_ptr_array_new_with_free_func(message_free);
+    uv_timer_init(view->options.loop, &watch->timer);
+    watch->timer.data = watch;
+    uv_timer_start(&watch->timer, ask, 0, 0);
+    return watch;
+}
+
+static void on_closed(uv_handle_t *timer)
+{
+    struct watch *watch = timer->data;
+    g_ptr_array_unref(watch->ready);
+    g_ptr_array_unref(watch->gathered);
+    g_free(watch->cursor);
+    g_free(watch->server);
+    g_free(watch->path);
+    g_free(watch);
+}
+
+static void watch_close(void *data)
+{
+    struct watch *watch = data;
+    if (watch->call != NULL) client_cancel(watch->call);
+    uv_close((uv_handle_t *)&watch->timer, on_closed);
+}
+
+/* ---------------------------------------------------------------- answers */
+
+static const char *text_in(const cJSON *object, const char *key)
+{
+    return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, key));
+}
+
+static void *decode(const ProtobufCMessageDescriptor *type, const cJSON *object)
+{
+    g_autofree char *text = cJSON_PrintUnformatted(object);
+    return text != NULL ? json_decode_tolerant(type, text, strlen(text), NULL) : NULL;
+}
+
+static bool read_member(struct watch *watch, const cJSON *object)
+{
+    message_autofree Brood__Name *member = decode(&brood__name__descriptor, object);
+    if (member == NULL || member->name == NULL) return false;
+    /* On a silent node a child is `unknown`, long before the lease ends. */
+    if (member->state == BROOD__CHILD_STATE__RUNNING && member->ready && member->address != NULL)
+        g_ptr_array_add(watch->gathered, g_steal_pointer(&member));
+    return true;
+}
+
+static bool read_page(struct watch *watch, const cJSON *page)
+{
+    const cJSON *members = cJSON_GetObjectItemCaseSensitive(page, "members");
+    if (!cJSON_IsArray(members)) return false;
+    for (const cJSON *member = members->child; member != NULL; member = member->next)
+        if (!read_member(watch, member)) return false;
+    const char *cursor = text_in(page, "next_cursor");
+    if (cursor != NULL) watch->cursor = g_uri_escape_string(cursor, NULL, FALSE);
+    return true;
+}
+
+static bool read_cluster(struct watch *watch, const cJSON *object)
+{
+    message_autofree Brood__Cluster *cluster = decode(&brood__cluster__descriptor, object);
+    if (cluster == NULL) return false;
+    watch->view->lease_ms = cluster->lease_ms;
+    /* Another machine's loopback address would lead to this one. */
+    bool here = address_is_loopback(strrchr(watch->server, '/') + 1);
+    for (size_t i = 0; i < cluster->n_servers; i++)
+        if (here || !address_is_loopback(cluster->servers[i]->http))
+            endpoints_add(watch->view->options.endpoints, cluster->servers[i]->http);
+    return true;
+}
+
+/* False: it says nothing about the members, as a proxy's own 404 does. */
+static bool read_answer(struct watch *watch, unsigned status, const cJSON *body)
+{
+    if (watch->answered_index == 0) return false;
+    if (status != 200) return status == 403 || status == 404;
+    switch (watch->kind) {
+    case WATCH_NAME: return read_member(watch, body);
+    case WATCH_GROUP: return read_page(watch, body);
+    case WATCH_CLUSTER: return read_cluster(watch, body);
+    }
+    return false;
+}
+
+static bool complain(struct watch *watch, const struct client_answer *answer, const cJSON *body)
+{
+    struct view *view = watch->view;
+    uint64_t now_ms = uv_now(view->options.loop);
+    const char *why = answer->outcome != CLIENT_ANSWERED ? answer->error : text_in(body, "detail");
+    if (view->complained_ms != 0 && now_ms - view->complained_ms < COMPLAIN_MS) return false;
+    view->complained_ms = now_ms;
+    g_printerr("brood: %s%s: %s\n", watch->server, watch->path,
+               why != NULL ? why : "this is no answer of a brood server");
+    return true;
+}
+
+/* The next query has no index: the cluster may have been recovered from an older copy. */
+static void try_again(struct watch *watch)
+{
+    struct view *view = watch->view;
+    struct endpoints *endpoints = view->options.endpoints;
+    uint64_t now_ms = uv_now(view->options.loop);
+    /* Of the watches that fail together, the first moves on to the next server for all. */
+    if (now_ms >= view->retry_ms && strcmp(watch->server, endpoints_current(endpoints)) == 0)
+        view->retry_ms = now_ms + endpoints_failed(endpoints);
+    watch->failing = true;
+    watch->index = 0;
+    g_ptr_array_set_size(watch->gathered, 0);
+    uv_timer_start(&watch->timer, ask, MAX(view->retry_ms, now_ms + PAUSE_MS) - now_ms, 0);
+}
+
+static void publish(struct watch *watch, unsigned status)
+{
+    struct view *view = watch->view;
+    endpoints_answered(view->options.endpoints);
+    if (view->warned_away) g_printerr("brood: %s answers\n", watch->server);
+    view->warned_away = watch->failing = false;
+    if (status != 200) g_ptr_array_set_size(watch->gathered, 0);
+    if (status == 403) watch->index = 0;
+    g_ptr_array_unref(watch->ready);
+    watch->ready = watch->gathered;
+    watch->gathered = g_ptr_array_new_with_free_func(message_free);
+    watch->members = (struct members){.outcome = status == 200   ? MEMBERS_FOUND
+                                                 : status == 404 ? MEMBERS_ABSENT
+                                                                 : MEMBERS_DENIED,
+                                      .ready = (Brood__Name *const *)watch->ready->pdata,
+                                      .count = watch->ready->len};
+    uv_timer_start(&watch->timer, ask, status == 403 ? DENIED_PAUSE_MS : PAUSE_MS, 0);
+    if (watch->kind != WATCH_CLUSTER) view->options.heard(view->options.data);
+}
+
+static void on_answer(const struct client_answer *answer, void *data)
+{
+    struct watch *watch = data;
+    watch->call = NULL;
+    if (answer->outcome == CLIENT_CANCELLED) return;
+    /* The first page's index, so that a change between two pages ends the next wait at once. */
+    if (watch->cursor == NULL) watch->index = watch->answered_index;
+    g_clear_pointer(&watch->cursor, g_free);
+    cJSON *body = json_parse(answer->body, answer->size, NULL);
+    if (answer->outcome != CLIENT_ANSWERED || !read_answer(watch, answer->status, body)) {
+        watch->view->warned_away |= complain(watch, answer, body);
+        try_again(watch);
+    } else if (watch->cursor != NULL) {
+        uv_timer_start(&watch->timer, ask, 0, 0);
+    } else {
+        if (answer->status == 403 && watch->members.outcome != MEMBERS_DENIED)
+            complain(watch, answer, body);
+        publish(watch, answer->status);
+    }
+    cJSON_Delete(body);
+}
+
+static void on_header(struct client_call *call, const char *line, void *data)
+{
+    static const char name[] = "X-Brood-Index:";
+    struct watch *watch = data;
+    (void)call;
+    if (g_ascii_strncasecmp(line, name, strlen(name)) == 0)
+        watch->answered_index = g_ascii_strtoull(line + strlen(name), NULL, 10);
+}
+
+/* ---------------------------------------------------------------- queries */
+
+/* What cannot be fetched again now is not dropped. */
+static bool is_replaceable(const struct watch *watch)
+{
+    return watch->members.outcome == MEMBERS_UNKNOWN ? watch->failing : !watch->failing;
+}
+
+static bool is_idle(const struct watch *watch)
+{
+    const struct view_options *options = &watch->view->options;
+    return watch->kind != WATCH_CLUSTER && options->idle_ms != 0 &&
+           uv_now(options->loop) - watch->used_ms > options->idle_ms;
+}
+
+static void ask(uv_timer_t *timer)
+{
+    struct watch *watch = timer->data;
+    struct view *view = watch->view;
+    if (is_idle(watch) && is_replaceable(watch)) {
+        g_hash_table_remove(view->watches, watch->path);
+        return;
+    }
+    uint64_t index = watch->cursor == NULL ? watch->index : 0;
+    g_free(watch->server);
+    watch->server = g_strdup(endpoints_current(view->options.endpoints));
+    g_autoptr(GString) url = g_string_new(watch->server);
+    g_string_append_printf(url, "%s?index=%" PRIu64 "&wait_ms=%d", watch->path, index, WAIT_MS);
+    if (watch->kind == WATCH_GROUP) g_string_append_printf(url, "&limit=%d", LIMIT_LIST_MAX);
+    if (watch->cursor != NULL) g_string_append_printf(url, "&cursor=%s", watch->cursor);
+    const struct client_request request = {.method = "GET",
+                                           .url = url->str,
+                                           .timeout_ms = ANSWER_MS + (index != 0 ? WAIT_MS : 0),
+                                           .data = watch,
+                                           .on_header = on_header,
+                                           .done = on_answer};
+    watch->answered_index = 0;
+    watch->call = client_send(view->options.client, &request);
+}
+
+static bool make_room(struct view *view)
+{
+    if (g_hash_table_size(view->watches) < LIMIT_WATCHES) return true;
+    const struct watch *oldest = NULL;
+    GHashTableIter iterator;
+    g_hash_table_iter_init(&iterator, view->watches);
+    for (void *value; g_hash_table_iter_next(&iterator, NULL, &value);) {
+        const struct watch *watch = value;
+        if (is_replaceable(watch) && (oldest == NULL || watch->used_ms < oldest->used_ms))
+            oldest = watch;
+    }
+    return oldest != NULL && g_hash_table_remove(view->watches, oldest->path);
+}
+
+static struct members find(enum members_of kind, const char *name, void *data)
+{
+    struct view *view = data;
+    bool is_group = kind == MEMBERS_OF_GROUP;
+    g_autofree char *path = g_strconcat(is_group ? "/v1/groups/" : "/v1/names/", name, NULL);
+    struct watch *watch = g_hash_table_lookup(view->watches, path);
+    if (watch == NULL) {
+        if (!make_room(view)) return (struct members){.outcome = MEMBERS_UNKNOWN};
+        watch = watch_open(view, is_group ? WATCH_GROUP : WATCH_NAME, path);
+        g_hash_table_insert(view->watches, watch->path, watch);
+    }
+    watch->used_ms = uv_now(view->options.loop);
+    return watch->members;
+}
+
+struct members_source view_source(struct view *view)
+{
+    return (struct members_source){find, view};
+}
+
+int64_t view_lease_ms(const struct view *view)
+{
+    return view->lease_ms;
+}
+
+struct view *view_open(const struct view_options *options)
+{
+    struct view *view = g_new0(struct view, 1);
+    view->options = *options;
+    view->watches = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, watch_close);
+    view->cluster = watch_open(view, WATCH_CLUSTER, "/v1/cluster");
+    return view;
+}
+
+void view_close(struct view *view)
+{
+    watch_close(view->cluster);
+    g_hash_table_destroy(view->watches);
+    g_free(view);
+}

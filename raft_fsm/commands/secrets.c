@@ -1,0 +1,59 @@
+/* secrets.c — completes the specs of a command with the secrets that are stored. This is part of
+ * applying it, so that two writes at once cannot undo each other's secrets. */
+#include "model/secrets.h"
+#include "base/message.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+/* The spec whose secrets a write keeps; NULL for a new child. */
+static const struct spec *stored_spec(const struct state *state, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    return child != NULL ? child->spec : NULL;
+}
+
+static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct spec *stored = stored_spec(state, specs[i]->name);
+        if (specs[i]->n_secrets > 0 || (stored != NULL && stored->has_secrets)) return true;
+    }
+    return false;
+}
+
+/* As `count` makes them: NAME-2 and NAME-3, alike in all else. */
+static bool is_next_replica(const Brood__ChildSpec *previous, const Brood__ChildSpec *spec)
+{
+    const char *dash = strrchr(previous->name, '-');
+    guint64 number;
+    if (dash == NULL || !g_ascii_string_to_unsigned(dash + 1, 10, 0, G_MAXINT, &number, NULL))
+        return false;
+    g_autofree char *name = g_strdup_printf("%.*s-%" G_GUINT64_FORMAT, (int)(dash - previous->name),
+                                            previous->name, number + 1);
+    Brood__ChildSpec renamed = *previous;
+    renamed.name = name;
+    return message_equal(&renamed.base, &spec->base);
+}
+
+bool command_merge_secrets(const struct state *state, const Brood__Command *command,
+                           Brood__Command **merged, struct fault *fault)
+{
+    size_t count;
+    Brood__ChildSpec **asked = secrets_specs_of(command, &count);
+    if (!touches_secrets(state, asked, count)) return true;
+    message_autofree Brood__Command *copy = message_copy(&command->base);
+    Brood__ChildSpec **specs = secrets_specs_of(copy, &count);
+    for (size_t i = 0; i < count; i++) {
+        const struct spec *stored = stored_spec(state, specs[i]->name);
+        message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
+        /* A higher `count` must not start replicas without the secrets of the others. */
+        bool inherits = own == NULL && i > 0 && is_next_replica(asked[i - 1], asked[i]);
+        if (secrets_merge(specs[i], inherits ? specs[i - 1] : own, state->at_ms, fault)) continue;
+        /* Its position in the document is not known any more. */
+        if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)
+            g_strlcpy(fault->field, "/children", sizeof fault->field);
+        return false;
+    }
+    *merged = g_steal_pointer(&copy);
+    return true;
+}
