@@ -75,7 +75,8 @@ static bool merge_entry(Brood__SecretEntry *entry, const Brood__Secret *stored, 
         message_free(entry->value);
         entry->value = message_copy(&stored->base);
     } else {
-        MESSAGE_SET(entry->value, set_at, at_ms);
+        /* Always later than before: the date is all that a diff can show. */
+        MESSAGE_SET(entry->value, set_at, MAX(at_ms, stored != NULL ? stored->set_at + 1 : 0));
     }
     return entry->value->has_value;
 }

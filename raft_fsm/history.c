@@ -6,6 +6,27 @@
 #include "raft_fsm/records.h"
 #include <string.h>
 
+/* A damaged history counts as empty. */
+static Brood__History unpack(const struct history *history, struct arena *arena)
+{
+    const Brood__History *message =
+        history != NULL ? brood__history__unpack(&arena->allocator, history->size, history->packed)
+                        : NULL;
+    return message != NULL ? *message : (Brood__History)BROOD__HISTORY__INIT;
+}
+
+static bool has_plain_secrets(const struct history *history)
+{
+    struct arena arena;
+    arena_begin(&arena);
+    Brood__History message = unpack(history, &arena);
+    bool found = false;
+    for (size_t i = 0; i < message.n_items; i++)
+        found = found || message.items[i]->has_plain_secrets;
+    arena_end(&arena);
+    return found;
+}
+
 struct history *history_new(const uint8_t *packed, size_t size)
 {
     if (size == 0) return NULL;
@@ -14,6 +35,7 @@ struct history *history_new(const uint8_t *packed, size_t size)
     history->size = (uint32_t)size;
     history->blobs = NULL;
     memcpy(history->packed, packed, size);
+    history->has_plain_secrets = has_plain_secrets(history);
     return history;
 }
 
@@ -68,15 +90,6 @@ void history_find_blobs(const struct child_record *child)
     }
 }
 
-/* A damaged history counts as empty. */
-static Brood__History unpack(const struct history *history, struct arena *arena)
-{
-    const Brood__History *message =
-        history != NULL ? brood__history__unpack(&arena->allocator, history->size, history->packed)
-                        : NULL;
-    return message != NULL ? *message : (Brood__History)BROOD__HISTORY__INIT;
-}
-
 struct history *history_extend(const struct child_record *child, const struct spec *next)
 {
     g_autoptr(GByteArray) delta =
@@ -85,6 +98,7 @@ struct history *history_extend(const struct child_record *child, const struct sp
     newest.delta = (ProtobufCBinaryData){.len = delta->len, .data = delta->data};
     MESSAGE_SET(&newest, at_ms, child->lineage.at_ms);
     if (child->lineage.deployment != 0) MESSAGE_SET(&newest, deployment, child->lineage.deployment);
+    if (child->spec->has_plain_secrets) MESSAGE_SET(&newest, has_plain_secrets, true);
 
     struct arena arena;
     arena_begin(&arena);

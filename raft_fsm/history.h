@@ -17,6 +17,7 @@ struct history {
     gatomicrefcount references;
     uint32_t size;
     GArray *blobs; /* struct history_blob, so that they are known without unpacking; or NULL */
+    bool has_plain_secrets; /* in any of its generations */
     uint8_t packed[];
 };
 /* Copies the bytes. NULL is the empty history, which all of these accept. */

@@ -198,10 +198,17 @@ struct snapshot *snapshot_take(const struct state *state)
     return snapshot;
 }
 
+static bool has_plain_secrets(const struct spec *spec)
+{
+    return spec != NULL && spec->has_plain_secrets;
+}
+
 static bool find_plain_secret(const struct child_record *child, void *data)
 {
     bool *found = data;
-    *found = child->spec->has_plain_secrets;
+    const struct history *history = child->lineage.history;
+    *found = has_plain_secrets(child->spec) || (history != NULL && history->has_plain_secrets) ||
+             (child->prefetch != NULL && has_plain_secrets(child->prefetch->outgoing));
     return !*found;
 }
 
@@ -209,6 +216,12 @@ bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
 {
     bool found = false;
     child_map_each(snapshot->children, NULL, find_plain_secret, &found);
+    for (guint i = 0; i < snapshot->deployments->len; i++) {
+        const struct deployment *deployment = snapshot->deployments->pdata[i];
+        for (size_t k = 0; !found && k < deployment->step_count; k++)
+            found = has_plain_secrets(deployment->steps[k].target) ||
+                    has_plain_secrets(deployment->steps[k].before);
+    }
     return found;
 }
 

@@ -3,19 +3,33 @@
 #include "model/secrets.h"
 #include "base/message.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/deployments.h"
 #include <string.h>
 
-/* The spec whose secrets a write keeps; NULL for a new child. */
-static const struct spec *stored_spec(const struct state *state, const char *name)
+/* Whoever may write `asked` could also have written `other`, which has the same name. */
+static bool is_within_scope(const Brood__ChildSpec *asked, const struct spec *other)
 {
-    const struct child_record *child = state_child(state, name);
+    for (size_t i = 0; i < asked->n_groups; i++)
+        if (!spec_in_group(other, asked->groups[i])) return false;
+    return strcmp(asked->supervisor, other->supervisor) == 0;
+}
+
+/* The spec whose secrets a write keeps; NULL for a new child. During a rollout that is the one on
+ * its way, or the replicas would end up with different secrets. */
+static const struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *asked)
+{
+    const struct step *step = state_step(state, asked->name);
+    if (step != NULL && step->target != NULL && step->state != STEP(SKIPPED) &&
+        strcmp(step->name, asked->name) == 0 && is_within_scope(asked, step->target))
+        return step->target;
+    const struct child_record *child = state_child(state, asked->name);
     return child != NULL ? child->spec : NULL;
 }
 
 static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        const struct spec *stored = stored_spec(state, specs[i]->name);
+        const struct spec *stored = stored_spec(state, specs[i]);
         if (specs[i]->n_secrets > 0 || (stored != NULL && stored->has_secrets)) return true;
     }
     return false;
@@ -44,7 +58,7 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
     message_autofree Brood__Command *copy = message_copy(&command->base);
     Brood__ChildSpec **specs = secrets_specs_of(copy, &count);
     for (size_t i = 0; i < count; i++) {
-        const struct spec *stored = stored_spec(state, specs[i]->name);
+        const struct spec *stored = stored_spec(state, specs[i]);
         message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
         /* A higher `count` must not start replicas without the secrets of the others. */
         bool inherits = own == NULL && i > 0 && is_next_replica(asked[i - 1], asked[i]);

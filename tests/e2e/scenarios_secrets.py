@@ -89,7 +89,7 @@ def a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
 
     changed = dict(children[0], secrets={"PASSWORD": value + "2"})
     names = [child["name"] for child in children]
-    shown = all_answers(cluster, [*names, "n1", "default", "index.html", applied.get("deployment", "d-1")])
+    shown = all_answers(cluster, [*names, "n1", "default", "index.html", applied["deployment"]])
     shown.update({
         "apply": json.dumps(applied),
         "plan": json.dumps(cluster.ask("POST", "/v1/apply?dry_run", {"children": [changed]})),
@@ -180,6 +180,16 @@ def a_write_keeps_the_secrets_that_it_leaves_out(cluster):
     cluster.apply([dict(bare, name="many", count=3), dict(bare, name="other")])
     expect_equal([variables_of(cluster, name).get("A") for name in ("many-2", "other")], ["shared", None], "only replicas inherit")
 
+    release = [dict(bare, name="many", count=3, secrets={"A": "rotated"})]
+    slowly = {"max_parallel": 1, "stable_ms": 100000}
+    first = cluster.apply(release, update=slowly)
+    expect_equal([change["field"] for change in first["plan"][2]["diff"]], ["/secrets/A/set_at"], "what a diff shows")
+    expect_equal(cluster.apply(release, update=slowly)["deployment"], first["deployment"], "the same manifest again")
+    cluster.apply([dict(bare, name="many", count=3)])
+    expect_equal(variables_of(cluster, "many-2")["A"], "rotated", "a manifest without secrets, in the middle of their rollout")
+
     backup = os.path.join(cluster.directory, "backup")
     expect("--plain-secrets" in brood("snapshot", "save", backup, code=4), "without a key, a backup must be asked for")
+    cluster.apply([dict(bare, name="many", count=3, secrets={"A": None}), dict(bare, secrets={"B": None, "C": None})])
+    brood("snapshot", "save", backup, code=4)  # earlier generations have them still
     brood("snapshot", "save", backup, "--plain-secrets")
