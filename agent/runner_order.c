@@ -2,6 +2,7 @@
 #include "agent/launch.h"
 #include "agent/runner/program.h"
 #include "base/message.h"
+#include "model/secrets.h"
 #include "model/spec.h"
 
 #define CLEANUP_MS 1000 /* to kill what is left, and to remove directories */
@@ -26,8 +27,10 @@ uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec)
 static void wrap(struct launch_order *order, const Brood__ChildSpec *spec, Brood__RunnerOrder inner)
 {
     struct warden_start *start = &order->message;
-    Brood__ChildSpec given = *spec;
-    given.n_env = given.n_secrets = 0; /* they are among the variables */
+    message_autofree Brood__ChildSpec *copy = message_copy(&spec->base);
+    secrets_drop_values(copy);
+    Brood__ChildSpec given = *copy;
+    given.n_env = 0; /* their values and those of the secrets are among the variables */
     given.cwd = order->directory;
     inner.spec = &given;
     inner.variables = order->variables;

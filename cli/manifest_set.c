@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/manifest_file.h"
 #include "cli/manifest_vars.h"
+#include "cli/secrets.h"
 #include "cli/spec_options.h"
 #include "model/manifest.h"
 #include <string.h>
@@ -107,6 +108,24 @@ static int fill_in(const struct manifest_set *set)
         if (!manifest_vars_fill(vars, manifest, &fault)) return refuse_here(set, manifest, &fault);
     }
     return EXIT_DONE;
+}
+
+/* After the variables: a value from outside the manifest is taken as it is. */
+static bool read_secrets(const struct manifest_set *set, GError **error)
+{
+    cJSON *manifest = NULL, *child = NULL;
+    cJSON_ArrayForEach(manifest, set->manifests)
+    {
+        cJSON_ArrayForEach(child, json_member(manifest, "children"))
+        {
+            const char *file = g_hash_table_lookup(set->files, child);
+            if (file == NULL) file = g_hash_table_lookup(set->files, manifest);
+            if (spec_read_secrets(child, file, error)) continue;
+            g_prefix_error(error, "%s: ", file);
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Copies the members of `from` into `to`. Objects are merged, and other values replaced. */
@@ -232,7 +251,7 @@ int manifest_set_read(struct manifest_set *set)
             return command_fail(EXIT_USAGE, "%s", error->message);
     int exit_code = fill_in(set);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (!manifests_join(set->manifests, set->files, &error))
+    if (!read_secrets(set, &error) || !manifests_join(set->manifests, set->files, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     if (set->manifests->child == NULL)
         return command_fail(EXIT_USAGE, "there is nothing in the manifest");

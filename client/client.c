@@ -389,6 +389,11 @@ void client_set_tls(struct client *client, struct tls_watch *watch)
     client->tls = watch;
 }
 
+void client_keep_connections(struct client *client, unsigned count)
+{
+    curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS, (long)count);
+}
+
 void client_set_token(struct client *client, const char *token)
 {
     g_free(client->authorization);

@@ -21,6 +21,8 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
 /* Makes it a client of the cluster: later requests use the credentials that are then in force, as
  * curl_tls_set says. Borrows `watch`; NULL: none, as at first. */
 void client_set_tls(struct client *client, struct tls_watch *watch);
+/* With more than `count` connections, one is closed when its request ends. At first 256. */
+void client_keep_connections(struct client *client, unsigned count);
 /* Later requests carry this bearer token, which is copied; NULL: none, as at first. */
 void client_set_token(struct client *client, const char *token);
 /* "https" for a client with credentials, else "http". */

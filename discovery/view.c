@@ -10,6 +10,9 @@
 #define ANSWER_MS 2000
 #define PAUSE_MS 50 /* between two queries: a burst of changes costs one answer */
 #define DENIED_PAUSE_MS 5000
+/* First queries to a server at once. Each may need a handshake; hundreds of those would all run out
+ * of time together, again and again. */
+#define CONNECTING_MAX 8
 #define COMPLAIN_MS 10000
 
 enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_CLUSTER };
@@ -21,6 +24,7 @@ struct watch {
     uv_timer_t timer; /* until the next query */
     uint64_t used_ms;
     bool failing;
+    enum { TURN_NONE, TURN_WAITS, TURN_TAKEN } turn; /* to connect */
     struct members members;
     GPtrArray *ready; /* owns what `members` shows */
     uint64_t index;   /* to wait for a change after; 0: do not wait */
@@ -36,6 +40,8 @@ struct view {
     struct view_options options;
     GHashTable *watches; /* path → struct watch */
     struct watch *cluster;
+    GQueue waiting; /* struct watch, for a turn; the most recently used first */
+    unsigned connecting;
     int64_t lease_ms;
     uint64_t retry_ms;      /* after a failure, no query is repeated before this */
     uint64_t complained_ms; /* 0: never */
@@ -69,10 +75,40 @@ static void on_closed(uv_handle_t *timer)
     g_free(watch);
 }
 
+static gint compare_use(gconstpointer a, gconstpointer b, gpointer unused)
+{
+    (void)unused;
+    return ((const struct watch *)a)->used_ms >= ((const struct watch *)b)->used_ms ? -1 : 1;
+}
+
+/* False: it asks again when it is given one. */
+static bool take_turn(struct watch *watch)
+{
+    struct view *view = watch->view;
+    if (watch->turn == TURN_TAKEN) return true;
+    watch->turn = view->connecting < CONNECTING_MAX ? TURN_TAKEN : TURN_WAITS;
+    if (watch->turn == TURN_TAKEN) view->connecting++;
+    else g_queue_insert_sorted(&view->waiting, watch, compare_use, NULL);
+    return watch->turn == TURN_TAKEN;
+}
+
+static void end_turn(struct watch *watch)
+{
+    struct view *view = watch->view;
+    if (watch->turn == TURN_WAITS) g_queue_remove(&view->waiting, watch);
+    if (watch->turn == TURN_TAKEN) {
+        struct watch *next = g_queue_pop_head(&view->waiting);
+        view->connecting--;
+        if (next != NULL && take_turn(next)) uv_timer_start(&next->timer, ask, 0, 0);
+    }
+    watch->turn = TURN_NONE;
+}
+
 static void watch_close(void *data)
 {
     struct watch *watch = data;
     if (watch->call != NULL) client_cancel(watch->call);
+    end_turn(watch);
     uv_close((uv_handle_t *)&watch->timer, on_closed);
 }
 
@@ -179,7 +215,9 @@ static void publish(struct watch *watch, unsigned status)
                                                                  : MEMBERS_DENIED,
                                       .ready = (Brood__Name *const *)watch->ready->pdata,
                                       .count = watch->ready->len};
-    uv_timer_start(&watch->timer, ask, status == 403 ? DENIED_PAUSE_MS : PAUSE_MS, 0);
+    /* After a first query it goes on at once, before the next turn takes its connection. */
+    uint64_t pause_ms = watch->turn == TURN_TAKEN ? 0 : PAUSE_MS;
+    uv_timer_start(&watch->timer, ask, status == 403 ? DENIED_PAUSE_MS : pause_ms, 0);
     if (watch->kind != WATCH_CLUSTER) view->options.heard(view->options.data);
 }
 
@@ -202,6 +240,7 @@ static void on_answer(const struct client_answer *answer, void *data)
             complain(watch, answer, body);
         publish(watch, answer->status);
     }
+    end_turn(watch);
     cJSON_Delete(body);
 }
 
@@ -237,9 +276,12 @@ static void ask(uv_timer_t *timer)
         g_hash_table_remove(view->watches, watch->path);
         return;
     }
+    if (watch->index == 0) { /* otherwise it stays with the server that answers it */
+        if (!take_turn(watch)) return;
+        g_free(watch->server);
+        watch->server = g_strdup(endpoints_current(view->options.endpoints));
+    }
     uint64_t index = watch->cursor == NULL ? watch->index : 0;
-    g_free(watch->server);
-    watch->server = g_strdup(endpoints_current(view->options.endpoints));
     g_autoptr(GString) url = g_string_new(watch->server);
     g_string_append_printf(url, "%s?index=%" PRIu64 "&wait_ms=%d", watch->path, index, WAIT_MS);
     if (watch->kind == WATCH_GROUP) g_string_append_printf(url, "&limit=%d", LIMIT_LIST_MAX);
@@ -298,7 +340,9 @@ struct view *view_open(const struct view_options *options)
     struct view *view = g_new0(struct view, 1);
     view->options = *options;
     view->watches = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, watch_close);
+    client_keep_connections(options->client, LIMIT_WATCHES + CONNECTING_MAX);
     view->cluster = watch_open(view, WATCH_CLUSTER, "/v1/cluster");
+    view->cluster->used_ms = UINT64_MAX;
     return view;
 }
 

@@ -56,6 +56,11 @@ static char **list_variables(GHashTable *variables)
 static char **list_arguments(const struct setting *setting, const Brood__ChildSpec *spec,
                              char *const *variables)
 {
+    /* Every user can read a command line, so a secret stands for itself there. */
+    for (size_t i = 0; i < spec->n_secrets; i++) {
+        const char *name = spec->secrets[i]->key;
+        g_hash_table_replace(setting->variables, g_strdup(name), g_strdup_printf("${%s}", name));
+    }
     if (spec_process(spec)->expand_variables)
         return variables_expand(setting->variables, spec->command, spec->n_command);
     const char *main_pid = g_hash_table_lookup(setting->variables, "MAINPID");

@@ -23,7 +23,7 @@ class SealedCluster(Cluster):
 
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags = ["--secrets-key-file", self.key("servers"), "--lease-ms", "60000", "--snapshot-threshold", "16",
+        server.flags = ["--secrets-key-file", self.key("servers"), "--lease-ms", "60000", "--snapshot-threshold", "64",
                         "--snapshot-dir", self.directory, "--snapshot-every", "1s"]
         return server
 
@@ -70,6 +70,9 @@ def careless_children(value):
     """Each says its secret in another way."""
     say = ["/bin/sh", "-c", 'echo "bad password $PASSWORD" >&2; exit 1']
     children = [{"name": "talks", "command": ["/bin/sh", "-c", "env; sleep 600; :", "${PASSWORD}"], "groups": ["talks"]},
+                {"name": "expands", "command": ["/bin/sh", "-c", "sleep 600; :", "${PASSWORD}", "$PASSWORD"],
+                 "process": {"expand_variables": True}},
+                {"name": "hooked", "command": ["/bin/true"], "hooks": {"before_start": [{"command": say}]}, "restart": "temporary"},
                 {"name": "crashes", "command": say, "restart": "temporary"},
                 {"name": "checked", "command": ["/bin/sleep", "600"], "ready": {"type": "command", "command": say, "timeout_ms": 600000}},
                 {"name": "notifies", "command": ["/usr/bin/python3", "-c", NOTIFY], "ready": {"type": "notify"}}]
@@ -82,8 +85,11 @@ def a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
     children = [dict(child, env={"VISIBLE": visible}) for child in careless_children(value)]
     applied = cluster.apply(children)
     expect_equal(variables_of(cluster, "talks")["PASSWORD"], value, "the process's variable")
+    cluster.wait_state("expands", "running")
+    for _ in range(64):  # so that the servers write snapshots
+        cluster.ask("PUT", "/v1/names/filler", {"address": "192.0.2.1"}, (200, 201))
     for name, text in (("talks/logs", "PASSWORD=***"), ("crashes", "bad password ***"), ("checked", "bad password ***"),
-                       ("notifies", "using ***")):
+                       ("hooked/logs", "bad password ***"), ("notifies", "using ***")):
         wait_until(f"{name} shows '{text}'", lambda: text in cluster.get(f"/v1/children/{name}").text, 20 * cluster.slow)
     wait_until("a backup has the specs", lambda: any("/" not in path for path in holders(cluster, visible)), 10 * cluster.slow)
 
@@ -98,7 +104,7 @@ def a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
         "n2": json.dumps(cluster.ask("GET", "/v1/agents/n2/assignments")),
         "command lines": call("ps", "-ww", "-o", "args", *map(str, processes_of(cluster.directory)))})
     for command in ("show talks", "show crashes", "ps -o wide", "export", "events", "status", "logs talks", "secret talks",
-                    "apply --dry-run -f -"):
+                    "apply --dry-run -f -", "diff -f -", "history talks", "deployments"):
         done = cluster.run(*command.split(), stdin=json.dumps(dict(changed, command=["/bin/true"])))
         expect(done.stdout, f"brood {command} printed nothing: {done.stderr}")
         shown[command] = done.stdout + done.stderr
@@ -176,9 +182,14 @@ def a_write_keeps_the_secrets_that_it_leaves_out(cluster):
     brood("secret", "rm", "web", "A", code=3)
     expect_equal([variables_of(cluster, "web").get(name) for name in "ABC"], [None, "from a file", "two\nlines\n"], "after set and rm")
 
-    cluster.apply([dict(bare, name="many", count=1, secrets={"A": "shared"})])
+    manifest = file.with_name("many.json")
+    manifest.write_text(json.dumps(dict(bare, name="many", count=1, secrets={"A": {"from_file": "b.txt"}, "B": {"from_env": "NO_SUCH"}})))
+    expect("NO_SUCH is empty or not set" in brood("apply", "-f", str(manifest), code=2), "a variable that is missing")
+    manifest.write_text(manifest.read_text().replace("NO_SUCH", "A"))
+    brood("apply", "-f", str(manifest))
+    expect_equal(variables_of(cluster, "many-0")["B"], os.environ["A"], "from_env")
     cluster.apply([dict(bare, name="many", count=3), dict(bare, name="other")])
-    expect_equal([variables_of(cluster, name).get("A") for name in ("many-2", "other")], ["shared", None], "only replicas inherit")
+    expect_equal([variables_of(cluster, name).get("A") for name in ("many-2", "other")], ["from a file", None], "only replicas inherit")
 
     release = [dict(bare, name="many", count=3, secrets={"A": "rotated"})]
     slowly = {"max_parallel": 1, "stable_ms": 100000}
@@ -190,6 +201,6 @@ def a_write_keeps_the_secrets_that_it_leaves_out(cluster):
 
     backup = os.path.join(cluster.directory, "backup")
     expect("--plain-secrets" in brood("snapshot", "save", backup, code=4), "without a key, a backup must be asked for")
-    cluster.apply([dict(bare, name="many", count=3, secrets={"A": None}), dict(bare, secrets={"B": None, "C": None})])
+    cluster.apply([dict(bare, name="many", count=3, secrets={"A": None, "B": None}), dict(bare, secrets={"B": None, "C": None})])
     brood("snapshot", "save", backup, code=4)  # earlier generations have them still
     brood("snapshot", "save", backup, "--plain-secrets")
