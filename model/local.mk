@@ -23,6 +23,7 @@ model_libmodel_a_SOURCES = \
 	model/nearest.c model/nearest.h \
 	model/secret_keys.c model/secret_keys.h \
 	model/secrets.c model/secrets.h \
+	model/secrets_merge.c \
 	model/signals.c model/signals.h \
 	model/spec.c model/spec.h \
 	model/spec_diff.c model/spec_diff.h \
