@@ -10,6 +10,7 @@
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/deadline.h"
+#include "base/message.h"
 #include "model/spec.h"
 #include <inttypes.h>
 #include <string.h>
@@ -183,7 +184,7 @@ static void apply_decision(struct subject *subject, const struct check_decision 
 static void mask_secrets(const struct subject *subject, char *text)
 {
     const struct child_checks *checks = subject->checks;
-    if (*text == '\0') return;
+    if (text == NULL || *text == '\0') return;
     const Brood__Assignment *assignment =
         checks->hooks.watched(subject->identity.name, checks->hooks.data).assignment;
     if (assignment != NULL) secret_mask_text(assignment->spec, text);
@@ -220,8 +221,12 @@ static void on_report(const Brood__RunnerReport *report, void *data)
 {
     const struct subject *subject = data;
     struct warden_identity identity = subject->identity;
+    message_autofree Brood__RunnerReport *shown = message_copy(&report->base);
+    mask_secrets(subject, shown->reason);
+    mask_secrets(subject, shown->reload_trouble);
+    mask_secrets(subject, shown->left);
     feed(subject->checks, &identity,
-         (struct supervisor_event){.kind = EVENT_RUNNER, .report = report});
+         (struct supervisor_event){.kind = EVENT_RUNNER, .report = shown});
 }
 
 static void on_deadline(void *data)

@@ -13,7 +13,9 @@ MANY = 30  # their SRV records do not fit 512 bytes
 
 
 def read_token(cluster, scope):
-    return cluster.token
+    done = cluster.run("token", "create", f"reader-{len(cluster.programs)}", "--read", scope)
+    expect_equal(done.returncode, 0, done.stderr)
+    return done.stdout.strip()
 
 
 def reader(cluster, name, *arguments, scope="all"):
@@ -93,6 +95,11 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
             ("many.brood SRV +bufsize=1232", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
             ("many.brood SRV +bufsize=4096", f"ADDITIONAL: {MANY + 1}\n.*UDP")):
         resolver.expect(question, pattern)
+    narrow = Resolver(cluster, cluster.port + 54, "group:web")
+    expect_equal(narrow.records("web.brood SRV"), services("web-0", "web-1"), "with a token for one group")
+    narrow.expect("web-0.name.brood", "ANSWER: 1")
+    narrow.expect("many-0.brood", "REFUSED")
+    narrow.expect("many.group.brood", "ANSWER: 0")
     check_transport(resolver)
 
     left = services("web-0")
