@@ -32,6 +32,7 @@ struct watch {
     struct client_call *call;
     char *server;            /* that is being asked */
     uint64_t answered_index; /* of its answer */
+    bool is_out_of_touch;    /* that server has no leader, by the same answer */
     GPtrArray *gathered;     /* Brood__Name, from the pages so far */
     char *cursor;            /* of the next page; NULL: the first */
 };
@@ -162,7 +163,7 @@ static bool read_cluster(struct watch *watch, const cJSON *object)
 /* False: it says nothing about the members, as a proxy's own 404 does. */
 static bool read_answer(struct watch *watch, unsigned status, const cJSON *body)
 {
-    if (watch->answered_index == 0) return false;
+    if (watch->answered_index == 0 || watch->is_out_of_touch) return false;
     if (status != 200) return status == 403 || status == 404;
     switch (watch->kind) {
     case WATCH_NAME: return read_member(watch, body);
@@ -177,6 +178,7 @@ static bool complain(struct watch *watch, const struct client_answer *answer, co
     struct view *view = watch->view;
     uint64_t now_ms = uv_now(view->options.loop);
     const char *why = answer->outcome != CLIENT_ANSWERED ? answer->error : text_in(body, "detail");
+    if (why == NULL && watch->is_out_of_touch) why = "this server has no leader";
     if (view->complained_ms != 0 && now_ms - view->complained_ms < COMPLAIN_MS) return false;
     view->complained_ms = now_ms;
     g_printerr("brood: %s%s: %s\n", watch->server, watch->path,
@@ -244,13 +246,25 @@ static void on_answer(const struct client_answer *answer, void *data)
     cJSON_Delete(body);
 }
 
+/* NULL if the line is another header. */
+static const char *header_value(const char *line, const char *name)
+{
+    size_t size = strlen(name);
+    return g_ascii_strncasecmp(line, name, size) == 0 ? line + size + strspn(line + size, " ")
+                                                      : NULL;
+}
+
 static void on_header(struct client_call *call, const char *line, void *data)
 {
-    static const char name[] = "X-Brood-Index:";
     struct watch *watch = data;
     (void)call;
-    if (g_ascii_strncasecmp(line, name, strlen(name)) == 0)
-        watch->answered_index = g_ascii_strtoull(line + strlen(name), NULL, 10);
+    const char *index = header_value(line, "X-Brood-Index:");
+    const char *leader = header_value(line, "X-Brood-Leader:");
+    const char *contact = header_value(line, "X-Brood-Last-Contact-Ms:");
+    if (index != NULL) watch->answered_index = g_ascii_strtoull(index, NULL, 10);
+    if ((leader != NULL && *leader == '\0') ||
+        (contact != NULL && g_ascii_strtoull(contact, NULL, 10) > ANSWER_MS))
+        watch->is_out_of_touch = true;
 }
 
 /* ---------------------------------------------------------------- queries */
@@ -284,6 +298,8 @@ static void ask(uv_timer_t *timer)
     uint64_t index = watch->cursor == NULL ? watch->index : 0;
     g_autoptr(GString) url = g_string_new(watch->server);
     g_string_append_printf(url, "%s?index=%" PRIu64 "&wait_ms=%d", watch->path, index, WAIT_MS);
+    /* The leader gives the first answer. From its index on, any server can wait for changes. */
+    if (index != 0) g_string_append(url, "&stale");
     if (watch->kind == WATCH_GROUP) g_string_append_printf(url, "&limit=%d", LIMIT_LIST_MAX);
     if (watch->cursor != NULL) g_string_append_printf(url, "&cursor=%s", watch->cursor);
     const struct client_request request = {.method = "GET",
@@ -293,6 +309,7 @@ static void ask(uv_timer_t *timer)
                                            .on_header = on_header,
                                            .done = on_answer};
     watch->answered_index = 0;
+    watch->is_out_of_touch = false;
     watch->call = client_send(view->options.client, &request);
 }
 

@@ -470,9 +470,9 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 /* The fields that a process gets at its start and cannot get again. The servers or the agent apply
  * a change of any other field while the process runs. */
 static const char *const fixed_at_start[] = {
-    "command", "env", "secrets",      "cwd",       "user",      "umask",       "ports",
-    "limits",  "partition", "channel",   "env_files", "directories", "process",
-    "sandbox", "hooks",     "stop_mode", "artifacts", NULL};
+    "command", "env",     "secrets",   "cwd",       "user",      "umask",
+    "ports",   "limits",  "partition", "channel",   "env_files", "directories",
+    "process", "sandbox", "hooks",     "stop_mode", "artifacts", NULL};
 /* The fields that have no effect on how a child runs. */
 static const char *const descriptive[] = {"description", "owner", "groups", "meta",
                                           "retain_ms",   "logs",  NULL};

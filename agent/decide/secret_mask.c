@@ -45,6 +45,15 @@ void secret_mask_free(struct secret_mask *mask)
     g_free(mask);
 }
 
+/* The longest beginning of `pattern` with which the bytes from `start` to `end` end. */
+static size_t begun_before(const char *start, const char *end, const char *pattern)
+{
+    size_t size = strnlen(pattern, (size_t)(end - start));
+    while (size > 0 && (*(end - size) != *pattern || memcmp(end - size, pattern, size) != 0))
+        size--;
+    return size;
+}
+
 /* Flags the bytes of each occurrence. Returns the size of the unfinished one at the end, or 0. */
 static size_t search(const GString *text, const char *pattern, bool *is_secret)
 {
@@ -54,10 +63,21 @@ static size_t search(const GString *text, const char *pattern, bool *is_secret)
         memset(is_secret + (found - text->str), true, size);
         at = found + size;
     }
-    size_t begun = MIN(size - 1, (size_t)(end - at));
-    while (begun > 0 && memcmp(end - begun, pattern, begun) != 0)
-        begun--;
-    return begun;
+    return begun_before(at, end, pattern);
+}
+
+/* Flags the beginning of a secret where brood has shortened a line. */
+static void search_cuts(const GString *text, const GPtrArray *patterns, bool *is_secret)
+{
+    const char *at = text->str, *end = at + text->len;
+    for (const char *cut; (cut = memmem(at, (size_t)(end - at), CUT, strlen(CUT))) != NULL;) {
+        for (guint i = 0; cut - at >= LIMIT_MASKED_MIN && i < patterns->len; i++) {
+            size_t begun = begun_before(at, cut, patterns->pdata[i]);
+            if (begun >= LIMIT_MASKED_MIN)
+                memset(is_secret + (cut - text->str) - begun, true, begun);
+        }
+        at = cut + strlen(CUT);
+    }
 }
 
 GString *secret_mask_pass(struct secret_mask *mask, const char *bytes, size_t size, bool ends)
@@ -71,6 +91,7 @@ GString *secret_mask_pass(struct secret_mask *mask, const char *bytes, size_t si
         size_t unfinished = search(text, mask->patterns->pdata[i], is_secret);
         begun = MAX(begun, unfinished);
     }
+    search_cuts(text, mask->patterns, is_secret);
     if (ends && begun >= LIMIT_MASKED_MIN) memset(is_secret + text->len - begun, true, begun);
 
     size_t decided = ends ? text->len : text->len - begun;
@@ -86,21 +107,11 @@ GString *secret_mask_pass(struct secret_mask *mask, const char *bytes, size_t si
     return shown;
 }
 
-static void mask_in_place(struct secret_mask *mask, char *text)
-{
-    g_autoptr(GString) shown = secret_mask_pass(mask, text, strlen(text), true);
-    g_strlcpy(text, shown->str, strlen(text) + 1);
-}
-
 void secret_mask_text(const Brood__ChildSpec *spec, char *text)
 {
     struct secret_mask *mask = secret_mask_new(spec);
     if (mask == NULL) return;
-    mask_in_place(mask, text); /* a secret may itself contain the CUT */
-    g_auto(GStrv) parts = g_strsplit(text, CUT, -1);
-    for (char **part = parts; *part != NULL; part++)
-        mask_in_place(mask, *part);
-    g_autofree char *joined = g_strjoinv(CUT, parts);
-    g_strlcpy(text, joined, strlen(text) + 1);
+    g_autoptr(GString) shown = secret_mask_pass(mask, text, strlen(text), true);
+    g_strlcpy(text, shown->str, strlen(text) + 1);
     secret_mask_free(mask);
 }
