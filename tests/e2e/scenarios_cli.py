@@ -107,7 +107,7 @@ def a_shell_hears_what_could_come_next(cluster):
     check(cluster, DONE, "run", "web", "--group", "shop", "--", "/bin/sleep", "100000")
     check(cluster, DONE, "run", "db", "--", "/bin/sleep", "100000")
     for words, wanted in (
-            (("re",), ["restart", "register", "rebalance"]), (("server", ""), ["check", "recover"]), (("server", "check", "--i"), ["--index"]),
+            (("re",), ["restart", "register", "rebalance", "reload"]), (("server", ""), ["check", "recover", "recover-token"]), (("server", "check", "--i"), ["--index"]),
             (("logs", "--f"), ["--follow"]), (("logs", ""), ["db", "web"]), (("logs", "--tail", "5", "w"), ["web"]), (("stop", "db", "w"), ["web"]),
             (("move", "web", ""), ["n1"]), (("drain", ""), ["n1"]), (("groups", ""), ["shop"]),
             (("logs", "--tail", ""), []), (("apply", "-f", ""), []), (("nonsense", ""), [])):

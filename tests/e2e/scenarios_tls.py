@@ -179,8 +179,11 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
 def every_route_refuses_a_foreign_host_or_origin(cluster):
     paths = [re.sub(r"{\w+}", "x", path) for path in cluster.get("/openapi.json").json["paths"]] + ["/", "/app.js", "/none"]
     server, agent = connect(cluster.address()), connect(cluster.node("n1")["http"])
+    sources = (f"127.1.{i}.{k}" for i in range(256) for k in range(256))
     for connection, path in [(server, path) for path in paths] + [(agent, LOGS), (agent, "/v1/messages")]:
         for method in ("GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS", "PROPFIND", "MOVE"):
+            connection.close()
+            connection.source_address = (next(sources), 0)  # many refusals to one address would be slowed down
             for headers in ({"Host": "other.example"}, {"Host": "127.0.0.1.other.example:80"}, {"Host": "lan", "Origin": "http://lan"},
                             {"Origin": "http://127.0.0.1:1"}, {"Origin": "null"}, {"Sec_Fetch_Site": "same-site"}):
                 expect_answer(connection, path, 403, method=method, **headers)
