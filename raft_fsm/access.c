@@ -196,16 +196,17 @@ static bool may_change_supervisor(struct trial *trial, const char *name)
 
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
  * directory back to the present user. */
-static bool may_replace(struct trial *trial, const struct child_record *old)
+static bool may_replace(struct trial *trial, const char *name, const struct spec *present,
+                        char **joined)
 {
-    struct subject subject = subject_of(old->name, old->spec, old->joined);
-    message_autofree Brood__ChildSpec *spec = spec_unpack(old->spec);
+    struct subject subject = subject_of(name, present, joined);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(present);
     const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
     return token_allows_user(trial->token, &subject, user) ||
            fault_set(trial->fault, FAULT_FORBIDDEN, "",
                      "the token '%s' would need the right 'deploy' as the user '%s' to change the "
-                     "child '%s', whose present spec needs that",
-                     trial->token->name, user, old->name);
+                     "child '%s', whose present or pending spec needs that",
+                     trial->token->name, user, name);
 }
 
 /* The child must be in scope both as it is and as it would be. */
@@ -215,9 +216,12 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
     const struct child_record *old = state_child(trial->state, spec->name);
     struct subject subject = {spec->name, spec->supervisor, spec->groups, spec->n_groups,
                               old != NULL ? old->joined : NULL};
-    const struct step *pending = old == NULL ? state_step(trial->state, spec->name) : NULL;
-    if (pending != NULL && !access_step(trial->state, trial->token, DEPLOY, pending, trial->fault))
-        return false; /* it would abort the rollout that is about to create this name */
+    /* It would end the rollout, and inherit the secrets that this was to give the child. */
+    const struct step *pending = state_step(trial->state, spec->name);
+    if (pending != NULL && pending->target != NULL &&
+        (!access_step(trial->state, trial->token, DEPLOY, pending, trial->fault) ||
+         !may_replace(trial, spec->name, pending->target, old != NULL ? old->joined : NULL)))
+        return false;
     /* A child that crashes can have its siblings restarted or stopped. */
     bool enters = old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0;
     if (enters && strcmp(spec->supervisor, "default") != 0 &&
@@ -231,7 +235,8 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
         bool member = old != NULL && child_in_group(old, spec->groups[i]);
         if (!member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
     }
-    return may_run(trial, spec, &subject) && (old == NULL || may_replace(trial, old));
+    return may_run(trial, spec, &subject) &&
+           (old == NULL || may_replace(trial, old->name, old->spec, old->joined));
 }
 
 /* Only the plan says what is pruned, and whether the supervisor changes. */

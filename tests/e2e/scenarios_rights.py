@@ -164,6 +164,8 @@ def check_deployments(cluster, shop):
     expect_equal((own["supervisor"], own["caller"]), ("shop", "token:ci"), "its deployments")
     cluster.apply([dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})], supervisor="bank", owner="git:bank")
     refused(cluster, shop, "PUT", "/v1/children/second", dict(SPEC, supervisor="shop"), "the deployment")
+    cluster.apply([dict(SPEC, name="gate"), dict(SPEC, name="next", user="root", after={"gate": "ready"})], supervisor="shop")
+    refused(cluster, shop, "PUT", "/v1/children/next", dict(SPEC, supervisor="shop"), "as the user 'root'")
     refused(cluster, shop, "POST", "/v1/apply", {"supervisor": "shop", "owner": "git:bank", "prune": True, "children": [dict(SPEC, name="x")]},
             "the child 'first'", "/prune")
     cluster.put(dict(SPEC, name="mighty", supervisor="shop", user="root"), wait=None)
