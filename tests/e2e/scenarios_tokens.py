@@ -48,7 +48,7 @@ def check_bad_tokens(cluster, server):
         unauthorized(answer, words)
         expect(good[:9] not in answer.text, f"a token is quoted: {answer}")
     unauthorized(cluster.get("/v1/children", server=server, headers={"authorization": f"Bearer {good}"}), "one Authorization header")
-    posing = {**bearer(None), "X-Brood-Forwarded": "2", "X-Brood-Certificate": "server 2 0"}
+    posing = {**bearer(None), "X-Brood-Forwarded": "2", "X-Brood-Certificate": "server-2.brood 1 4000000000"}
     unauthorized(cluster.request("POST", "/v1/tokens/recover", server=server, headers=posing), "server's certificate")
 
 
