@@ -290,20 +290,6 @@ void state_each_active_deployment(const struct state *state, deployment_visitor 
         at = g_tree_node_next(at);
 }
 
-void state_each_deployment_spec(const struct state *state,
-                                void (*visit)(const struct spec *spec, void *data), void *data)
-{
-    for (GTreeNode *at = g_tree_node_first(state->deployments->all); at != NULL;
-         at = g_tree_node_next(at)) {
-        const struct deployment *deployment = g_tree_node_key(at);
-        for (size_t i = 0; i < deployment->step_count; i++) {
-            const struct step *step = &deployment->steps[i];
-            if (step->target != NULL && deployment_is_active(deployment)) visit(step->target, data);
-            if (step->before != NULL) visit(step->before, data);
-        }
-    }
-}
-
 const struct step *state_step(const struct state *state, const char *name)
 {
     const struct step *step = g_hash_table_lookup(state->deployments->steps, name);
@@ -315,16 +301,20 @@ const struct step *state_step(const struct state *state, const char *name)
 
 /* ---------------------------------------------------- when a child changes */
 
-bool child_is_up(const struct child_record *child)
+bool child_serves(const struct child_record *child)
 {
     return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
-           child->assigned_generation == child->generation && child->handoff_index == 0 &&
-           child->turn != TURN_WAITS;
+           child->handoff_index == 0 && child->turn != TURN_WAITS;
+}
+
+bool child_is_up(const struct child_record *child)
+{
+    return child_serves(child) && child->assigned_generation == child->generation;
 }
 
 bool child_is_missed(const struct child_record *child)
 {
-    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child_is_up(child) &&
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child_serves(child) &&
            child->state != BROOD__CHILD_STATE__COMPLETED &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
 }

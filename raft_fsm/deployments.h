@@ -67,9 +67,6 @@ typedef bool (*deployment_visitor)(const struct deployment *deployment, void *da
 void state_each_deployment(const struct state *state, uint64_t below, deployment_visitor visit,
                            void *data);
 void state_each_active_deployment(const struct state *state, deployment_visitor visit, void *data);
-/* Every spec that a kept deployment may yet give to a child; some more than once. */
-void state_each_deployment_spec(const struct state *state,
-                                void (*visit)(const struct spec *spec, void *data), void *data);
 /* The step of an active deployment for this child or stand-in; NULL if there is none. */
 const struct step *state_step(const struct state *state, const char *name);
 

@@ -41,9 +41,11 @@ void deployment_set_blocked(struct state *state, struct deployment *deployment, 
 /* Forgets the ended ones that exceed the limits. */
 void deployments_trim(struct state *state);
 
-/* Is it ready, with its current spec, and not about to be stopped? Accepts NULL. */
+/* Is it ready, and not about to be stopped? Accepts NULL. */
+bool child_serves(const struct child_record *child);
+/* The same, and with its newest spec. */
 bool child_is_up(const struct child_record *child);
-/* Is it a service that should be up, and is not? */
+/* Is it a service that should serve, and does not? */
 bool child_is_missed(const struct child_record *child);
 /* Before a child's record is replaced; one of the two is NULL if it is created or removed. */
 void deployments_note_child(struct state *state, const struct child_record *old,

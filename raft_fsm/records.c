@@ -357,7 +357,7 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
     if (prefetch == NULL) return;
     child->prefetch = g_new(struct prefetch, 1);
     *child->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
-                                         g_strdup(prefetch->trouble)};
+                                         g_strdup(prefetch->trouble), prefetch->done};
 }
 
 struct spec *child_assigned_spec(const struct child_record *child)

@@ -366,6 +366,7 @@ static void fill_artifacts(const struct child_record *child, Brood__SnapshotChil
                 ((ProtobufCBinaryData){prefetch->outgoing->size, prefetch->outgoing->packed}));
     MESSAGE_SET(message, fetch_index, prefetch->index);
     message->fetch_trouble = prefetch->trouble;
+    if (prefetch->done) MESSAGE_SET(message, fetch_done, true);
 }
 
 static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)

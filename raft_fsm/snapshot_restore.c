@@ -192,8 +192,8 @@ static const char *restore_artifacts(struct child_record *child,
     if (!message->has_outgoing) return NULL;
     struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
     if (outgoing == NULL) return "a child's outgoing spec cannot be read";
-    child_set_prefetch(child,
-                       &(struct prefetch){outgoing, message->fetch_index, message->fetch_trouble});
+    child_set_prefetch(child, &(struct prefetch){outgoing, message->fetch_index,
+                                                 message->fetch_trouble, message->fetch_done});
     spec_unref(outgoing);
     return NULL;
 }

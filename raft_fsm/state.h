@@ -76,6 +76,7 @@ struct prefetch {
     struct spec *outgoing; /* of assigned_generation, which runs on */
     uint64_t index;        /* when the node was asked */
     char *trouble;         /* why its last attempt failed, or NULL */
+    bool done;             /* it has them, and a rollout decides when the child is stopped */
 };
 
 struct child_record {

@@ -4,6 +4,7 @@
 #include "model/artifact.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/deployments.h"
 #include <string.h>
 
 static char *folder_of(const Brood__ChildSpec *spec)
@@ -27,7 +28,7 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
 bool prefetch_is_news(const struct child_record *child, const Brood__ChildStatus *status)
 {
     const struct prefetch *prefetch = child->prefetch;
-    return prefetch != NULL && status->fetched == prefetch->index &&
+    return prefetch != NULL && !prefetch->done && status->fetched == prefetch->index &&
            (status->fetch_trouble == NULL ||
             g_strcmp0(status->fetch_trouble, prefetch->trouble) != 0);
 }
@@ -36,14 +37,16 @@ void prefetch_take_status(struct state *state, struct child_record *next,
                           const Brood__ChildStatus *status)
 {
     if (!prefetch_is_news(next, status)) return;
-    if (status->fetch_trouble == NULL) {
+    const struct step *step = state_step(state, next->name);
+    if (status->fetch_trouble == NULL && (step == NULL || !step->deployment->gradual)) {
         string_set(&next->reason, REASON_UPDATED);
         child_want_down(state, next, -1);
         return;
     }
     string_set(&next->prefetch->trouble, status->fetch_trouble);
+    next->prefetch->done = status->fetch_trouble == NULL;
     child_settle(state, next);
-    state_note_child(state, next, "fetch_failed", status->fetch_trouble);
+    if (!next->prefetch->done) state_note_child(state, next, "fetch_failed", status->fetch_trouble);
 }
 
 bool prefetch_has_failed(const struct child_record *child)
@@ -56,6 +59,7 @@ void prefetch_again(struct state *state, const struct child_record *child)
     struct child_record *next = child_copy(child);
     next->prefetch->index = next->wanted_index = state->revision;
     string_set(&next->prefetch->trouble, NULL);
+    next->prefetch->done = false;
     child_settle(state, next);
     state_store_child(state, next, "state");
 }
@@ -65,8 +69,9 @@ char *prefetch_reason(const struct child_record *child)
     const char *trouble = child->prefetch->trouble;
     return g_strdup_printf("generation %" G_GUINT64_FORMAT " runs on %s%s",
                            child->assigned_generation,
-                           trouble != NULL ? "because the new artifacts cannot be fetched: "
-                                           : "while the new artifacts are fetched",
+                           trouble != NULL         ? "because the new artifacts cannot be fetched: "
+                           : child->prefetch->done ? "until its rollout may stop it"
+                                                   : "while the new artifacts are fetched",
                            trouble != NULL ? trouble : "");
 }
 

@@ -219,6 +219,25 @@ static void step_begin(struct state *state, struct step *step)
     apply_result_clear(&result);
 }
 
+/* The step's child, if it runs on although its node has the new artifacts; or NULL. */
+static const struct child_record *fetched_child(const struct state *state, const struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
+}
+
+/* A download takes time, in which a peer may have gone down. So the gate is asked again. */
+static void stop_if_fetched(struct state *state, struct gate *gate, const struct step *step)
+{
+    if (step->state != STEP(STARTING) || step->stand_in == STAND_IN_STARTS) return;
+    const struct child_record *child = fetched_child(state, step);
+    if (child == NULL || gate_ask_to_stop(gate, step, child) != GATE_GO) return;
+    struct child_record *next = child_copy(child);
+    string_set(&next->reason, REASON_UPDATED);
+    child_want_down(state, next, -1);
+    state_store_child(state, next, "state");
+}
+
 static void note_block(struct state *state, struct deployment *deployment, const char *reason)
 {
     Brood__Deployment *head = deployment->head;
@@ -234,6 +253,8 @@ static void begin_steps(struct state *state, struct deployment *deployment)
 {
     struct gate gate;
     gate_open(&gate, state, deployment);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        stop_if_fetched(state, &gate, &deployment->steps[i]);
     for (int sound = 0; sound <= 1; sound++) {
         for (size_t i = 0; i < deployment->step_count; i++) {
             struct step *step = &deployment->steps[i];
@@ -269,6 +290,8 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
         remove_stand_in(state, step);
+        /* Its node says so again: to the next deployment, or to none, and then it is stopped. */
+        if (fetched_child(state, step) != NULL) prefetch_again(state, fetched_child(state, step));
         if (step->state == STEP(WAITING)) step->state = STEP(SKIPPED);
         /* A release is good as a whole, or a later rollback would leave a mix of two. */
         if (step->state == STEP(DONE) &&
@@ -380,7 +403,7 @@ static void advance(struct state *state, struct deployment *deployment)
         counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
     if (counts[STEP(FAILED)] > 0) handle_failure(state, deployment, has_open_steps);
     else if (!has_open_steps) succeed(state, deployment);
-    else if (counts[STEP(WAITING)] > 0) begin_steps(state, deployment);
+    else if (deployment->gradual || counts[STEP(WAITING)] > 0) begin_steps(state, deployment);
 }
 
 void deployments_advance(struct state *state)

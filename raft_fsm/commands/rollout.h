@@ -66,6 +66,10 @@ enum gate_answer { GATE_GO, GATE_WAIT, GATE_NEVER };
 void gate_open(struct gate *gate, const struct state *state, const struct deployment *deployment);
 /* After GATE_GO the caller must begin the step. */
 enum gate_answer gate_ask(struct gate *gate, const struct step *step);
+/* The part of that which protects the service, for a step that has begun and not stopped its child
+ * yet. */
+enum gate_answer gate_ask_to_stop(struct gate *gate, const struct step *step,
+                                  const struct child_record *child);
 void gate_close(struct gate *gate);
 /* Must a stand-in pass before this step may touch its child? */
 bool step_needs_stand_in(const struct step *step, const struct child_record *child);

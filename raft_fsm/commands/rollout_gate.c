@@ -153,9 +153,9 @@ static enum gate_answer ask_peers(struct gate *gate, const struct step *step,
 bool step_needs_stand_in(const struct step *step, const struct child_record *child)
 {
     if (step->rule == 0 || !step->deployment->rules[step->rule - 1]->start_first ||
-        step->stand_in != STAND_IN_NONE || step->target == NULL || !child_is_up(child))
+        step->stand_in != STAND_IN_NONE || step->target == NULL || !child_serves(child))
         return false;
-    message_autofree Brood__ChildSpec *now = spec_unpack(child->spec);
+    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
     message_autofree Brood__ChildSpec *target = spec_unpack(step->target);
     return spec_needs_restart(now, target) && stand_in_obstacle(target) == NULL;
 }
@@ -173,13 +173,13 @@ static enum gate_answer ask_stand_in(struct gate *gate, const struct step *step,
 
 /* ---------------------------------------------------------------- all of it */
 
-static enum gate_answer ask_to_disrupt(struct gate *gate, const struct step *step,
-                                       const struct child_record *child)
+enum gate_answer gate_ask_to_stop(struct gate *gate, const struct step *step,
+                                  const struct child_record *child)
 {
     uint32_t max_parallel = gate->deployment->head->update->max_parallel;
     if (max_parallel > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) /* it may be serving */
         return block(gate, step, child->node, "is heard again or lost");
-    if (!child_is_up(child)) return GATE_GO;
+    if (!child_serves(child)) return GATE_GO;
     enum gate_answer answer = ask_stand_in(gate, step, child);
     return answer == GATE_GO && max_parallel > 0 ? ask_peers(gate, step, child) : answer;
 }
@@ -199,8 +199,8 @@ enum gate_answer gate_ask(struct gate *gate, const struct step *step)
     if (child != NULL && child->removing) return block(gate, step, child->name, "is gone");
     enum gate_answer answer = ask_predecessors(gate, step);
     if (answer == GATE_GO && step->disrupts && child != NULL &&
-        !spec_equal(child->spec, step->target))
-        answer = ask_to_disrupt(gate, step, child);
+        !spec_equal(child_assigned_spec(child), step->target))
+        answer = gate_ask_to_stop(gate, step, child);
     gate->busy += answer == GATE_GO && needs_turn;
     return answer;
 }

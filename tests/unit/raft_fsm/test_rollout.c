@@ -142,6 +142,26 @@ START_TEST(nothing_is_replaced_while_a_member_of_its_group_is_down)
 }
 END_TEST
 
+/* Until the peer is back, or the rollout is aborted. */
+START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
+{
+    DO(apply_manifest(
+        "{'supervisor':'shop','update':{},'children':[{'name':'web','count':3,'command':['2'],"
+        "'artifacts':[{'url':'http://files/app','sha256':'%064d'}]}]}",
+        0));
+    DO(child_request("web-2", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
+    DO(report_fetched(state, "web-0", NULL));
+    ck_assert(!state_child(state, "web-0")->want_down);
+    if (_i == 0) {
+        bring_up("web-2");
+    } else {
+        DO(deployment_request(current, REQUEST(ABORT)));
+        DO(report_fetched(state, "web-0", NULL));
+    }
+    ck_assert(state_child(state, "web-0")->want_down);
+}
+END_TEST
+
 START_TEST(a_child_that_has_passed_and_then_dies_turns_the_rollout_back)
 {
     DO(release(2, ""));
@@ -372,6 +392,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, max_parallel_are_replaced_and_the_next_when_one_is_stable);
     tcase_add_test(tests, a_crash_of_the_old_generation_does_not_count_and_that_child_is_next);
     tcase_add_test(tests, nothing_is_replaced_while_a_member_of_its_group_is_down);
+    tcase_add_loop_test(tests, a_peer_that_goes_down_during_a_download_holds_the_stop_back, 0, 2);
     tcase_add_test(tests, a_child_that_has_passed_and_then_dies_turns_the_rollout_back);
     tcase_add_test(tests, the_child_that_crashed_returns_first_although_it_is_up_again);
     tcase_add_test(tests, a_restart_begins_the_stable_time_again);
