@@ -5,6 +5,12 @@ info:
   title: brood
   version: "1"
   description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors."
+servers:
+  - url: "{scheme}://{address}"
+    description: "Any server of the cluster. The defaults are those of `brood dev`"
+    variables:
+      scheme: {"enum": ["http", "https"], "default": "http"}
+      address: {"description": "The server’s `--http`", "default": "127.0.0.1:4700"}
 security: [{"token": []}, {}]
 tags:
   - name: children
@@ -34,6 +40,7 @@ tags:
 paths:
   /v1/agents/{name}:
     put:
+      operationId: registerAgent
       tags: ["agents"]
       summary: "Register a node"
       parameters:
@@ -52,12 +59,15 @@ paths:
           description: "Registered. The response says which live children to keep and which to kill"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/AgentRegistered"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "Another agent holds the name, and its lease may still be valid"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/lease:
     post:
+      operationId: renewLease
       tags: ["agents"]
       summary: "Renew a node’s lease"
       parameters:
@@ -76,12 +86,15 @@ paths:
           description: "Granted. The lease counts from when the request was sent"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/LeaseGrant"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "The session has ended; register again"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/assignments:
     get:
+      operationId: getAssignments
       tags: ["agents"]
       summary: "Get a node’s assignments"
       description: "With index=0, returns all of the node’s assignments; otherwise, those made after the index. The server responds from its local state. The request blocks until there is an assignment. On timeout, the list is empty and the index unchanged."
@@ -95,6 +108,9 @@ paths:
         "200":
           description: "Assignments"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Assignments"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
           description: "This server knows no such node (yet)"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -116,6 +132,8 @@ paths:
           description: "The rest of it"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "429":
           description: "Too many transfers are under way"
@@ -123,6 +141,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/reports:
     post:
+      operationId: reportChildren
       tags: ["agents"]
       summary: "Report the status of a node’s children"
       parameters:
@@ -141,12 +160,15 @@ paths:
           description: "Accepted; `index` is the revision"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Index"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "The session has ended; register again, then resend every status"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups:
     get:
+      operationId: listGroups
       tags: ["groups"]
       summary: "List the groups that have members"
       parameters:
@@ -164,9 +186,12 @@ paths:
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GroupList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}:
     get:
+      operationId: getGroup
       tags: ["groups"]
       summary: "List a group’s members and their locations"
       parameters:
@@ -189,10 +214,13 @@ paths:
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GroupMembers"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}/members/{name}:
     put:
+      operationId: joinGroup
       tags: ["groups"]
       summary: "Add a child to a group; membership survives restarts and moves"
       parameters:
@@ -208,12 +236,16 @@ paths:
         "201":
           description: "Joined"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Membership"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child is being removed, or has already joined 32 groups"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
     delete:
+      operationId: leaveGroup
       tags: ["groups"]
       summary: "Remove a child from a group that it has joined"
       parameters:
@@ -225,6 +257,9 @@ paths:
       responses:
         "204":
           description: "Left"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The membership comes from the child’s spec"
@@ -232,6 +267,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}/messages:
     post:
+      operationId: publishToGroup
       tags: ["groups"]
       summary: "Publish: send a message to every member of a group"
       description: "The group may have at most 1000 members. Unreachable members are listed in `failed`, and do not prevent delivery to the others."
@@ -255,6 +291,8 @@ paths:
           description: "The number of members that received the message"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Published"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "limit: the group has more than 1000 members"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -262,6 +300,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}/call:
     post:
+      operationId: callGroup
       tags: ["groups"]
       summary: "Multi-call: call every member of a group"
       description: "Calls all members in parallel, with one shared timeout. Each member has its own result, sorted by name. A member that does not reply delays the response until the timeout, but does not affect the others."
@@ -285,6 +324,8 @@ paths:
           description: "Each member’s result, successful or not"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Replies"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "limit: the group has more than 1000 members"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -292,6 +333,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/supervisors/{name}:
     put:
+      operationId: putSupervisor
       tags: ["supervisors"]
       summary: "Create or change a supervisor"
       parameters:
@@ -315,12 +357,15 @@ paths:
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "It is being removed"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
     get:
+      operationId: getSupervisor
       tags: ["supervisors"]
       summary: "Get a supervisor and its counts"
       parameters:
@@ -337,9 +382,13 @@ paths:
           description: "The supervisor"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
+      operationId: deleteSupervisor
       tags: ["supervisors"]
       summary: "Remove a supervisor’s children, then the supervisor"
       parameters:
@@ -355,6 +404,9 @@ paths:
         "202":
           description: "The supervisor will be removed once its children are gone"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "`default` cannot be removed"
@@ -363,6 +415,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/supervisors:
     get:
+      operationId: listSupervisors
       tags: ["supervisors"]
       summary: "List supervisors"
       parameters:
@@ -380,9 +433,12 @@ paths:
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/SupervisorList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/supervisors/{name}/children:
     post:
+      operationId: createChild
       tags: ["supervisors"]
       summary: "Start a child (start_child)"
       parameters:
@@ -417,6 +473,8 @@ paths:
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
           description: "There is no such supervisor"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -427,6 +485,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}:
     put:
+      operationId: putChild
       tags: ["children"]
       summary: "Create or change a child"
       description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. `?dry_run` shows what would happen."
@@ -463,6 +522,8 @@ paths:
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
           description: "There is no such supervisor"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -473,6 +534,7 @@ paths:
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
     get:
+      operationId: getChild
       tags: ["children"]
       summary: "Get a child"
       parameters:
@@ -493,9 +555,13 @@ paths:
           description: "The child, with all defaults filled in"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
+      operationId: deleteChild
       tags: ["children"]
       summary: "Stop a child, then remove it"
       parameters:
@@ -525,12 +591,16 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
           description: "Removed (with `wait`)"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children:
     get:
+      operationId: listChildren
       tags: ["children"]
       summary: "List children"
       parameters:
@@ -568,10 +638,13 @@ paths:
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/ChildList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/start:
     post:
+      operationId: startChild
       tags: ["children"]
       summary: "Start an existing child"
       parameters:
@@ -597,6 +670,9 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child is being removed, or cannot reach the state in `wait`"
@@ -606,6 +682,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/stop:
     post:
+      operationId: stopChild
       tags: ["children"]
       summary: "Stop a child"
       parameters:
@@ -631,6 +708,9 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child is being removed, or cannot reach the state in `wait`"
@@ -640,6 +720,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/restart:
     post:
+      operationId: restartChild
       tags: ["children"]
       summary: "Stop a child and start it again, under a new epoch"
       parameters:
@@ -665,6 +746,9 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child is being removed, or cannot reach the state in `wait`"
@@ -674,6 +758,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/move:
     post:
+      operationId: moveChild
       tags: ["children"]
       summary: "Move a child: stop it, then start it elsewhere"
       parameters:
@@ -706,6 +791,8 @@ paths:
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
           description: "There is no such child or node"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -717,6 +804,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/signal:
     post:
+      operationId: signalChild
       tags: ["children"]
       summary: "Send a signal to a child’s main process"
       parameters:
@@ -737,6 +825,8 @@ paths:
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child is not running"
@@ -745,8 +835,8 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/reload:
     post:
+      operationId: reloadChild
       tags: ["children"]
-      operationId: "reloadChild"
       summary: "Make a child read its configuration again"
       description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The answer does not wait for that: follow the child’s `reload.state` with a blocking query."
       parameters:
@@ -761,6 +851,8 @@ paths:
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child is not running, or its spec has no `reload`"
@@ -769,6 +861,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/logs:
     get:
+      operationId: getLogs
       tags: ["children"]
       summary: "Read a child’s output"
       description: "Any server streams the output from the child’s agent, at the client’s pace. With `Accept: text/event-stream`, each line is an event. Each line is complete and comes from one stream. Without `follow`, the response has only the output that existed at the time of the request. With `follow`, it stays open while the child is stopped, continues from the first line of each new epoch on any node, and ends when the child is removed. If the final chunk is missing, the server or the agent has stopped and the response is incomplete; repeat the request."
@@ -812,6 +905,8 @@ paths:
           description: "Text"
           content: {"text/plain": {"schema": {"type": "string"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child has never run"
@@ -839,10 +934,13 @@ paths:
           description: "Newest first"
           content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/GenerationList"}, {"$ref": "#/components/schemas/Generation"}]}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/events:
     get:
+      operationId: listChildEvents
       tags: ["children"]
       summary: "List a child’s events, oldest first"
       parameters:
@@ -864,11 +962,14 @@ paths:
           description: "Events"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/EventList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}:
     get:
+      operationId: lookUpName
       tags: ["names"]
       summary: "Look up a name"
       parameters:
@@ -898,6 +999,8 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child cannot reach `running`; see the reason"
@@ -905,6 +1008,7 @@ paths:
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
     put:
+      operationId: registerName
       tags: ["names"]
       summary: "Register or refresh a name for a service that brood does not run"
       description: "The name expires unless you repeat the PUT within `ttl_ms`. With `If-None-Match: *`, the request only creates. A new leader restarts every name’s `ttl_ms`."
@@ -929,12 +1033,15 @@ paths:
           description: "Registered"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "`exists`: a child has the name; `limit`: 10000 names are already registered"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
+      operationId: unregisterName
       tags: ["names"]
       summary: "Unregister a name"
       parameters:
@@ -949,6 +1056,9 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
           description: "The name is free"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The name belongs to a child"
@@ -957,6 +1067,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/check:
     post:
+      operationId: checkFence
       tags: ["names"]
       summary: "Check whether a fencing token is current"
       description: "Linearizable: the result was true at some moment after the request arrived."
@@ -976,10 +1087,13 @@ paths:
           description: "Whether this is the newest fencing token of a child that is allowed to run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/FenceState"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/messages:
     post:
+      operationId: sendMessage
       tags: ["names"]
       summary: "Send a message to a child’s channel"
       description: "The child must have `channel: true`. It reads {\"type\":\"message\",\"body\":…} as a line from BROOD_CHANNEL_FD. Messages are delivered at most once, in the order in which they reach the agent. They are not stored and bypass the Raft log, and Idempotency-Key has no effect. 202 means that the agent has written the whole line to the child’s socket, not that the child has read it."
@@ -1003,6 +1117,8 @@ paths:
           description: "Written to the child’s socket"
           content: {"application/json": {"schema": {"type": "object", "properties": {"name": {"type": "string"}}}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child’s spec has no channel, or the child has closed it"
@@ -1020,6 +1136,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/call:
     post:
+      operationId: callChild
       tags: ["names"]
       summary: "Call a child and wait for its reply"
       description: "Sends a message with an id, which the child repeats in {\"type\":\"reply\",\"id\":…,\"body\":…}. The response is the reply’s body, exactly as the child wrote it."
@@ -1043,6 +1160,8 @@ paths:
           description: "The reply’s body: any JSON"
           content: {"application/json": {"schema": {"description": "The child’s reply"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The child’s spec has no channel, or the child has closed it"
@@ -1060,6 +1179,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/apply:
     post:
+      operationId: applyManifest
       tags: ["apply"]
       summary: "Apply a manifest: many children, all or nothing"
       description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/rollouts.md). `count` creates NAME-0, NAME-1 and so on. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do."
@@ -1087,6 +1207,8 @@ paths:
           description: "The action taken for each child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Plan"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
           description: "A child names a supervisor that does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -1120,6 +1242,8 @@ paths:
           description: "Newest first"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/DeploymentList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/deployments/{id}:
     get:
@@ -1141,6 +1265,8 @@ paths:
           description: "The deployment"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/deployments/{id}/pause:
@@ -1160,6 +1286,8 @@ paths:
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1180,6 +1308,8 @@ paths:
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1200,6 +1330,8 @@ paths:
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1220,6 +1352,8 @@ paths:
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1244,6 +1378,8 @@ paths:
           description: "Sorted by sum"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/blobs/{sha256}:
     get:
@@ -1264,6 +1400,9 @@ paths:
           description: "The blob"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
     put:
@@ -1287,6 +1426,8 @@ paths:
           description: "Stored"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
           description: "There is no body, and the cluster does not have the file"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -1314,6 +1455,9 @@ paths:
       responses:
         "204":
           description: "Removed"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "A kept generation names it"
@@ -1336,6 +1480,8 @@ paths:
           description: "The rest of it"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "429":
           description: "Too many transfers are under way"
@@ -1356,6 +1502,8 @@ paths:
         "204":
           description: "It is on this server's disk"
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "No room (`limit`)"
@@ -1367,6 +1515,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes:
     get:
+      operationId: listNodes
       tags: ["nodes"]
       summary: "List nodes"
       parameters:
@@ -1384,9 +1533,12 @@ paths:
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/NodeList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}:
     get:
+      operationId: getNode
       tags: ["nodes"]
       summary: "Get a node"
       parameters:
@@ -1403,9 +1555,13 @@ paths:
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
     patch:
+      operationId: updateNode
       tags: ["nodes"]
       summary: "Change a node’s labels or its eligibility for new children"
       parameters:
@@ -1425,10 +1581,13 @@ paths:
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
+      operationId: deleteNode
       tags: ["nodes"]
       summary: "Remove a node that has left or is lost"
       parameters:
@@ -1440,6 +1599,9 @@ paths:
       responses:
         "204":
           description: "Removed"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "The node has not left and is not lost"
@@ -1448,6 +1610,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/drain:
     post:
+      operationId: drainNode
       tags: ["nodes"]
       summary: "Move a node’s children away"
       parameters:
@@ -1467,11 +1630,14 @@ paths:
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/undrain:
     post:
+      operationId: undrainNode
       tags: ["nodes"]
       summary: "Let a drained node receive children again"
       parameters:
@@ -1484,11 +1650,15 @@ paths:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/confirm-dead:
     post:
+      operationId: confirmNodeDead
       tags: ["nodes"]
       summary: "Confirm that no process is running on a node any more"
       description: "The node’s children, including those with the policy `hold`, start elsewhere immediately. If you are wrong, a name may run twice. The `confirmed_dead` event and the node’s reason record who confirmed it and why."
@@ -1507,13 +1677,16 @@ paths:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/tokens/bootstrap:
     post:
-      tags: ["tokens"]
       operationId: bootstrapToken
+      tags: ["tokens"]
       summary: "Create the first admin token"
       description: "Works once, from the server’s own machine or with a client certificate."
       parameters:
@@ -1539,8 +1712,8 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/tokens/recover:
     post:
-      tags: ["tokens"]
       operationId: recoverToken
+      tags: ["tokens"]
       summary: "Create an admin token as a server"
       description: "Used by `brood server recover-token`. Needs a server’s certificate, or the token in its data directory."
       parameters:
@@ -1566,8 +1739,8 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/tokens/self:
     get:
-      tags: ["tokens"]
       operationId: getOwnToken
+      tags: ["tokens"]
       summary: "Show the caller’s token"
       description: "An open server shows a request without a token as `anonymous`, with admin for all."
       parameters:
@@ -1576,13 +1749,14 @@ paths:
         "200":
           description: "The token, and `enforced`"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/tokens:
     get:
-      tags: ["tokens"]
       operationId: listTokens
+      tags: ["tokens"]
       summary: "List tokens"
       description: "Those that the caller may manage, expired ones included."
       parameters:
@@ -1604,8 +1778,8 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
     post:
-      tags: ["tokens"]
       operationId: createToken
+      tags: ["tokens"]
       summary: "Create a token"
       description: "Only the hash of its secret is stored. To repeat this request under one Idempotency-Key, make the secret yourself and send its `sha256`; otherwise the repetition is a 409."
       parameters:
@@ -1631,8 +1805,8 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/tokens/{id}:
     get:
-      tags: ["tokens"]
       operationId: getToken
+      tags: ["tokens"]
       summary: "Show a token"
       description: "Without its secret."
       parameters:
@@ -1648,13 +1822,14 @@ paths:
         "200":
           description: "The token"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
-      tags: ["tokens"]
       operationId: revokeToken
+      tags: ["tokens"]
       summary: "Revoke a token"
       description: "Its blocking queries end with 401, and its streams are closed."
       parameters:
@@ -1665,14 +1840,15 @@ paths:
       responses:
         "204":
           description: "Revoked"
+        "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/routes:
     get:
-      tags: ["tokens"]
       operationId: listRoutes
+      tags: ["tokens"]
       summary: "List the routes and the right that each needs"
       description: "The table by which this server admits requests."
       parameters:
@@ -1681,13 +1857,14 @@ paths:
         "200":
           description: "All routes"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/RouteList"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/join:
     post:
-      tags: ["agents"]
       operationId: joinNode
+      tags: ["agents"]
       summary: "Exchange a join token for the node’s own token"
       description: "Uses the join token up, and replaces the node’s earlier token."
       parameters:
@@ -1714,8 +1891,8 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/revoke:
     post:
-      tags: ["nodes"]
       operationId: revokeNode
+      tags: ["nodes"]
       summary: "Revoke a node’s credentials"
       description: "Revokes its token, its unused join tokens, and its certificates so far. Its lease then runs out."
       parameters:
@@ -1728,12 +1905,14 @@ paths:
       responses:
         "204":
           description: "Revoked"
+        "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/rebalance:
     post:
+      operationId: rebalance
       tags: ["nodes"]
       summary: "Move children until the nodes are balanced"
       description: "Moves a few children at a time, never two from the same node. Constraints and preferences take priority over the strategy’s goal. `spread`: no node has clearly more than another, relative to its weight. `ring`: each child is on the node that its name hashes to. `binpack`: use as few nodes as possible. Children that are temporary, have the policy `hold` or are not running do not move. `dry_run` only lists the moves. A new leader continues the rebalance. The `rebalance_done` event and `rebalancing` in `GET /v1/cluster` show when it has finished."
@@ -1749,9 +1928,13 @@ paths:
         "202":
           description: "Started. The response lists the moves currently expected"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/RebalancePlan"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster:
     patch:
+      operationId: updateCluster
       tags: ["cluster"]
       summary: "Change a setting"
       parameters:
@@ -1769,8 +1952,11 @@ paths:
           description: "The cluster"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Cluster"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
     get:
+      operationId: getCluster
       tags: ["cluster"]
       summary: "Get the leader, the servers and the settings"
       parameters:
@@ -1785,9 +1971,13 @@ paths:
         "200":
           description: "The cluster"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Cluster"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/trace:
     get:
+      operationId: getTrace
       tags: ["cluster"]
       summary: "Get this server’s last transitions"
       description: "Its role in Raft, the nodes’ leases and the children’s states: the last 256 lines of each, kept in memory. Never forwarded, and works without a leader. The text is for people, and may change between releases."
@@ -1795,9 +1985,13 @@ paths:
         "200":
           description: "One line per transition: seconds since 1970, topic (`server`, `lease` or `child`), text"
           content: {"text/plain": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/self:
     get:
+      operationId: getOwnServer
       tags: ["cluster"]
       summary: "Get this server’s identity and its cluster’s initial members"
       parameters:
@@ -1806,10 +2000,14 @@ paths:
         "200":
           description: "Used by other servers that are bootstrapping, are joining, or do not know their cluster’s id yet"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Self"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers:
     post:
+      operationId: addServer
       tags: ["cluster"]
       summary: "Add a server to the cluster"
       description: "`brood server --join` sends this request itself, with its token. Without a token, the server is only announced, and is added once it starts. It first receives the log, and becomes a voter when it has caught up; `role` in `GET /v1/cluster` shows the progress. Returns 409 `conflict` while another server is joining or leaving, or a voter is unreachable; retry later. Returns 409 `exists` if the id has ever been used or an address is in use. A server with damaged files sends `replaces`, which removes its old id in the same log entry."
@@ -1832,10 +2030,13 @@ paths:
           description: "The server is being added"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers/{name}:
     delete:
+      operationId: removeServer
       tags: ["cluster"]
       summary: "Remove a server from the cluster"
       description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, or while another server is joining or leaving."
@@ -1848,11 +2049,15 @@ paths:
         "202":
           description: "It is being removed"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers/{name}/release:
     put:
+      operationId: reportRelease
       tags: ["cluster"]
       summary: "Report the release that a server runs"
       description: "Servers send this request themselves after they start. Returns 409 `conflict` if the release does not support the cluster’s format."
@@ -1867,11 +2072,14 @@ paths:
         "204":
           description: "Recorded"
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/transfer:
     post:
+      operationId: transferLeadership
       tags: ["cluster"]
       summary: "Transfer leadership to another server"
       parameters:
@@ -1882,12 +2090,15 @@ paths:
         "202":
           description: "The transfer has started"
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "No other voter is reachable"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/snapshot:
     get:
+      operationId: getSnapshot
       tags: ["cluster"]
       summary: "Download a point-in-time snapshot of the whole state"
       description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs, with their secrets as they are stored."
@@ -1902,6 +2113,8 @@ paths:
           description: "The file"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
           description: "It would hold secrets that are not sealed, and plain_secrets is not given"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -1912,6 +2125,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /v1/events:
     get:
+      operationId: streamEvents
       tags: ["events"]
       summary: "Stream events, optionally resuming from an index"
       description: "Events are identical on every server. The response has one JSON document per line or, with `Accept: text/event-stream`, server-sent events. Their id is the index, and is set on the last event of each index. Use `Last-Event-ID` to resume. The server disconnects clients that read too slowly."
@@ -1939,6 +2153,8 @@ paths:
           description: "Events"
           content: {"application/x-ndjson": {"schema": {"$ref": "#/components/schemas/Event"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         "409": {"$ref": "#/components/responses/Conflict"}
         "410":
           description: "The events after that index are no longer retained; `oldest_index` says where the history starts"
@@ -1946,17 +2162,22 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
   /livez:
     get:
+      operationId: getLiveness
       tags: ["health"]
       summary: "Is the process alive?"
+      security: []
       responses:
         "200":
           description: "Alive"
           content: {"text/plain": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         default: {"$ref": "#/components/responses/Other"}
   /readyz:
     get:
+      operationId: getReadiness
       tags: ["health"]
       summary: "Is this server ready for requests?"
+      security: []
       description: "HTTP/1.1 requires a `Host` header, which some load balancer checks omit. Without it, libmicrohttpd 1.0.1 (Debian 13) returns 400."
       parameters:
         - name: noleader
@@ -1967,12 +2188,14 @@ paths:
         "200":
           description: "Ready. There is one line per check. A line that starts with [!] means that some requests are rejected, such as writes when the disk is nearly full"
           content: {"text/plain": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         "503":
           description: "Not ready; a line says why"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /metrics:
     get:
+      operationId: getMetrics
       tags: ["health"]
       summary: "Get metrics in the Prometheus text format"
       parameters:
@@ -1984,35 +2207,47 @@ paths:
         "200":
           description: "The metrics"
           content: {"text/plain": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /openapi.json:
     get:
+      operationId: getOpenApi
       tags: ["health"]
       summary: "This description"
+      security: []
       responses:
         "200":
           description: "OpenAPI 3"
           content: {"application/json": {"schema": {"type": "object"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         default: {"$ref": "#/components/responses/Other"}
   "/":
     get:
+      operationId: getDashboard
       tags: ["health"]
       summary: "The dashboard"
+      security: []
       responses:
         "200":
           description: "A page"
           content: {"text/html": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         default: {"$ref": "#/components/responses/Other"}
   /{file}:
     get:
+      operationId: getDashboardFile
       tags: ["health"]
       summary: "A file of the dashboard"
+      security: []
       parameters:
         - {"name": "file", "in": "path", "required": true, "schema": {"type": "string"}, "example": "app.js"}
       responses:
         "200":
           description: "The file"
           content: {"text/javascript": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
 components:
