@@ -1,6 +1,7 @@
 #include "client/client.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"
+#include "client/kept_sockets.h"
 #include <curl/curl.h>
 #include <linux/close_range.h>
 #include <stdlib.h>
@@ -37,6 +38,9 @@ struct client_call {
     unsigned status;   /* 0 until a final one has come */
     bool sent;         /* the request may have left this machine */
     bool repeatable;
+    bool https;
+    bool found_dead;   /* the connection that libcurl chose: it starts over, with another */
+    int opened_fds[2]; /* its newest sockets for IPv4 and IPv6, until one is used; -1: none */
     bool resume_wanted;
     bool too_large;
     char error[CURL_ERROR_SIZE];
@@ -45,6 +49,7 @@ struct client_call {
 struct client {
     uv_loop_t *loop;
     CURLM *multi;
+    struct kept_sockets *sockets;
     struct tls_watch *tls;
     char *authorization; /* the whole header; NULL: none */
     uv_timer_t timer;    /* libcurl's own */
@@ -98,6 +103,13 @@ static void call_finish(struct client_call *call, enum client_outcome outcome, c
 
 static void call_finish_with(struct client_call *call, CURLcode code)
 {
+    if (call->found_dead) {
+        call->found_dead = false;
+        curl_multi_remove_handle(call->client->multi, call->easy);
+        call->state = CALL_QUEUED;
+        call_add_work(call);
+        return;
+    }
     if (code == CURLE_OK) {
         call_finish(call, CLIENT_ANSWERED, NULL);
         return;
@@ -130,13 +142,27 @@ static void call_free(struct client_call *call)
 
 /* ---------------------------------------------------------------- callbacks of one transfer */
 
+/* Notes a new connection, and looks at a kept one. */
+static bool connection_is_dead(struct client_call *call, const char *address, int port,
+                               int local_port)
+{
+    g_autofree char *ends = g_strdup_printf("%s %d %d", address, port, local_port);
+    int fd = call->opened_fds[strchr(address, ':') != NULL];
+    call->opened_fds[0] = call->opened_fds[1] = -1;
+    if (fd < 0) return kept_sockets_is_dead(call->client->sockets, ends);
+    kept_sockets_add(call->client->sockets, ends, fd);
+    return false;
+}
+
 /* Called when the request is about to be sent on a connection. libcurl resends a request by itself
  * when a reused connection turns out to be dead, which could apply a write twice. */
 static int on_request(void *data, char *address, char *local_address, int port, int local_port)
 {
-    (void)address, (void)local_address, (void)port, (void)local_port;
+    (void)local_address;
     struct client_call *call = data;
     if (call->sent && !call->repeatable) return CURL_PREREQFUNC_ABORT;
+    call->found_dead = call->https && connection_is_dead(call, address, port, local_port);
+    if (call->found_dead) return CURL_PREREQFUNC_ABORT;
     call->sent = true;
     return CURL_PREREQFUNC_OK;
 }
@@ -187,6 +213,16 @@ static size_t read_file_part(char *bytes, size_t one, size_t count, void *data)
     return (size_t)size;
 }
 
+static int on_new_socket(void *data, curl_socket_t fd, curlsocktype purpose)
+{
+    struct client_call *call = data;
+    int family = AF_INET;
+    (void)purpose;
+    getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &family, &(socklen_t){sizeof family});
+    call->opened_fds[family == AF_INET6] = fd;
+    return CURL_SOCKOPT_OK;
+}
+
 /* ---------------------------------------------------------------- libcurl on the loop */
 
 static void client_handle_closed(struct client *client)
@@ -197,6 +233,7 @@ static void client_handle_closed(struct client *client)
     void *data = client->closed_data;
     g_ptr_array_unref(client->spare);
     g_free(client->authorization);
+    kept_sockets_free(client->sockets);
     g_free(client);
     if (closed != NULL) closed(data);
 }
@@ -368,6 +405,7 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     struct client *client = g_new0(struct client, 1);
     client->loop = loop;
     client->multi = multi;
+    client->sockets = kept_sockets_new();
     client->spare = g_ptr_array_new_with_free_func((GDestroyNotify)curl_easy_cleanup);
     g_queue_init(&client->calls);
     g_queue_init(&client->work);
@@ -488,6 +526,8 @@ struct client_call *client_send(struct client *client, const struct client_reque
     call->link.data = call->work_link.data = call;
     call->state = CALL_QUEUED;
     call->request = *request;
+    call->https = g_str_has_prefix(request->url, "https:");
+    call->opened_fds[0] = call->opened_fds[1] = -1;
     call->body = g_byte_array_new();
     call->easy = client->spare->len > 0
                      ? g_ptr_array_steal_index_fast(client->spare, client->spare->len - 1)
@@ -502,6 +542,12 @@ struct client_call *client_send(struct client *client, const struct client_reque
     curl_easy_setopt(easy, CURLOPT_DNS_CACHE_TIMEOUT, 1L);
     curl_easy_setopt(easy, CURLOPT_PATH_AS_IS, 1L);
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, call->error);
+    if (call->https) {
+        curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, on_new_socket);
+        curl_easy_setopt(easy, CURLOPT_SOCKOPTDATA, call);
+        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, kept_sockets_close);
+        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, client->sockets);
+    }
     curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, on_request);
     curl_easy_setopt(easy, CURLOPT_PREREQDATA, call);
     curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, on_header_line);
