@@ -1,5 +1,6 @@
 // api.js — requests to /v1. A failure is an ApiError that carries the server's problem document.
 
+import {credentials, signOut} from './access.js';
 import {learnClock} from './format.js';
 
 export class ApiError extends Error {
@@ -26,21 +27,40 @@ export async function errorOf(response) {
   return new ApiError(words, {status: response.status, code: problem?.code ?? '', problem});
 }
 
+// fetch, with the token. `timeoutMs` does not count while the user is asked for one.
+export async function send(path, {timeoutMs, ...options}) {
+  const headers = {...await credentials(), ...options.headers};
+  const signal = timeoutMs ? AbortSignal.timeout(timeoutMs) : options.signal;
+  const response = await fetch(path, {...options, headers, signal, cache: 'no-store'});
+  if (response.status === 401) signOut((await errorOf(response.clone())).message);
+  return response;
+}
+
+// Calls `each({id, data})` for each server-sent event, until the answer ends. EventSource cannot
+// send a token.
+export async function readEvents(response, each) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let part; !(part = await reader.read()).done;) {
+    const blocks = (rest + part.value).split('\n\n');
+    rest = blocks.pop();
+    for (const lines of blocks.map((block) => block.split('\n'))) {
+      const field = (name) => lines.find((line) => line.startsWith(name))?.slice(name.length);
+      if (field('data: ')) each({id: field('id: '), data: field('data: ')});
+    }
+  }
+}
+
 // Returns {body, index, leader}; body is null where there is none.
 export async function request(method, path, {body, timeoutMs = 10000, headers = {}} = {}) {
-  const options = {
-    method,
-    headers: {Accept: 'application/json', ...headers},
-    cache: 'no-store',
-    signal: AbortSignal.timeout(timeoutMs)
-  };
+  const options = {method, headers: {Accept: 'application/json', ...headers}, timeoutMs};
   if (body !== undefined) {
     options.headers['Content-Type'] = 'application/json';
     options.body = JSON.stringify(body);
   }
   let response;
   try {
-    response = await fetch(path, options);
+    response = await send(path, options);
   } catch (error) {
     const late = error.name === 'TimeoutError';
     throw new ApiError(

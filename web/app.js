@@ -1,5 +1,6 @@
 // app.js — the dashboard: joins the store, the views, the address bar and the keyboard.
 
+import {may} from './access.js';
 import {act, childPath, nodePath, remove} from './api.js';
 import {ChildDrawer} from './child.js';
 import {ChildrenTable, commandLine} from './children.js';
@@ -166,6 +167,13 @@ async function undrain(name) {
     store.touchNodes();
 }
 
+const problem_rights = {
+  start: 'operate',
+  undrain: 'operate',
+  'confirm-dead': 'admin',
+  'forget-node': 'admin'
+};
+
 async function problemAction(action) {
   switch (action.kind) {
     case 'start':
@@ -269,6 +277,8 @@ function updateProblem(item, problem) {
   const button = item.querySelector('button');
   if (!button || !problem.action) return;
   setText(button, problem.action.label);
+  const right = problem_rights[problem.action.kind];
+  button.hidden = right !== undefined && !may(right, store.children.get(problem.action.child));
   button.onclick = () => problemAction(problem.action);
 }
 

@@ -1,5 +1,6 @@
 // child.js — the drawer: everything about one child.
 
+import {may} from './access.js';
 import {childPath, request} from './api.js';
 import {eventItem} from './cluster.js';
 import {describeExit, element, formatAge, formatDuration, formatNumber, setText, stateElement, tickTimes, timeElement} from './format.js';
@@ -174,7 +175,7 @@ export class ChildDrawer {
       child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
       ended ? null : ['move', 'Move'],
       ['remove', 'Remove'],
-    ].filter(Boolean);
+    ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
     const key = wanted.map(([kind]) => kind).join();
     if (this.#parts.buttons.dataset.key === key && this.#parts.buttons.firstChild) return;
     this.#parts.buttons.dataset.key = key;
@@ -188,7 +189,7 @@ export class ChildDrawer {
       onclick: () => this.#actions.child(kind, this.name)
     },
                                                           label)));
-    if (focused) this.#parts.buttons.firstChild.focus();
+    if (focused) this.#parts.buttons.firstChild?.focus();
   }
 
   #drawOverview(child) {

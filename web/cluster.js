@@ -1,5 +1,6 @@
 // cluster.js — servers, nodes and recent events.
 
+import {may} from './access.js';
 import {absoluteTime, clockTime, element, formatNumber, plural, setText, stateElement} from './format.js';
 
 const events_shown = 100;
@@ -116,7 +117,8 @@ export class ClusterView {
     const drained = node.state === 'draining' || node.state === 'drained';
     const button = part(item, 'drain');
     setText(button, drained ? 'Undrain' : 'Drain');
-    button.hidden = !(drained || node.state === 'ready' || node.state === 'silent');
+    button.hidden =
+        !may('operate') || !(drained || node.state === 'ready' || node.state === 'silent');
     button.onclick = () => (drained ? this.#actions.undrain(node.name) : this.#actions.drain(node));
     const left = node.lease_remaining_ms;
     const lease = this.#store.cluster?.lease_ms || 10000;
@@ -132,7 +134,9 @@ export class ClusterView {
     setText(part(item, 'detail'), [
       plural(node.children ?? 0, 'child', 'children'), node.address,
       node.containment === 'weak' ? 'weak containment' : '',
-      node.set_aside ? 'set aside' : node.eligible === false && !drained ? 'not eligible' : ''
+      node.set_aside                            ? 'set aside'
+          : node.eligible === false && !drained ? 'not eligible'
+                                                : ''
     ].filter(Boolean).join(' · '));
     const labels = Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`);
     const box = part(item, 'labels');
@@ -183,6 +187,12 @@ export function eventItem(event, {named = true} = {}) {
           element('span', {class: 'event-words'}, words.what), event.state ? ' ' : null,
           event.state ? stateElement(event.state) : null,
           words.where ? element('span', {class: 'event-where'}, ` ${words.where}`) : null,
+          event.by ? element('span', {
+            class: 'event-where',
+            title: `from ${event.from}, request ${event.request_id}`
+          },
+                         ` by ${event.by}`)
+                   : null,
           event.reason ? element('span', {class: 'event-reason'}, event.reason) : null));
 }
 

@@ -1,5 +1,6 @@
 // deployments.js — rollouts: how far each is, what fails and why, and the buttons that steer it.
 
+import {may} from './access.js';
 import {act, read} from './api.js';
 import {confirmAction} from './dialogs.js';
 import {element, formatNumber, setText, stateElement, tickTimes, timeElement} from './format.js';
@@ -99,7 +100,8 @@ export class DeploymentsView {
     const state = stateElement(stateOf(one));
     card.dataset.level = state.dataset.level;
     redraw(part('title'), stateOf(one), () => titleOf(one, state));
-    const fitting = Object.keys(actions).filter((name) => actions[name].fits(one));
+    const allowed = may('deploy', {spec: {name: '', supervisor: one.supervisor}});
+    const fitting = Object.keys(actions).filter((name) => allowed && actions[name].fits(one));
     if (!one.detailed && one.failing.length > 0) fitting.unshift('details');
     redraw(part('buttons'), fitting, () => fitting.map((name) => this.#button(name, one.id)));
     part('progress').hidden = !isActive(one);

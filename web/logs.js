@@ -1,6 +1,6 @@
 // logs.js — a child's output: its last lines, then what follows, over one streamed answer.
 
-import {childPath, errorOf} from './api.js';
+import {childPath, errorOf, send} from './api.js';
 import {element, setText} from './format.js';
 
 const lines_max = 5000;
@@ -73,8 +73,8 @@ export class LogView {
     setText(this.#status, 'Reading…');
     try {
       const response =
-          await fetch(`${childPath(this.#name)}/logs?stream=${this.#stream}&tail=${tail}&follow`,
-              {headers: {Accept: 'text/plain'}, cache: 'no-store', signal: abort.signal});
+          await send(`${childPath(this.#name)}/logs?stream=${this.#stream}&tail=${tail}&follow`,
+              {headers: {Accept: 'text/plain'}, signal: abort.signal});
       if (!response.ok) throw await errorOf(response);
       this.#clear();
       setText(this.#status, 'Live');

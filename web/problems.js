@@ -63,8 +63,11 @@ function clusterProblems(store, now) {
           : 'The loss of one more server stops the cluster.';
       found.push(problem(`server/${server.id}`, spare > 0 ? 'warn' : 'bad', 90,
           `server ${server.id}`, `Server ${server.id} cannot be reached`,
-          `The leader does not hear it at ${server.http || server.raft}. ${outlook}`,
-          {kind: 'copy', label: 'Copy a check', text: `curl -i http://${server.http}/readyz`}));
+          `The leader does not hear it at ${server.http || server.raft}. ${outlook}`, {
+            kind: 'copy',
+            label: 'Copy a check',
+            text: `curl -i ${location.protocol}//${server.http}/readyz`
+          }));
     }
   }
   for (const alarm of store.cluster?.alarms ?? []) {
@@ -163,7 +166,7 @@ function isTroubled(child, now) {
 function childProblems(children, nodes, now) {
   const drained = nodes.find((node) => node.state === 'drained' || node.state === 'draining');
   const away = new Set(nodes.filter((node) => node.state === 'silent' || node.state === 'lost')
-                           .map((node) => node.name));
+          .map((node) => node.name));
   const found = [];
   for (const child of children.values()) {
     if (!isTroubled(child, now)) continue;

@@ -1,7 +1,7 @@
 // store.js — what the page knows of the cluster: loaded once by pages, then kept current by the
 // event stream, with a poll for what has no events (leases, reachability).
 
-import {childPath, read, readPages} from './api.js';
+import {childPath, read, readEvents, readPages, send} from './api.js';
 import {serverNow} from './format.js';
 
 const events_max = 400; // kept for the list of recent events
@@ -189,45 +189,38 @@ export class Store extends EventTarget {
 
   // ---- the event stream
 
-  #openStream() {
-    const source = new EventSource(`/v1/events?after=${this.#index}`);
+  async #openStream() {
+    this.#closeStream();
+    const source = new AbortController();
     this.#source = source;
-    source.addEventListener('open', () => {
-      this.#retryMs = retry_min_ms;
-      this.#gone = false;
-      this.#connectionIs('live');
-      this.#changed('deployments');
-    });
-    const receive = (message) => this.#receive(message);
-    for (const type of ['message', 'child', 'node', 'cluster', 'supervisor', 'deployment'])
-      source.addEventListener(type, receive);
-    // The browser would try again by itself, but cannot tell a 410 or 409 from a lost server; so
-    // this does it.
-    source.addEventListener('error', () => {
-      if (this.#source !== source) return;
-      this.#closeStream();
-      this.#streamLost();
-    });
-  }
-
-  #closeStream() {
-    this.#source?.close();
-    this.#source = null;
-  }
-
-  async #streamLost() {
-    const abort = new AbortController();
-    const late = setTimeout(() => abort.abort(), 8000); // a server that may be behind takes 5 s
+    const late = setTimeout(() => source.abort(), 8000); // a server that may be behind takes 5 s
     let status = 0;
     try {
-      const response = await fetch(`/v1/events?after=${this.#index}`,
-          {headers: {Accept: 'text/event-stream'}, cache: 'no-store', signal: abort.signal});
+      const response = await send(`/v1/events?after=${this.#index}`,
+          {headers: {Accept: 'text/event-stream'}, signal: source.signal});
+      clearTimeout(late);
       status = response.status;
+      if (response.ok) {
+        this.#retryMs = retry_min_ms;
+        this.#gone = false;
+        this.#connectionIs('live');
+        this.#changed('deployments');
+        await readEvents(response, (message) => this.#receive(message));
+      }
     } catch {
       status = 0;
     }
-    clearTimeout(late);
-    abort.abort();
+    if (this.#source !== source) return;
+    this.#closeStream();
+    this.#streamLost(status);
+  }
+
+  #closeStream() {
+    this.#source?.abort();
+    this.#source = null;
+  }
+
+  #streamLost(status) {
     if (status === 410 && this.#index < this.#loadedIndex) {
       this.#index = this.#loadedIndex; // the history is gone; what comes now is not
       this.#openStream();
@@ -269,7 +262,7 @@ export class Store extends EventTarget {
     }
     if (typeof event.index !== 'number') return;
     // One command may cause several events; only the last of them carries the index as its id.
-    this.#index = Math.max(this.#index, Number(message.lastEventId) || 0);
+    this.#index = Math.max(this.#index, Number(message.id) || 0);
     this.events.unshift(event);
     if (this.events.length > events_max) this.events.length = events_max;
     this.#changed('events');

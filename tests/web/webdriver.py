@@ -35,7 +35,8 @@ class WebDriverError(Exception):
 class Browser:
     """One Chromium with a fresh profile, driven by a chromedriver of its own. Use it in a `with`."""
 
-    def __init__(self, port=0):
+    def __init__(self, port=0, flags=()):
+        self.flags = flags
         self.profile = tempfile.mkdtemp(prefix="brood-web-")
         self.driver = None
         self.session = None
@@ -78,7 +79,7 @@ class Browser:
                         "browserName": "chrome",
                         "goog:loggingPrefs": {"browser": "ALL"},
                         "goog:chromeOptions": {
-                            "args": [*CHROMIUM_FLAGS, f"--user-data-dir={self.profile}"]
+                            "args": [*CHROMIUM_FLAGS, *self.flags, f"--user-data-dir={self.profile}"]
                         },
                     }
                 }
