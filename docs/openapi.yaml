@@ -2644,7 +2644,7 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits"}, "detail": {"type": "string"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits"}, "detail": {"type": "string"}}}}
     Self:
       type: object
       properties:
@@ -2920,6 +2920,7 @@ components:
         instance: {"type": "string", "description": "A random id for this start of the agent"}
         former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
         uptime_ms: {"type": "integer", "description": "Time since the machine booted"}
+        http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
     AgentRegistered:
       type: object
       properties:
