@@ -68,10 +68,8 @@ static bool check_names(gnutls_x509_crt_t certificate, const struct tls_files *f
 {
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     if (files->role == TLS_NOBODY) return true;
-    if (files->name != NULL ? !tls_certificate_is_for(certificate, files->role, files->name)
-                            : tls_certificate_identity(certificate).role != files->role) {
-        g_autofree char *wanted =
-            tls_identity_dns_name(files->role, files->name != NULL ? files->name : "ID");
+    if (!tls_certificate_is_for(certificate, files->role, files->name)) {
+        g_autofree char *wanted = tls_identity_dns_name(files->role, files->name);
         return tls_fail(error, "has a certificate that is not for its %s (%s)",
                         files->role == TLS_SERVER ? "id" : "name alone", wanted);
     }

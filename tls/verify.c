@@ -52,7 +52,7 @@ char **tls_certificate_names(gnutls_x509_crt_t certificate)
     return (char **)g_ptr_array_free(names, FALSE);
 }
 
-struct tls_identity tls_certificate_identity(gnutls_x509_crt_t certificate)
+static struct tls_identity identity_of(gnutls_x509_crt_t certificate)
 {
     g_auto(GStrv) names = tls_certificate_names(certificate);
     struct tls_identity identity = tls_identity_of_names((const char *const *)names);
@@ -137,7 +137,7 @@ bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t 
     gnutls_x509_trust_list_t authorities;
     gnutls_certificate_get_trust_list(trust, &authorities);
     if (!verify_for(GNUTLS_KP_TLS_WWW_CLIENT, authorities, chain, count, error)) return false;
-    struct tls_identity found = tls_certificate_identity(chain[0]);
+    struct tls_identity found = identity_of(chain[0]);
     if (found.role == TLS_SERVER &&
         !verify_for(GNUTLS_KP_TLS_WWW_SERVER, authorities, chain, count, error)) {
         return false;

@@ -16,8 +16,6 @@ bool tls_fail(GError **error, const char *format, ...) G_GNUC_PRINTF(2, 3);
 
 /* Its DNS names in lower case and its addresses, or else its common name; for g_strfreev. */
 char **tls_certificate_names(gnutls_x509_crt_t certificate);
-/* Whom it names; nothing is verified. */
-struct tls_identity tls_certificate_identity(gnutls_x509_crt_t certificate);
 /* Is it for exactly this role and name? A server's may be for several ids. */
 bool tls_certificate_is_for(gnutls_x509_crt_t certificate, enum tls_role role, const char *name);
 

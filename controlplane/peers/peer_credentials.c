@@ -86,8 +86,8 @@ static struct tls_files files_of(const struct peer_options *options, char id[ID_
     return (struct tls_files){.authority = options->authority_file,
                               .certificate = options->certificate_file,
                               .key = options->key_file,
-                              .role = TLS_SERVER,
-                              .name = options->id != 0 ? id : NULL,
+                              .role = options->id != 0 ? TLS_SERVER : TLS_NOBODY,
+                              .name = id,
                               .address = options->https};
 }
 

@@ -1,6 +1,6 @@
 -- wrk: PUT /v1/children/NAME over KEYS names, each with a spec that differs from the last one of its name.
 local keys = tonumber(os.getenv("KEYS") or "10000")
-local headers = { ["Content-Type"] = "application/json" }
+local headers = { ["Content-Type"] = "application/json", Authorization = wrk.headers.Authorization }
 local count = 0
 function init() math.randomseed(os.time()) end
 function request()

@@ -12,13 +12,14 @@ TRY_AGAIN = 0.1
 class Connection:
     """One request after another over HTTP/1.1, to the first server that answers."""
 
-    def __init__(self, addresses, first):
+    def __init__(self, addresses, first, context):
+        self.context = context
         self.addresses, self.at, self.reader, self.writer = addresses, first, None, None
 
     async def exchange(self, method, path, body):
         if self.writer is None:
             host, port = self.addresses[self.at % len(self.addresses)].split(":")
-            self.reader, self.writer = await asyncio.open_connection(host, int(port))
+            self.reader, self.writer = await asyncio.open_connection(host, int(port), ssl=self.context)
         text = b"" if body is None else json.dumps(body).encode()
         self.writer.write(f"{method} {path} HTTP/1.1\r\nHost: fleet\r\nContent-Type: application/json\r\n"
                           f"Content-Length: {len(text)}\r\n\r\n".encode() + text)
@@ -49,7 +50,8 @@ class Agent:
     def __init__(self, fleet, number):
         self.fleet, self.name = fleet, f"f{number}"
         self.path = f"/v1/agents/{self.name}"
-        self.leases, self.work = (Connection(fleet.addresses, number) for _ in range(2))
+        context = fleet.context_of(self.name)
+        self.leases, self.work = (Connection(fleet.addresses, number, context) for _ in range(2))
         self.session, self.lease, self.granted, self.running = 0, 10.0, time.monotonic(), {}
 
     async def live(self):
@@ -105,7 +107,8 @@ class Agent:
 class Fleet:
     """Runs until `end` in a thread of its own."""
 
-    def __init__(self, addresses, count):
+    def __init__(self, addresses, count, context_of=lambda name: None):
+        self.context_of = context_of  # a node's SSLContext, for a closed cluster
         self.addresses, self.ran_out, self.longest_s = addresses, set(), 0.0
         self.arrived = {}  # name → when an agent first heard of the child
         self.agents = [Agent(self, number) for number in range(count)]

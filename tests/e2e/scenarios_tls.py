@@ -15,7 +15,7 @@ import time
 
 from closed import Authority
 from harness import call, expect, expect_equal, remark, scenario, wait_until
-from programs import Program, connect, exchange
+from programs import Program, Server, connect, exchange
 from writer import NOWHERE
 
 YEAR_S = 366 * 86400
@@ -138,6 +138,18 @@ def check_own_files(cluster, foreign):
     expect_equal({entry.stat().st_mode & 0o777 for entry in os.scandir(authority.directory)}, {0o600}, "modes of the files")
 
 
+def check_other_node(cluster):
+    """A node with a good certificate claims the name, and then the port, of n1."""
+    other = https(cluster.address(), cluster.authority.context(*cluster.authority.issue("agent", "n2")))
+    for forwarded in ({}, {"X_Brood_Forwarded": "1"}):
+        expect_answer(other, "/v1/agents/n1/assignments", 403, X_Brood_Certificate="n1.agent.brood 1 9999999999", **forwarded)
+    cluster.put({"name": "lure", "command": ["/bin/true"], "placement": {"require": ["lure == yes"]}}, wait=None)
+    registration = {"id": "x", "boot_id": "x", "labels": {"lure": "yes"}, "http": agent_address(cluster, "n1"), "http_key": "A" * 43 + "="}
+    session = exchange(other, "PUT", "/v1/agents/n2", registration).json["session"]
+    wait_until("the server refuses a port that lacks the registered key", lambda: exchange(other, "POST", "/v1/agents/n2/lease", {"session": session}) and
+               "pinned" in cluster.get("/v1/children/lure/logs").text, 10 * cluster.slow, 0.1)
+
+
 def begin_handshake(cluster, address):
     """A connection whose client is far away: it has said hello, and its second flight has not come yet."""
     out, stream = ssl.MemoryBIO(), dial(address)
@@ -167,12 +179,15 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     wait_until("both ends are alarms", lambda: set(alarms(cluster)) == {"certificate_expires", "agent_certificate_expires"}, 10 * cluster.slow, 0.1)
     expect_equal(cluster.server(1).metrics("brood_certificate_days_left", "brood_agent_certificate_days_left"), (10, 20), "days left")
 
+    check_other_node(cluster)
+
     os.truncate(cluster.authority.files("server", 1)[0], 300)
     wait_until("a cut file is refused", lambda: "holds no certificate" in alarms(cluster).get("credentials_refused", "") and
                re.search("HTTPS keeps.*holds no certificate", cluster.server(1).said()), 10 * cluster.slow, 0.1)
     expect_equal(cluster.server(1).get("/livez").status, 200, "status on a new connection")
+    waiting += [begin_handshake(cluster, address) for address in (cluster.address(), agent_address(cluster, "n1"))]
     for program in reversed(cluster.programs.values()):
-        expect_equal(program.stop(), 0, f"exit code of {program.name}, with {len(waiting)} handshakes under way")
+        expect_equal(program.stop(), 0, f"exit code of {program.name}, with a handshake under way")
 
 
 @scenario(servers=1, agents=1)
@@ -191,6 +206,13 @@ def every_route_refuses_a_foreign_host_or_origin(cluster):
         expect_answer(server, "/v1/nodes", 200, Host=host, Origin=f"http://{host}", Sec_Fetch_Site="same-origin")
     expect_answer(server, "/", 200, Sec_Fetch_Site="cross-site", Sec_Fetch_Dest="document")
     remark(f"{len(paths)} paths")
+
+    proxied = Server(cluster, 1, cluster.address(2), [cluster.address(2)], "proxied")
+    proxied.flags = ["--insecure", "--allow-host", "other.example"]
+    cluster.programs[proxied.name] = proxied.start()
+    wait_until("--insecure is an alarm", lambda: '"insecure"' in proxied.get("/v1/cluster?stale").text, 10 * cluster.slow)
+    for host, status in (("Other.example:443", 200), ("another.example", 403)):
+        expect_answer(connect(proxied.http), "/livez", status, Host=host)
 
 
 @contextlib.contextmanager
@@ -283,7 +305,12 @@ def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
 
         # Raft's connections outlast a change, so a restart shows that the new files are good there too.
         cluster.context = new.context()
-        cluster.server(cluster.wait_leader() % 3 + 1).stop()
+        leader = cluster.server(cluster.wait_leader())
+        follower = 1 + leader.number % 3
+        cluster.put({"name": "before", "command": ["/bin/true"], **NOWHERE}, wait=None, server=follower)
+        leader.end()
+        # The follower's kept connections are dead. Nothing is sent on them, so the outcome is never unknown.
+        cluster.put({"name": "after", "command": ["/bin/true"], **NOWHERE}, wait=None, server=follower, status=(201, 503))
         cluster.start()
         for number in cluster.numbers():
             done = cluster.run("send", "talker", json.dumps(f"private-message-{number}"), server=number)

@@ -36,6 +36,10 @@ tests_fuzz_fuzz_discovery_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_discovery_LDADD = $(DISCOVERY_LIBS)
 tests_fuzz_fuzz_discovery_DEPENDENCIES = discovery/libdiscovery.a model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_sender
+tests_fuzz_fuzz_sender_SOURCES = tests/fuzz/fuzz_sender.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_sender_LDADD = $(TLS_LIBS)
+
 FUZZ_STATE = tests/fuzz/fuzz_state.c tests/fuzz/fuzz_state.h tests/unit/raft_fsm/build.c
 # These two make their seeds with the builders of the state machine's unit tests.
 if HAVE_CHECK

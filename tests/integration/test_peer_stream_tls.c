@@ -20,8 +20,10 @@ END_TEST
 
 START_TEST(a_certificate_serves_one_id)
 {
+    static const char *const names[] = {"server-3.brood", "*.brood", "server-2.agent.brood",
+                                        "server-2.brood.client.brood"};
     certify(&one, "server-1.brood", "server-2.brood"); /* the common name counts only alone */
-    certify(&two, _i == 0 ? "server-3.brood" : "*.brood", "server-2.brood");
+    certify(&two, names[_i], "server-2.brood");
     open_both();
     connect_to(&two, 1, &one);
     expect_refusal("is not for its id");
@@ -191,7 +193,7 @@ TCase *peer_tls_tests(void)
     tcase_set_timeout(tls, 60);
     tcase_add_checked_fixture(tls, peer_set_up, peer_tear_down_tls);
     tcase_add_loop_test(tls, two_servers_with_certificates_meet, 0, 2);
-    tcase_add_loop_test(tls, a_certificate_serves_one_id, 0, 2);
+    tcase_add_loop_test(tls, a_certificate_serves_one_id, 0, 4);
     tcase_add_test(tls, the_dialled_server_must_have_the_certificate_of_its_id);
     tcase_add_test(tls, another_authority_is_refused);
     tcase_add_loop_test(tls, tls_and_plain_do_not_meet, 0, 2);

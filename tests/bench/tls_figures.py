@@ -1,0 +1,74 @@
+"""What TLS and tokens cost: a closed cluster beside an open one."""
+
+import os
+import socket
+import time
+
+from bench import apply_nowhere, cpu_ns, group, median, say
+from closed import ClosedCluster
+from fleet import Fleet
+from harness import expect, free_port, wait_until
+from programs import CLOSED
+
+NODES = int(os.environ.get("BROOD_NODES", 1000))
+
+
+def spent_ms(cluster):
+    return sum(cpu_ns(cluster.pid(f"server-{server}")) for server in cluster.numbers()) / 1e6
+
+
+def handshakes(cluster):
+    for kind in ("full", "resumed"):
+        session, took = None, []
+        for _ in range(200):
+            began = time.monotonic()
+            with socket.create_connection(("127.0.0.1", cluster.port)) as plain:
+                plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                with cluster.context.wrap_socket(plain, server_hostname="localhost", session=session) as stream:
+                    stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                    stream.recv(1000)
+                    took.append(1000 * (time.monotonic() - began))
+                    expect(stream.session_reused == (session is not None), "a session was not resumed")
+                    session = stream.session if kind == "resumed" else None
+        say(f"tls_first_answer_{kind}_p50", median(took), "ms")
+
+
+def agents_at_rest(kind, cluster):
+    def context_of(name):
+        return cluster.authority.context(*cluster.authority.issue("agent", name)) if kind == "tls" else None
+
+    fleet = Fleet(cluster.addresses(), NODES, context_of)
+    try:
+        wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == NODES, 120, 0.5)
+        time.sleep(5)  # for the last handshakes
+        before = spent_ms(cluster)
+        time.sleep(10)  # two long polls of each agent
+        say(f"{kind}_fleet_at_rest", (spent_ms(cluster) - before) / 10, "ms/s")
+        expect(not fleet.ran_out and not fleet.failures(), f"{len(fleet.ran_out)} leases ran out; {fleet.failures()[:1]}")
+    finally:
+        fleet.end()
+
+
+@group
+def tls_figures(bench):
+    """Writes, look-ups, handshakes, and the servers' processor time for agents that poll."""
+    closed = ClosedCluster(bench.options, bench.directory(), free_port(), agents=0, lease_ms=10000)
+    clusters = {"plain": bench.cluster(agents=0, lease_ms=10000), "tls": closed}
+    try:
+        closed.start()
+        for cluster in clusters.values():
+            apply_nowhere(cluster, 1000)
+        for what, path, script in (("put", "", "put.lua"), ("lookup", "/v1/names/k00001?stale", None)):
+            for count in (1, 64, 256):
+                for kind, cluster in clusters.items():
+                    name, before = f"{kind}_{what}_c{count}", spent_ms(cluster)
+                    rate = bench.wrk(name, cluster.url(cluster.wait_leader()) + path, count, script, KEYS="1000",
+                                     token=closed.token if cluster is closed else None)
+                    say(f"{name}_work", 1000 * (spent_ms(cluster) - before) / max(1, rate * bench.seconds), "us")
+        handshakes(closed)
+        for kind, cluster in clusters.items():
+            agents_at_rest(kind, cluster)
+    finally:
+        for cluster in clusters.values():
+            cluster.stop()
+        CLOSED.clear()  # a later group may get the same ports
