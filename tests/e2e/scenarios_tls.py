@@ -88,6 +88,24 @@ def check_protocol(cluster):
         expect_equal(done.returncode, code, f"exit code of s_client {version}")
 
 
+def check_abandoned_write(cluster):
+    """A write whose client has said goodbye before it was read is not done."""
+    body = json.dumps({"command": ["/bin/true"], **NOWHERE})
+    connection = connect(cluster.address(), 60)
+    expect_answer(connection, "/livez", 200)
+    cluster.server(1).freeze()
+    os.waitid(os.P_PID, cluster.server(1).process.pid, os.WSTOPPED)
+    connection.request("PUT", "/v1/children/abandoned", body, connection.usual_headers)
+    connection.sock.setblocking(False)
+    with contextlib.suppress(ssl.SSLWantReadError):
+        connection.sock.unwrap()
+    connection.sock.shutdown(socket.SHUT_WR)
+    cluster.server(1).thaw()
+    connection.sock.settimeout(60)
+    connection.sock.recv(1)  # the server has dealt with it
+    cluster.ask("GET", "/v1/children/abandoned?consistent", status=404)
+
+
 def check_client_certificates(cluster, foreign):
     authority = cluster.authority
     long_chain = authority.issue("client", "long")
@@ -164,6 +182,7 @@ def begin_handshake(cluster, address):
 def tls_answers_each_bad_certificate_with_its_reason(cluster):
     foreign = Authority(cluster.brood, os.path.join(cluster.directory, "foreign"))
     check_protocol(cluster)
+    check_abandoned_write(cluster)
     check_client_certificates(cluster, foreign)
     check_own_files(cluster, foreign)
 
