@@ -132,9 +132,8 @@ class Bench:
         made.start()
         return made
 
-    def wrk(self, name, url, connections, script=None, token=None, **environment):
+    def wrk(self, name, url, connections, script=None, **environment):
         command = ["wrk", "-t1", f"-c{connections}", f"-d{self.seconds}s", "--timeout", "5s", "--latency"]
-        command += ["-H", f"Authorization: Bearer {token}"] if token else []
         command += ["-s", os.path.join(HERE, script)] if script else []
         done = subprocess.run(command + [url], capture_output=True, text=True, env=dict(os.environ, **environment), check=False)
         rate = re.search(r"Requests/sec:\s+([\d.]+)", done.stdout)

@@ -1,10 +1,12 @@
 """What TLS and tokens cost: a closed cluster beside an open one."""
 
 import os
+import re
 import socket
+import subprocess
 import time
 
-from bench import apply_nowhere, cpu_ns, group, median, say
+from bench import HERE, apply_nowhere, cpu_ns, group, median, say
 from closed import ClosedCluster
 from fleet import Fleet
 from harness import expect, free_port, wait_until
@@ -17,9 +19,31 @@ def spent_ms(cluster):
     return sum(cpu_ns(cluster.pid(f"server-{server}")) for server in cluster.numbers()) / 1e6
 
 
+def steady_load(name, bench, cluster, connections, path, *options):
+    """Counts the leader's successful answers once the connections stand. wrk's own figure includes their handshakes."""
+    leader = cluster.wait_leader()
+
+    def look():
+        counts = re.findall(r'^brood_http_requests_total{.*/v1/.*"2..".*} (\d+)$', cluster.get("/metrics", server=leader).text, re.M)
+        return sum(map(int, counts)), time.monotonic(), spent_ms(cluster)
+
+    warm = look()[0] + 20 * connections
+    with subprocess.Popen(["wrk", "-t1", f"-c{connections}", "-d1h", *options, cluster.url(leader) + path],
+                          stdout=subprocess.DEVNULL, env=dict(os.environ, KEYS="1000")) as wrk:
+        try:
+            wait_until("all connections are in use", lambda: look()[0] > warm, 60, 0.2)
+            before = look()
+            time.sleep(bench.seconds)
+            answers, seconds, work_ms = (now - then for now, then in zip(look(), before))
+        finally:
+            wrk.kill()
+    say(name, answers / seconds, "1/s")
+    say(f"{name}_work", 1000 * work_ms / max(1, answers), "us")
+
+
 def handshakes(cluster):
     for kind in ("full", "resumed"):
-        session, took = None, []
+        session, took, before = None, [], spent_ms(cluster)
         for _ in range(200):
             began = time.monotonic()
             with socket.create_connection(("127.0.0.1", cluster.port)) as plain:
@@ -31,6 +55,7 @@ def handshakes(cluster):
                     expect(stream.session_reused == (session is not None), "a session was not resumed")
                     session = stream.session if kind == "resumed" else None
         say(f"tls_first_answer_{kind}_p50", median(took), "ms")
+        say(f"tls_first_answer_{kind}_work", (spent_ms(cluster) - before) / len(took), "ms")
 
 
 def agents_at_rest(kind, cluster):
@@ -58,13 +83,11 @@ def tls_figures(bench):
         closed.start()
         for cluster in clusters.values():
             apply_nowhere(cluster, 1000)
-        for what, path, script in (("put", "", "put.lua"), ("lookup", "/v1/names/k00001?stale", None)):
+        for what, path, *options in (("put", "", "-s", f"{HERE}/put.lua"), ("lookup", "/v1/names/k00001?stale")):
             for count in (1, 64, 256):
                 for kind, cluster in clusters.items():
-                    name, before = f"{kind}_{what}_c{count}", spent_ms(cluster)
-                    rate = bench.wrk(name, cluster.url(cluster.wait_leader()) + path, count, script, KEYS="1000",
-                                     token=closed.token if cluster is closed else None)
-                    say(f"{name}_work", 1000 * (spent_ms(cluster) - before) / max(1, rate * bench.seconds), "us")
+                    token = ["-H", f"Authorization: Bearer {closed.token}"] if cluster is closed else []
+                    steady_load(f"{kind}_{what}_c{count}", bench, cluster, count, path, *options, *token)
         handshakes(closed)
         for kind, cluster in clusters.items():
             agents_at_rest(kind, cluster)

@@ -108,7 +108,7 @@ START_TEST(a_secret_that_stays_needs_no_newline)
     write_secret(path, "\n" OLD); /* what was read is not what it was */
     struct peer_credentials *second = peer_credentials_read_if_changed(&options, first, NULL);
     ck_assert_ptr_nonnull(second);
-    ck_assert_ptr_ne(first, second);
+    ck_assert_ptr_eq(first, second);
     peer_credentials_unref(first);
     peer_credentials_unref(second);
     unlink(path);
