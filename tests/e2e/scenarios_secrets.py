@@ -1,6 +1,7 @@
 """Secrets: a process gets them, a write keeps them, and nothing shows them."""
 
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -55,6 +56,15 @@ def holders(cluster, value):
     return [str(path.relative_to(cluster.directory)) for path in pathlib.Path(cluster.directory).rglob("*") if has(path)]
 
 
+def command_lines(cluster):
+    text = ""
+    for pid in processes_of(cluster.directory):
+        with contextlib.suppress(OSError):  # it has ended
+            text += pathlib.Path(f"/proc/{pid}/cmdline").read_text("utf-8")
+    expect("${PASSWORD}" in text, "the children are among the processes")
+    return text
+
+
 def all_answers(cluster, names):
     """Of each GET that the server describes, with each of `names` as its argument, but for the nodes' own assignments."""
     paths = {re.sub(r"{\w+}", name, path) for name in names for path, methods in cluster.ask("GET", "/openapi.json")["paths"].items()
@@ -102,7 +112,7 @@ def a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
         "412": json.dumps(cluster.ask("PUT", "/v1/children/talks", changed, 412, headers={"If-Match": '"1"'})),
         "400": json.dumps(cluster.ask("PUT", "/v1/children/talks", json.dumps(changed)[:-1], 400)),
         "n2": json.dumps(cluster.ask("GET", "/v1/agents/n2/assignments")),
-        "command lines": call("ps", "-ww", "-o", "args", *map(str, processes_of(cluster.directory)))})
+        "command lines": command_lines(cluster)})
     for command in ("show talks", "show crashes", "ps -o wide", "export", "events", "status", "logs talks", "secret talks",
                     "apply --dry-run -f -", "diff -f -", "history talks", "deployments"):
         done = cluster.run(*command.split(), stdin=json.dumps(dict(changed, command=["/bin/true"])))
@@ -142,6 +152,8 @@ def a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(cluster)
     server.stop()
     cluster.kill("agent-n1")
     crash()  # by the next agent, from its disk
+    for path in holders(cluster, "PASSWORD"):
+        expect_equal(os.stat(os.path.join(cluster.directory, path)).st_mode & 0o777, 0o600, f"the mode of {path}")
 
     old, new = keys.read_text("ascii"), pathlib.Path(cluster.key("new")).read_text("ascii")
     keys.write_text(new, "ascii")
@@ -154,6 +166,15 @@ def a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(cluster)
     cluster.start()
     cluster.ask("POST", "/v1/children/db/restart")
     expect_equal(variables_of(cluster, "db")["PASSWORD"], second, "with the old key in the second line")
+
+    # An agent that has lost its own key gets the value again, and seals it with the new one.
+    sealed = pathlib.Path(cluster.data, "agent-n1/secrets/db.secrets")
+    before = sealed.read_bytes()
+    wait_until("it has begun", lambda: cluster.starts("db")[-1][2] == cluster.child("db")["pid"])
+    os.replace(cluster.key("another"), cluster.key("n1"))
+    cluster.kill("agent-n1")
+    wait_until("it is sealed again", lambda: sealed.read_bytes() != before, 15 * cluster.slow)
+    crash()
 
 
 @scenario(servers=1, agents=1)
