@@ -23,6 +23,14 @@ static const struct deployment *rollback_under_way(const struct state *state,
     return is_it ? step->deployment : NULL;
 }
 
+/* An ended deployment keeps no blob. Better to refuse than to take back only a part of it. */
+static bool check_files(const struct state *state, const struct step *step, struct fault *fault)
+{
+    if (step->before == NULL || step->before->blobs == NULL || step_is_job(step)) return true;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(step->before);
+    return check_blobs_exist(state, spec, "", fault);
+}
+
 /* A late rollback must not undo somebody else's release. */
 static bool check_undo(const struct state *state, const struct deployment *ended,
                        struct fault *fault)
@@ -42,6 +50,7 @@ static bool check_undo(const struct state *state, const struct deployment *ended
                              "'%s' is being deployed by %s: roll that back, or abort it",
                              step->name, later->deployment->head->id);
         }
+        if (!check_files(state, step, fault)) return false;
         if (step_is_job(step) || is_older || has_spec(child, step->target) ||
             has_spec(child, step->before))
             continue;

@@ -167,7 +167,6 @@ static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
 {
     struct room_request room = {.supervisor = spec->supervisor, .field = ""};
     if (!check_supervisor_room(state, &room, &result->fault)) return false;
-    if (!check_blobs_exist(state, spec, "", &result->fault)) return false;
     if (state_child(state, spec->name) != NULL) return true;
     if (state_child_count(state) >= LIMIT_CHILDREN)
         return fault_set(&result->fault, FAULT_LIMIT, "",

@@ -14,7 +14,7 @@ import zipfile
 
 from harness import expect, expect_equal, scenario, wait_until
 from programs import Agent, connect
-from scenarios_rights import holder, new_token, node_holder
+from scenarios_rights import USER, holder, new_token, node_holder
 
 MIB = 1 << 20
 
@@ -79,6 +79,9 @@ class Origin(http.server.ThreadingHTTPServer):
         if context:
             self.socket = context.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, *_):
+        """The client of a held request has gone."""
 
     def offer(self, content, manner="plain", **fields):
         self.files[sum_of(content)] = content
@@ -154,6 +157,19 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     expect_equal([back[field] for field in ("pid", "running_generation", "failure", "reason")], [first["pid"], None, None, ""], "after the return")
     new = cluster.put(spec_of(wrong, name="new"), status=409)["child"]
     expect_equal((new["state"], new["failure"]), ("failed", "bad_artifact"), "a child that never ran")
+    cluster.put(spec_of(origin.offer(program(3), "held"), name="new"), wait=None)
+    wait_until("it waits", lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching its artifacts", 10 * cluster.slow)
+    cluster.put(spec_of(origin.offer(program(3)), name="new"))  # the same file from elsewhere does not wait for that download
+
+    late = origin.offer(program(4))
+    files, origin.files = origin.files, {}
+    manifest = {"update": {"on_failure": "pause", "stable_ms": 0}, "children": [spec_of(late, user=USER, hooks={"before_start": [{"command": ["ls", "run"]}]})]}
+    os.chmod(cluster.directory, 0o711)
+    paused = cluster.ask("POST", "/v1/apply?wait=running", manifest, status=409)["deployment"]
+    expect(paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"], f"a rollout: {paused}")
+    origin.files = files
+    cluster.ask("POST", f"/v1/deployments/{paused['id']}/resume")
+    wait_until("it succeeds", lambda: cluster.ask("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded", 10 * cluster.slow)
 
     for artifacts, field in (([{}], ""), ([dict(wrong, blob="0" * 64)], ""), ([dict(wrong, sha256=None)], "/sha256"), ([{"blob": "ABC"}], "/blob"),
                              ([dict(wrong, url="file:///etc/hostname")], "/url"), ([dict(wrong, url="http://me:secret@host/a")], "/url"),
@@ -175,9 +191,7 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     first = cluster.put(specs[0])
     folders = [folder_of(first)]
     cluster.put(specs[1], wait=None)
-    cluster.put(dict(specs[1], name="new"), wait=None)
-    wait_until("both wait", lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching its artifacts", 10 * cluster.slow)
-    cluster.ask("DELETE", "/v1/children/new?wait", status=204)
+    wait_until("the download begins", lambda: origin.asked("held"), 10 * cluster.slow)
     cluster.kill("agent-n1")
     wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2, 10 * cluster.slow)
     waiting = cluster.child("web")
@@ -328,5 +342,5 @@ def blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
     pruning = cluster.ask("POST", "/v1/apply?wait=running&stable_ms=0", {"supervisor": "default", "prune": True, "children": [other]})
     expect_blobs()
     done = cluster.run("rollback", pruning["deployment"])
-    expect(done.returncode == 6 and "'brood push' the file" in done.stdout + done.stderr, f"a rollback to a blob that is gone: {done}")
+    expect(done.returncode == 3 and "'brood push' the file" in done.stdout + done.stderr, f"a rollback to a blob that is gone: {done}")
     expect_equal(cluster.child("other")["state"], "running", "what ran before that rollback")
