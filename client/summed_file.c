@@ -8,9 +8,7 @@
 
 #define DIGEST_BYTES 32
 #define READ_BYTES (128 * 1024)
-/* Written out in steps of this size. Left to the end, all of it would stand before the next fsync
- * of the Raft log, or of a child's database. */
-#define FLUSH_BYTES (1024 * 1024)
+#define FLUSH_BYTES (512 * 1024)
 
 struct summed_file {
     char *path;
@@ -53,15 +51,25 @@ void summed_file_close(struct summed_file *file)
     g_free(file);
 }
 
+/* Waits until the last step is on the disk, and starts the next. Whatever is in the disk's queue
+ * stands before the next fsync of the Raft log, or of a child's database. An error that is
+ * reported here is not reported by fsync again. */
+static bool flush(struct summed_file *file)
+{
+    file->flushed = file->size - file->size % FLUSH_BYTES;
+    return sync_file_range(file->descriptor, 0, (off_t)file->flushed,
+                           SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 ||
+           errno == ENOSYS;
+}
+
 bool summed_file_append(struct summed_file *file, const void *bytes, size_t size, GError **error)
 {
     if (!new_file_write_all(file->descriptor, bytes, size))
         return fail_errno(error, "write", file->path);
     gnutls_hash(file->hash, bytes, size);
     file->size += size;
-    for (; file->size - file->flushed >= FLUSH_BYTES; file->flushed += FLUSH_BYTES)
-        sync_file_range(file->descriptor, (off_t)file->flushed, FLUSH_BYTES, SYNC_FILE_RANGE_WRITE);
-    return true;
+    return file->size - file->flushed < FLUSH_BYTES || flush(file) ||
+           fail_errno(error, "write", file->path);
 }
 
 bool summed_file_reset(struct summed_file *file, GError **error)

@@ -2138,7 +2138,7 @@ paths:
           schema: {"type": "integer", "minimum": 0}
         - name: topic
           in: query
-          description: "Comma-separated topics: child, node, cluster, supervisor, deployment, name. There are no deployment events yet"
+          description: "Comma-separated topics: child, node, cluster, supervisor, deployment, name, token, blob"
           schema: {"type": "string"}
         - name: name
           in: query
@@ -2738,7 +2738,7 @@ components:
       properties:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
-        topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "deployment", "name", "token"]}
+        topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
         type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}

@@ -17,7 +17,8 @@ static const GOptionEntry events_options[] = {
     {"after", 0, 0, G_OPTION_ARG_FILENAME, &option_after, "Show only events after this index",
      "INDEX"},
     {"topic", 0, 0, G_OPTION_ARG_FILENAME, &option_topic,
-     "Filter by topic: child, node, cluster, supervisor, name or token", "TOPIC[,TOPIC]"},
+     "Filter by topic: child, node, cluster, supervisor, deployment, name, token or blob",
+     "TOPIC[,TOPIC]"},
     {"name", 0, 0, G_OPTION_ARG_FILENAME, &option_name, "Filter by child or node name", "NAME"},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
 };
