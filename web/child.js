@@ -237,6 +237,9 @@ export class ChildDrawer {
         'Command',
         element('code', {class: 'command'}, (spec.command ?? []).map(quoteWord).join(' '))
       ],
+      ...(spec.artifacts ?? [])
+          .map((artifact) => ['Artifact',
+                   element('code', {class: 'command'}, artifact.url ?? `blob ${artifact.blob}`)]),
       ...daemonRows(spec),
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
       spec.channel ? ['Channel', `yes: brood call ${spec.name} '…'`] : null,

@@ -187,7 +187,8 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     cluster.agent_count = 1
     cluster.start()
     origin = Origin()
-    specs = [spec_of(origin.offer(program(version, MIB), "held" if version == 1 else "plain")) for version in range(8)]
+    specs = [spec_of(origin.offer(program(version, MIB), "held" if version == 1 else "plain"), secrets={"KEY": f"secret-{version}"})
+             for version in range(8)]
     first = cluster.put(specs[0])
     folders = [folder_of(first)]
     cluster.put(specs[1], wait=None)
@@ -199,6 +200,7 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     os.kill(first["pid"], 9)
     again = wait_until("it is restarted", lambda: (child := cluster.child("web"))["pid"] not in (None, first["pid"]) and child, 10 * cluster.slow)
     expect_equal(folder_of(again), folders[0], "what a crash restarts meanwhile")
+    expect(b"KEY=secret-0" in pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes(), "with the secrets of its own generation")
     origin.released.set()
 
     def expect_folders(kept):

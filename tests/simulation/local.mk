@@ -32,7 +32,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
 tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=state_apply_entry
-tests_simulation_simulate_LDADD = agent/libagent.a client/libclient.a $(CONTROLPLANE_LIBS) -ldl
+tests_simulation_simulate_LDADD = agent/libagent.a client/libclient.a $(CONTROLPLANE_LIBS) $(CURL_LIBS) -ldl
 tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a \
 	client/libclient.a controlplane/libcontrolplane.a \
 	raft_fsm/libraft_fsm.a model/libmodel.a tls/libtls.a base/libbase.a

@@ -28,8 +28,9 @@ END_TEST
 START_TEST(a_read_that_blocks_says_for_what)
 {
     for (size_t i = 0; i < route_count; i++) {
-        bool reads = routes[i].method == HTTP_GET &&
-                     (routes[i].where == ON_LEADER_OR_STALE || routes[i].right == RIGHT_AGENT);
+        bool reads =
+            routes[i].method == HTTP_GET && (routes[i].where == ON_LEADER_OR_STALE ||
+                                             g_str_has_suffix(routes[i].pattern, "/assignments"));
         ck_assert_msg(reads == (routes[i].interest != NULL), "%s", routes[i].pattern);
         ck_assert_msg(routes[i].interest == NULL || routes[i].method == HTTP_GET, "%s",
                       routes[i].pattern);
