@@ -354,6 +354,13 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     return tell(link, bytes->data, bytes->len, error);
 }
 
+bool warden_link_ask_runner(struct warden_link *link, const struct warden_identity *identity,
+                            enum runner_request request, int32_t value, GError **error)
+{
+    (void)link, (void)request, (void)value, (void)error;
+    g_error("'%s' has a runner, which is not simulated", identity->name);
+}
+
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error)
 {
