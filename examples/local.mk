@@ -6,6 +6,12 @@ dist_examples_DATA = examples/examples.json examples/web.json examples/exiting-w
 nodist_examples_DATA = examples/installed/hello.json examples/installed/hello-node.json
 EXTRA_DIST += examples/hello.json.in examples/hello-node.json.in
 
+examplescidir = $(examplesdir)/ci
+dist_examplesci_DATA = examples/ci/github-actions.yml examples/ci/gitlab-ci.yml
+dist_examplesci_SCRIPTS = examples/ci/package.sh examples/ci/release-with-curl.sh examples/ci/shop.py
+examplesdeploydir = $(examplescidir)/deploy
+dist_examplesdeploy_DATA = examples/ci/deploy/shop.yaml
+
 examplesexecdir = $(pkglibexecdir)/examples
 examplesexec_PROGRAMS = examples/hello
 examples_hello_SOURCES = examples/hello.c

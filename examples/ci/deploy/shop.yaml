@@ -1,0 +1,18 @@
+supervisor: shop
+owner: git:shop
+prune: true
+vars: [build]  # the sum that `brood push` prints
+update: {max_parallel: 1, stable_ms: 5000, on_failure: rollback}
+children:
+  - name: migrate
+    restart: temporary
+    artifacts: [{blob: "${build}", unpack: true}]
+    command: [python3, "${BROOD_ARTIFACTS}/shop.py", migrate]
+  - name: web
+    count: 3
+    after: {migrate: completed}
+    artifacts: [{blob: "${build}", unpack: true}]
+    command: [python3, "${BROOD_ARTIFACTS}/shop.py", "${BROOD_PORT_HTTP}"]
+    ports: {http: 0}
+    ready: {type: http, port: http, path: /version}
+    groups: [web]
