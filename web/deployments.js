@@ -107,13 +107,14 @@ export class DeploymentsView {
     part('progress').hidden = !isActive(one);
     Object.assign(card.querySelector('progress'), {max: one.total || 1, value: one.done});
     setText(part('count'), `${formatNumber(one.done)} of ${formatNumber(one.total)}`);
-    setText(part('reason'), one.reason);
     const underWay =
         one.children
             .filter((child) => isActive(one) && ['starting', 'watching'].includes(child.state))
             .slice(0, under_way_max);
     redraw(part('steps'), underWay, () => underWay.map(stepItem));
     const failing = one.detailed ? one.failing : [];
+    const saidBelow = failing.some((child) => one.reason.startsWith(`'${child.name}'`));
+    setText(part('reason'), saidBelow ? '' : one.reason);
     redraw(part('failing'), failing, () => failing.map(failingItem));
     return card;
   }

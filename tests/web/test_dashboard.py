@@ -477,10 +477,10 @@ def many_rows_cost_a_window_of_them(trial):
         )
         rows = browser.run("return document.querySelectorAll('#children-body tr').length;")
         expect(rows < 80, f"{rows} rows are in the page")
-        browser.run("scrollTo(0, document.body.scrollHeight);")
         last = sorted(child["spec"]["name"] for child in
                       trial.api.ask("GET", "/v1/children?limit=1000")["items"])[-1]
-        browser.wait("return document.querySelector(`#children-body tr[data-name=\"${arguments[0]}\"]`) !== null;",
+        browser.wait("scrollTo(0, document.body.scrollHeight);"  # the deployment above the table changes its height
+                     "return document.querySelector(`#children-body tr[data-name=\"${arguments[0]}\"]`) !== null;",
                      last, what="the last row is there when scrolled to")
     finally:
         for name in names:
