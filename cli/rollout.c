@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #define BAR_WIDTH 20
-#define LOOK_MS 2000 /* a child's reason may change while its deployment does not */
+#define LOOK_MS 1000 /* a child's reason may change while its deployment does not */
 /* A rollout has a deadline of its own, but a pause has none, and a CI job must not hang. */
 #define PAUSE_LIMIT_MS (5 * 60 * 1000)
 #define NAMED_MAX 10 /* children that a timeout explains */
@@ -134,33 +134,72 @@ static void draw_bar(const char *id, const cJSON *deployment, const char *curren
            current != NULL ? current : rollout_state(deployment));
 }
 
-/* `said` has the last line about each subject. */
-static void print_if_new(GHashTable *said, const char *subject, const char *line,
-                         const cJSON *deployment)
+struct progress {
+    GHashTable *states, *reasons; /* by name, as last printed */
+    GHashTable *sampled;          /* the reasons at `sampled_ms` */
+    int64_t sampled_ms;
+};
+
+static GHashTable *texts_new(void)
 {
-    if (g_strcmp0(g_hash_table_lookup(said, subject), line) == 0) return;
-    g_hash_table_insert(said, g_strdup(subject), g_strdup(line));
+    return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+}
+
+/* Stores `text`, and says whether it differs from the one before. */
+static bool is_news(GHashTable *texts, const char *name, const char *text)
+{
+    if (g_strcmp0(g_hash_table_lookup(texts, name), text) == 0) return false;
+    g_hash_table_insert(texts, g_strdup(name), g_strdup(text));
+    return true;
+}
+
+static void print_line(const cJSON *deployment, const char *line)
+{
     printf("[%.0f/%.0f] %s\n", json_number(deployment, "done"), json_number(deployment, "total"),
            line);
 }
 
-static void show_progress(GHashTable *said, const char *id, const cJSON *deployment, bool goes_on)
+static const char *step_word(const cJSON *deployment, const cJSON *child)
+{
+    bool returns =
+        json_true(deployment, "rolling_back") || json_is(deployment, "state", "rolled_back");
+    bool goes = json_is(child, "action", "delete");
+    if (json_is(child, "state", "watching")) return "ready";
+    if (json_is(child, "state", "done")) return goes ? "removed" : returns ? "restored" : "done";
+    if (json_is(child, "state", "starting"))
+        return goes ? "removing" : returns ? "restoring" : "starting";
+    return json_text_or_empty(child, "state");
+}
+
+/* An ordinary start passes through several reasons. Only one that lasts gets a line. */
+static void show_progress(struct progress *progress, const char *id, const cJSON *deployment,
+                          bool goes_on)
 {
     g_autofree char *head = describe(id, rollout_state(deployment), deployment), *current = NULL;
-    if (has_bar()) fputs("\r\033[K", stdout);
-    if (g_hash_table_size(said) == 0 && json_text(deployment, "supersedes") != NULL)
+    bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + LOOK_MS;
+    if (bar) fputs("\r\033[K", stdout);
+    if (progress->sampled_ms == 0 && json_text(deployment, "supersedes") != NULL)
         printf("%s supersedes %s, which had not ended\n", id, json_text(deployment, "supersedes"));
-    if (goes_on) print_if_new(said, "", head, deployment);
+    if (samples) progress->sampled_ms = monotonic_ms();
+    if (goes_on && is_news(progress->states, "", head)) print_line(deployment, head);
     const cJSON *child = NULL;
     cJSON_ArrayForEach(child, json_member(deployment, "children"))
     {
         const char *name = json_text_or_empty(child, "name");
         if (json_is(child, "state", "waiting") || json_is(child, "state", "skipped")) continue;
-        g_autofree char *line = describe(name, json_text_or_empty(child, "state"), child);
-        if (!has_bar() || !is_under_way(child)) print_if_new(said, name, line, deployment);
-        else if (current == NULL) current = g_steal_pointer(&line);
+        bool has_reason = is_under_way(child) && *json_text_or_empty(child, "reason") != '\0';
+        g_autofree char *state = describe(name, step_word(deployment, child), NULL);
+        g_autofree char *reason = describe(name, "", child);
+        if (bar && is_under_way(child)) {
+            if (current == NULL) current = g_strdup(has_reason ? reason : state);
+            continue;
+        }
+        if (is_news(progress->states, name, state)) print_line(deployment, state);
+        bool lasts = samples && !is_news(progress->sampled, name, reason);
+        if (has_reason && lasts && is_news(progress->reasons, name, reason))
+            print_line(deployment, reason);
     }
-    if (has_bar()) draw_bar(id, deployment, current);
+    if (bar) draw_bar(id, deployment, current);
     fflush(stdout);
 }
 
@@ -221,7 +260,8 @@ int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool ret
                   cJSON **deployment)
 {
     g_autofree char *path = api_path("/v1/deployments/", id, "");
-    g_autoptr(GHashTable) said = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    g_autoptr(GHashTable) states = texts_new(), reasons = texts_new(), sampled = texts_new();
+    struct progress progress = {states, reasons, sampled, 0};
     reply_autoclear struct reply reply = {0};
     int64_t moving_ms = monotonic_ms(), limit_ms = deadline_ms;
     int exit_code = ROLLOUT_GOES_ON;
@@ -233,7 +273,7 @@ int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool ret
         *deployment = g_steal_pointer(&reply.json);
         exit_code = rollout_exit_code(*deployment, returns);
         if (output_is_for_people())
-            show_progress(said, id, *deployment, exit_code == ROLLOUT_GOES_ON);
+            show_progress(&progress, id, *deployment, exit_code == ROLLOUT_GOES_ON);
         if (!json_is(*deployment, "state", "paused")) moving_ms = monotonic_ms();
         if (deadline_ms == INT64_MAX) limit_ms = moving_ms + PAUSE_LIMIT_MS;
     } while (exit_code == ROLLOUT_GOES_ON && monotonic_ms() < limit_ms);

@@ -24,6 +24,15 @@ static void compare(cJSON *diff, const struct json_path *path, const cJSON *from
         }
         return;
     }
+    if (cJSON_IsArray(from) && cJSON_IsArray(to) && cJSON_IsObject(from->child) &&
+        cJSON_GetArraySize(from) == cJSON_GetArraySize(to)) {
+        size_t position = 0;
+        for (const cJSON *a = from->child, *b = to->child; a != NULL; a = a->next, b = b->next) {
+            struct json_path inner = json_path_index(path, position++);
+            compare(diff, &inner, a, b);
+        }
+        return;
+    }
     if (cJSON_Compare(from, to, true)) return;
     char field[LIMIT_TEXT_BYTES];
     cJSON *change = cJSON_CreateObject();

@@ -68,7 +68,10 @@ static void print_history(struct api *api, const cJSON *generation)
         if (path != NULL) api_get(api, path, &deployment); /* it may no longer be kept */
         table_add_format(table, "%.0f", json_number(generation, "generation"));
         table_add(table, age);
-        table_add(table, id);
+        /* A deployment that turns back gives a child two generations. */
+        bool undoes = id != NULL && json_is(generation->next, "deployment", id);
+        if (undoes) table_add_format(table, "%s undone", id);
+        else table_add(table, id);
         show_add_origin(table, deployment.json);
         table_add(table, changes);
     }

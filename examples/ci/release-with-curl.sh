@@ -20,9 +20,9 @@ manifest=$(jq -n --arg build "$build" --arg commit "$commit" '[{blob: $build, un
     supervisor: "shop", owner: "git:shop", prune: true, git_sha: $commit,
     update: {max_parallel: 1, stable_ms: 5000, on_failure: "rollback"},
     children: [
-        {name: "migrate", restart: "temporary", $artifacts,
+        {name: "migrate", restart: "temporary", user: "www-data", $artifacts,
          command: ["python3", "${BROOD_ARTIFACTS}/shop.py", "migrate"]},
-        {name: "web", count: 3, after: {migrate: "completed"}, $artifacts,
+        {name: "web", count: 3, user: "www-data", after: {migrate: "completed"}, $artifacts,
          command: ["python3", "${BROOD_ARTIFACTS}/shop.py", "${BROOD_PORT_HTTP}"],
          ports: {http: 0}, ready: {type: "http", port: "http", path: "/version"}, groups: ["web"]}]}')
 

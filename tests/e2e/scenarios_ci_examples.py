@@ -1,5 +1,6 @@
-"""The commands of docs/deploying.md and the shell parts of examples/ci, as they are written. Only their stable_ms is shortened."""
+"""The commands of docs/deploying.md and the shell parts of examples/ci, as they are written. Only stable_ms and the user differ."""
 
+import getpass
 import os
 import pathlib
 import re
@@ -33,12 +34,13 @@ def the_page_on_deploying_does_what_it_says(cluster):
     expect("  | ModuleNotFoundError: No module named 'payments'" in said and "your migration" in said, said)
 
 
-@scenario(servers=1, agents=1, seconds=120)
+@scenario(servers=1, agents=1, closed=True, seconds=120)
 def the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
     import yaml  # only this scenario needs it
     folder = shutil.copytree(ROOT / "examples/ci", pathlib.Path(cluster.directory, "project"))
     for file in (folder / "deploy/shop.yaml", folder / "release-with-curl.sh"):
-        file.write_text(hurried(file.read_text()))
+        file.write_text(hurried(file.read_text()).replace("www-data", getpass.getuser()))
+    token = cluster.run("token", "create", "ci", "--deploy", "supervisor:shop", "--user", getpass.getuser()).stdout.strip()
     github, gitlab = (yaml.safe_load((folder / name).read_text()) for name in ("github-actions.yml", "gitlab-ci.yml"))
     scripts = {"a" * 40: [step["run"] for job in github["jobs"].values() for step in job["steps"] if "run" in step],
                "b" * 40: ["\n".join(job["script"]) for job in gitlab.values()],
@@ -46,7 +48,8 @@ def the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
 
     def run(commit, code):
         variables = {"GITHUB_SHA": commit, "GITHUB_ACTOR": "ann", "GITHUB_STEP_SUMMARY": "summary.md", "MESSAGE": 'A "title"\n\nand a body',
-                     "CI_COMMIT_SHA": commit, "GITLAB_USER_LOGIN": "ann", "CI_COMMIT_TITLE": "Fix ${HOME} in Zürich", "COMMIT": commit}
+                     "CI_COMMIT_SHA": commit, "GITLAB_USER_LOGIN": "ann", "CI_COMMIT_TITLE": "Fix ${HOME} in Zürich", "COMMIT": commit,
+                     **cluster.environment, "BROOD_TOKEN": token}
         for script in scripts[commit][:-1]:
             shell(cluster, folder, script, **variables)
         return shell(cluster, folder, scripts[commit][-1], code, **variables)

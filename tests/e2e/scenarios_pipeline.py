@@ -131,6 +131,7 @@ def under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(cluste
         says(cluster, DONE, "no such column", "logs", "web-1", "--previous")
         said = release(3, ROLLOUT_FAILED, "no such column", "--on-failure", "pause")
         fault.unlink()
+        cluster.wait_state("web-1", "running", seconds=30)  # or a crash that is under way would count after the resume
         says(cluster, DONE, "succeeded", *re.search(r"brood (deployments resume d-\d+)", said)[1].split())
         expect_equal([spec["command"][4] for spec in running().values()], ["3"] * 3, "versions after the resume")
     expect_equal((load["lost"], load["versions"]), (0, {"1", "2", "3"}), "lost requests, and the versions that answered")
@@ -184,13 +185,12 @@ def a_pipeline_hears_of_a_newer_one_and_outlives_ctrl_c_and_its_server(cluster):
             shown += os.read(screen, 1000)
 
     with begun(cluster, *apply, "v=b", "--wait", server=leader) as watcher:
-        read_until(watcher, "web: starting")
+        read_until(watcher, "not ready yet: .*exit")
         check(cluster, DONE, "deployments", "pause", newer)
         read_until(watcher, "paused")
         check(cluster, DONE, "deployments", "resume", newer, "--no-wait")
         cluster.kill(f"server-{leader}")
         other = leader % 3 + 1
-        read_until(watcher, "not ready yet: .*exit")
         says(cluster, TIMEOUT, "  | I am b", "deployments", "watch", newer, "--timeout", "0", server=other)
         pathlib.Path(cluster.directory, "b").touch()
         expect_equal(watcher.wait(), DONE, "exit code after the loss of the only server that was named")
@@ -223,6 +223,8 @@ def check_jobs(cluster):
     for code, restart, status in ((0, "temporary", 201), (3, "temporary", 409), (0, "permanent", 409)):
         cluster.put({"name": f"{restart}{code}", "command": ["/bin/sh", "-c", f"exit {code}"], "restart": restart}, wait="completed", status=status)
     check(cluster, DONE, "rm", "permanent0")
+    counted = ("run", "count", "--attach", "--", "/bin/sh", "-c", f"echo >>{cluster.directory}/runs; wc -l <{cluster.directory}/runs")
+    expect_equal([check(cluster, DONE, *counted) for _ in range(2)], ["1\n", "2\n"], "the same job twice")
     late = {"name": "late", "restart": "temporary", "command": ["/bin/sh", "-c", "sleep 0.3; echo too late; exit 10"]}
     says(cluster, ROLLOUT_FAILED, "  | too late", "apply", "--wait=completed", "--stable", "0", "-f", "-", stdin=json.dumps(late))
 

@@ -6,10 +6,12 @@ update: {max_parallel: 1, stable_ms: 5000, on_failure: rollback}
 children:
   - name: migrate
     restart: temporary
+    user: www-data
     artifacts: [{blob: "${build}", unpack: true}]
     command: [python3, "${BROOD_ARTIFACTS}/shop.py", migrate]
   - name: web
     count: 3
+    user: www-data
     after: {migrate: completed}
     artifacts: [{blob: "${build}", unpack: true}]
     command: [python3, "${BROOD_ARTIFACTS}/shop.py", "${BROOD_PORT_HTTP}"]
