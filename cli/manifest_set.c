@@ -111,7 +111,7 @@ static int fill_in(const struct manifest_set *set)
 }
 
 /* After the variables: a value from outside the manifest is taken as it is. */
-static bool read_secrets(const struct manifest_set *set, GError **error)
+static bool read_secrets(const struct manifest_set *set, bool offline, GError **error)
 {
     cJSON *manifest = NULL, *child = NULL;
     cJSON_ArrayForEach(manifest, set->manifests)
@@ -120,7 +120,7 @@ static bool read_secrets(const struct manifest_set *set, GError **error)
         {
             const char *file = g_hash_table_lookup(set->files, child);
             if (file == NULL) file = g_hash_table_lookup(set->files, manifest);
-            if (spec_read_secrets(child, file, error)) continue;
+            if (spec_read_secrets(child, offline ? NULL : file, error)) continue;
             g_prefix_error(error, "%s: ", file);
             return false;
         }
@@ -237,7 +237,7 @@ static void keep_supervisors(cJSON *manifests, GHashTable *supervisors)
     }
 }
 
-int manifest_set_read(struct manifest_set *set)
+int manifest_set_read(struct manifest_set *set, bool offline)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
                                  .files = g_hash_table_new_full(NULL, NULL, NULL, g_free),
@@ -251,7 +251,7 @@ int manifest_set_read(struct manifest_set *set)
             return command_fail(EXIT_USAGE, "%s", error->message);
     int exit_code = fill_in(set);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (!read_secrets(set, &error) || !manifests_join(set->manifests, set->files, &error))
+    if (!read_secrets(set, offline, &error) || !manifests_join(set->manifests, set->files, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     if (set->manifests->child == NULL)
         return command_fail(EXIT_USAGE, "there is nothing in the manifest");

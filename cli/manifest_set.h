@@ -18,8 +18,9 @@ void manifest_set_clear(struct manifest_set *set);
 #define manifest_set_autoclear __attribute__((cleanup(manifest_set_clear)))
 
 /* Reads the files, fills in variables, adds what the options say, and validates the result as a
- * server would. Needs no cluster. Returns the exit code; the caller clears `set` in any case. */
-int manifest_set_read(struct manifest_set *set);
+ * server would. Needs no cluster. Returns the exit code; the caller clears `set` in any case.
+ * `offline`: it will not be posted, so the sources of secrets are not read. */
+int manifest_set_read(struct manifest_set *set, bool offline);
 
 enum manifest_post {
     POST_PLAN,

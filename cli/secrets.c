@@ -97,6 +97,11 @@ bool spec_read_secrets(cJSON *spec, const char *file, GError **error)
         const char *variable = json_text(item, "from_env"), *path = json_text(item, "from_file");
         next = item->next;
         if (cJSON_GetArraySize(item) != 1 || (variable == NULL && path == NULL)) continue;
+        if (file == NULL) {
+            cJSON_ReplaceItemInObjectCaseSensitive(secrets, item->string,
+                                                   cJSON_Parse("{\"set\":true}"));
+            continue;
+        }
         g_autofree char *value =
             variable != NULL ? read_variable(variable, error) : read_beside(file, path, error);
         if (value == NULL) {

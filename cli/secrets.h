@@ -20,7 +20,8 @@ char *secret_read_file(const char *path, GError **error);
 bool spec_add_secrets(cJSON *spec, char **given);
 
 /* Replaces {"from_env": VARIABLE} and {"from_file": PATH} among a spec's secrets by their values. A
- * relative PATH begins at the folder of `file`, which the spec is from. */
+ * relative PATH begins at the folder of `file`, which the spec is from. With `file` NULL nothing is
+ * read, and they become {"set": true}. */
 bool spec_read_secrets(cJSON *spec, const char *file, GError **error);
 
 #endif

@@ -294,7 +294,7 @@ int apply_command(int argc, char **argv)
         return command_fail(EXIT_USAGE, "--detach goes with neither --wait nor --dry-run");
     if (!rollout_deadline(option_timeout, &deadline_ms)) return EXIT_USAGE;
     manifest_set_autoclear struct manifest_set set = {0};
-    exit_code = manifest_set_read(&set);
+    exit_code = manifest_set_read(&set, option_check || option_render);
     if (exit_code != EXIT_DONE) return exit_code;
     if (option_check || option_render) {
         print_checked(&set);

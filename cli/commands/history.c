@@ -190,7 +190,7 @@ static int find_differences(const struct command_line *line, cJSON **report)
     if (api == NULL) return exit_code;
     if (line->count > 0) return diff_generations(api, line, report);
     manifest_set_autoclear struct manifest_set set = {0};
-    exit_code = manifest_set_read(&set);
+    exit_code = manifest_set_read(&set, false);
     if (exit_code == EXIT_DONE) exit_code = manifest_set_post(&set, api, POST_PLAN, NULL, report);
     if (exit_code == EXIT_DONE) add_values(api, &set, *report);
     return exit_code;

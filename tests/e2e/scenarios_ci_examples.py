@@ -67,3 +67,5 @@ def the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
         said = run(commit, 10)
         expect("has no attribute 'Misspelt'" in said, f"the job's log does not say why: {said}")
         expect_equal(served(), ["c" * 40] * 3, "what the replicas serve after a bad build")
+    said = shell(cluster, folder, "brood rollback --owner git:shop", 4, **dict(cluster.environment, BROOD_TOKEN=token))
+    expect("rolled back already" in said, said)

@@ -207,6 +207,7 @@ def check_without_a_cluster(cluster):
     checked(FAILED, "nothing fills in ${VERSION}", "command: ['${VERSION}']")
     checked(USAGE, "'release' has no value", "command: [a]\nvars: [release]", "--var", "release=")
     checked(DONE, '"command":["1.10"]', "command: ['${v}']\nvars: [v]", "--var", "v=1.10", "--render")
+    checked(DONE, '"A":{"set":true},"B":{"set":true}', "command: [a]\nsecrets: {A: {from_env: PATH}, B: {from_file: none}}", "--render")
     says(cluster, FAILED, "allow_empty", "apply", "--check", "--prune", "-f", "-", stdin="supervisor: a\nchildren: []")
     for command, code in (("apply", FAILED), ("diff", USAGE)):
         problem = json.loads(check(cluster, code, command, "-o", "json", "-f", "-", stdin="name: a\ncommand: []"))
