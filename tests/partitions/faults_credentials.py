@@ -81,7 +81,8 @@ def new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
     good = desk.read("server.pem", desk.place(server))
 
     def alarm():
-        return {alarm["code"]: alarm["detail"] for alarm in cluster.get("/v1/cluster").json["alarms"]}.get("credentials_refused", "")
+        """This server's own: with its connections it may have lost its lead."""
+        return {alarm["code"]: alarm["detail"] for alarm in cluster.get("/v1/cluster?stale").json["alarms"]}.get("credentials_refused", "")
     other = next(machine for machine in cluster.servers if machine != server)
     for text, why in ((good[:len(good) // 2], "holds no certificate"), ("", "holds no certificate"),
                       (desk.read("server.pem", desk.place(other)), "does not belong to the certificate")):
