@@ -195,20 +195,38 @@ static bool covers(const struct state *state, const struct deployment *earlier,
 
 /* -------------------------------------------------------------- superseding */
 
-static void supersede(struct state *state, const struct deployment *older, const char *id)
+static void supersede(struct state *state, const struct deployment *older, Brood__Deployment *head)
 {
     struct deployment *own = deployment_edit(state, older);
-    g_autofree char *reason = g_strdup_printf("it was superseded by %s", id);
-    string_set(&own->head->superseded_by, id);
+    g_autofree char *reason = g_strdup_printf("it was superseded by %s", head->id);
+    string_set(&head->supersedes, own->head->id);
+    string_set(&own->head->superseded_by, head->id);
     rollout_end(state, own, DEPLOYMENT(ABORTED), reason);
 }
 
 static void take_name(struct state *state, const char *name, Brood__Deployment *head)
 {
     const struct step *step = state_step(state, name);
-    if (step == NULL) return;
-    string_set(&head->supersedes, step->deployment->head->id);
-    supersede(state, step->deployment, head->id);
+    if (step != NULL) supersede(state, step->deployment, head);
+}
+
+struct rivals {
+    const Brood__Deployment *head;
+    uint64_t digest;
+    GPtrArray *names; /* of their children */
+};
+
+/* A manifest that prunes says all that there should be. An older rollout of the same supervisor and
+ * owner may be about to create more, although the two have no child in common. */
+static bool find_rival(const struct deployment *older, void *data)
+{
+    const struct rivals *rivals = data;
+    if (older->gradual && older->step_count > 0 &&
+        g_strcmp0(older->head->owner, rivals->head->owner) == 0 &&
+        g_strcmp0(older->head->supervisor, rivals->head->supervisor) == 0 &&
+        older->digest != rivals->digest)
+        g_ptr_array_add(rivals->names, g_strdup(older->steps[0].name));
+    return true;
 }
 
 void deployment_begin(struct state *state, struct deployment *deployment)
@@ -233,16 +251,27 @@ void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *com
     deployment->digest = digest_of(command);
     add_steps(state, deployment, command, result);
 
+    g_autoptr(GPtrArray) rivals = g_ptr_array_new_with_free_func(g_free);
+    if (command->prune)
+        state_each_active_deployment(
+            state, find_rival, &(struct rivals){deployment->head, deployment->digest, rivals});
     struct search search = {.digest = deployment->digest};
     state_each_deployment(state, UINT64_MAX, find_digest, &search);
-    if (search.found != NULL && covers(state, search.found, deployment)) {
+    /* Also the names that it leaves as they are: another one may be about to change them. */
+    for (size_t i = 0; i < command->n_children; i++) {
+        const struct step *step = state_step(state, command->children[i]->name);
+        if (step != NULL && step->deployment != search.found)
+            g_ptr_array_add(rivals, g_strdup(step->name));
+    }
+    if (rivals->len == 0 && search.found != NULL && covers(state, search.found, deployment)) {
         result->deployment = search.found->head->create_index;
         deployment_unref(deployment);
         return;
     }
-    /* Also the names that it leaves as they are: an older one may be about to change them. */
-    for (size_t i = 0; i < command->n_children; i++)
-        take_name(state, command->children[i]->name, deployment->head);
+    if (search.found != NULL && deployment_is_active(search.found))
+        supersede(state, search.found, deployment->head);
+    for (guint i = 0; i < rivals->len; i++)
+        take_name(state, rivals->pdata[i], deployment->head);
     result->deployment = state->revision;
     if (result->changed) state->specs_index = state->revision;
     deployment_begin(state, deployment);

@@ -230,6 +230,23 @@ START_TEST(the_same_manifest_joins_and_a_write_to_a_child_supersedes)
 }
 END_TEST
 
+START_TEST(the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet)
+{
+    DO(release(2, "'start_first':true"));
+    uint64_t reverted = current;
+    DO(release(1, ""));
+    ck_assert(state_deployment(state, reverted)->head->state == DEPLOYMENT(ABORTED));
+
+    DO(apply_manifest(
+        "{'supervisor':'shop','children':[{'name':'job','restart':'temporary','command':['j']},"
+        "{'name':'late','command':['l'],'after':{'job':'completed'}}]}"));
+    reverted = current;
+    DO(apply_manifest("{'supervisor':'shop','prune':true,'children':[{'name':'web','count':3,'"
+                      "command':['1']}]}"));
+    ck_assert(state_deployment(state, reverted)->head->state == DEPLOYMENT(ABORTED));
+}
+END_TEST
+
 START_TEST(a_broken_release_fails_each_time_that_it_is_applied)
 {
     for (int i = 0; i < 2; i++) {
@@ -399,6 +416,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_rollback_that_fails_leaves_alone_what_runs);
     tcase_add_loop_test(tests, the_way_back_leads_past_an_unfinished_release, 0, 2);
     tcase_add_test(tests, the_same_manifest_joins_and_a_write_to_a_child_supersedes);
+    tcase_add_test(tests, the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet);
     tcase_add_test(tests, a_broken_release_fails_each_time_that_it_is_applied);
     tcase_add_test(tests, a_broken_stand_in_never_touches_its_child);
     tcase_add_test(tests, a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job);
