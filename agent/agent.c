@@ -422,6 +422,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->supervisor = supervisor_new();
     agent->reports = reports_new();
     agent->launch = launch_new(options->name, options->data_dir);
+    if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = account_lookups_open(&agent->loop);
     agent->channels = channels_open(&agent->loop);
@@ -499,7 +500,7 @@ static _Noreturn void become_warden(struct agent *agent)
 static int take_wardens_lock(const char *data_dir)
 {
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
-    int lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    int lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600); /* a reader could lock it */
     for (unsigned i = 0; lock >= 0 && i < LOCK_TRIES; i++) {
         if (flock(lock, LOCK_EX | LOCK_NB) == 0) return lock;
         g_usleep(LOCK_PAUSE_MS * 1000);

@@ -1,5 +1,6 @@
 #include "agent/launch.h"
 #include "agent/account.h"
+#include "agent/data_directory.h"
 #include "agent/decide/check_policy.h"
 #include "agent/decide/environment.h"
 #include "agent/decide/restart_policy.h"
@@ -9,9 +10,7 @@
 #include "model/secrets.h"
 #include "model/signals.h"
 #include "model/spec.h"
-#include <errno.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 /* Below the range from which the kernel takes ports for outgoing connections. */
@@ -20,6 +19,7 @@
 
 struct launch {
     char *node, *data_dir;
+    bool keeps_users_apart;
     GHashTable *ports; /* number → the name of the child that has it, a slash, its label */
     struct port_owners *owners;
     GMutex mutex;       /* of `own` */
@@ -35,6 +35,11 @@ struct launch *launch_new(const char *node, const char *data_dir)
     launch->owners = port_owners_new();
     g_mutex_init(&launch->mutex);
     return launch;
+}
+
+void launch_keep_users_apart(struct launch *launch)
+{
+    launch->keeps_users_apart = true;
 }
 
 void launch_free(struct launch *launch)
@@ -154,29 +159,6 @@ void launch_release(struct launch *launch, const char *name)
 }
 
 /* ---------------------------------------------------------------- the order */
-
-static bool make_directory(const char *path, const struct warden_start *start,
-                           struct start_failure *failure)
-{
-    struct stat status;
-    /* stat first: mkdir can block on a frozen disk even if the directory exists. */
-    bool there = stat(path, &status) == 0;
-    if (!there && mkdir(path, 0700) != 0 && errno == ENOENT) {
-        g_autofree char *parent = g_path_get_dirname(path);
-        if (g_mkdir_with_parents(parent, 0711) == 0) mkdir(path, 0700);
-    }
-    there = (there || stat(path, &status) == 0) && S_ISDIR(status.st_mode);
-    bool is_own = there && status.st_uid == start->uid && status.st_gid == start->gid;
-    if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM) {
-        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, true,
-                                    "data directory '%s': %s", path, g_strerror(errno));
-        return false;
-    }
-    if (there) return true;
-    *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, true,
-                                "data directory '%s' cannot be made", path);
-    return false;
-}
 
 /* An abstract socket needs no clean-up. The name is random so that nobody can bind it first. */
 char *launch_name_notify_socket(void)
@@ -299,7 +281,8 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     start->notify = notify_socket != NULL;
     take_spec(start, spec);
     if (is_another(spec->user, account)) take_account(start, account);
-    bool made = make_directory(data_dir, start, failure);
+    bool made = (!launch->keeps_users_apart || data_directory_claim(data_dir, start, failure)) &&
+                data_directory_make(data_dir, start, failure);
     if (made) {
         order->variables = environment_variables(spec, &facts);
         order->arguments = environment_arguments(spec, order->variables);

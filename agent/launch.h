@@ -14,6 +14,8 @@ struct launch;
 /* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. */
 struct launch *launch_new(const char *node, const char *data_dir);
 void launch_free(struct launch *launch);
+/* From now on no user inherits the data directory of another. Before any launch_prepare. */
+void launch_keep_users_apart(struct launch *launch);
 
 /* The numbers for a spec's ports: those of `status` where it has them, else as the spec says, or
  * free ones that no other child of this agent has. NULL-terminated, newly allocated, for

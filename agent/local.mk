@@ -13,6 +13,7 @@ agent_libagent_a_SOURCES = \
 	agent/exchange.c agent/exchange.h \
 	agent/identity.c agent/identity.h \
 	agent/start_diagnosis.c agent/start_diagnosis.h \
+	agent/data_directory.c agent/data_directory.h \
 	agent/launch.c agent/launch.h \
 	agent/log.c agent/log.h \
 	agent/loop_thread.c agent/loop_thread.h \

@@ -15,8 +15,8 @@
 struct secret_files {
     char *directory;
     const struct secret_keys *keys;
-    GHashTable
-        *epochs; /* name → uint64_t, the epoch in its file; NULL: an earlier agent wrote it */
+    /* name → uint64_t, the epoch in its file; NULL: an earlier agent wrote it */
+    GHashTable *epochs;
 };
 
 static char *path_of(const struct secret_files *files, const char *name)

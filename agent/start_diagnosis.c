@@ -2,14 +2,30 @@
 #include <fcntl.h>
 #include <glib.h>
 #include <inttypes.h>
+#include <stdbool.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
+
+/* A spec chooses the path, and the agent may be root. To open a device, or to read from a pipe or
+ * from the empty-looking files of /proc, has effects. */
+static int open_plain_file(const char *path)
+{
+    struct stat status;
+    int place = open(path, O_PATH | O_CLOEXEC);
+    if (place < 0) return -1;
+    g_autofree char *same = g_strdup_printf("/proc/self/fd/%d", place);
+    bool plain = fstat(place, &status) == 0 && S_ISREG(status.st_mode) && status.st_size > 0;
+    int file = plain ? open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+    close(place);
+    return file;
+}
 
 char *interpreter_missing(const char *command)
 {
     char head[256];
-    int fd = open(command, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    int fd = open_plain_file(command);
     if (fd < 0) return NULL;
     ssize_t size = read(fd, head, sizeof head - 1);
     close(fd);

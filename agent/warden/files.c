@@ -42,7 +42,7 @@ static bool store(const char *path, const char *text)
 
 static bool take_lock(const char *path)
 {
-    lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600); /* a reader could lock it */
     if (lock < 0) return false;
     for (unsigned i = 0; i < LOCK_TRIES; i++) {
         if (flock(lock, LOCK_EX | LOCK_NB) == 0) return true;

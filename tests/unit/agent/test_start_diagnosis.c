@@ -26,6 +26,20 @@ START_TEST(a_script_whose_interpreter_is_missing_says_so)
 }
 END_TEST
 
+START_TEST(a_command_cannot_make_the_agent_read_from_its_pipes)
+{
+    char text[] = "#!/no/such\n";
+    int ends[2];
+    ck_assert_int_eq(pipe(ends), 0);
+    ck_assert_int_eq(write(ends[1], text, sizeof text), sizeof text);
+    close(ends[1]);
+    g_autofree char *path = g_strdup_printf("/proc/self/fd/%d", ends[0]);
+    ck_assert_ptr_null(interpreter_missing(path));
+    ck_assert_int_eq(read(ends[0], text, sizeof text), sizeof text);
+    close(ends[0]);
+}
+END_TEST
+
 START_TEST(a_limit_that_the_node_does_not_allow_is_named_with_what_it_does)
 {
     Brood__Limits limits = BROOD__LIMITS__INIT;
@@ -56,6 +70,7 @@ Suite *suite_start_diagnosis(void)
     TCase *all = tcase_create("all");
     tcase_set_timeout(all, 60);
     tcase_add_test(all, a_script_whose_interpreter_is_missing_says_so);
+    tcase_add_test(all, a_command_cannot_make_the_agent_read_from_its_pipes);
     tcase_add_test(all, a_limit_that_the_node_does_not_allow_is_named_with_what_it_does);
     tcase_add_test(all, an_older_warden_is_not_asked_for_a_runner);
     suite_add_tcase(suite, all);
