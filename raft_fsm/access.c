@@ -3,6 +3,7 @@
 #include "base/message.h"
 #include "model/spec_privilege.h"
 #include "raft_fsm/commands/apply.h"
+#include "raft_fsm/commands/rollout.h"
 #include "raft_fsm/deployments.h"
 #include <string.h>
 
@@ -106,9 +107,7 @@ bool access_deployment(const struct state *state, const Brood__Token *token,
     if (deployment == NULL || token_allows_all(token, right)) return true;
     for (size_t i = 0; i < deployment->step_count; i++)
         if (!access_step(state, token, right, &deployment->steps[i], fault)) return false;
-    /* Any apply of the same manifest is answered with this one, which has changed no child. */
-    return deployment->step_count > 0 || deployment->head->supervisor == NULL ||
-           access_head(token, right, deployment->head, fault);
+    return deployment->step_count > 0 || access_head(token, right, deployment->head, fault);
 }
 
 /* An event does not record its child's groups, so those of now count. */
@@ -239,6 +238,39 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
            (old == NULL || may_replace(trial, old->name, old->spec, old->joined));
 }
 
+static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
+{
+    const Brood__UpdatePolicy *update =
+        manifest->release != NULL ? manifest->release->update : NULL;
+    return update != NULL && update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__ROLLBACK;
+}
+
+/* Whoever writes a release can make it fail, and so writes the spec that it falls back to. */
+static bool may_fall_back(struct trial *trial, const char *name)
+{
+    const struct child_record *child = state_child(trial->state, name);
+    if (child == NULL) return true;
+    struct spec *good = child_last_good_spec(trial->state, child);
+    message_autofree Brood__ChildSpec *spec =
+        spec_equal(good, child->spec) ? NULL : spec_unpack(good);
+    spec_unref(good);
+    if (spec == NULL || may_put(trial, spec)) return true;
+    if (trial->fault != NULL)
+        g_strlcat(trial->fault->detail, " (a rollback would restore such a spec)",
+                  sizeof trial->fault->detail);
+    return blame(trial, "/update/on_failure");
+}
+
+/* The deployment is listed as that supervisor's, even if it changes nothing. */
+static bool may_name_supervisor(struct trial *trial, const Brood__ApplyManifest *manifest)
+{
+    if (manifest->supervisor == NULL) return true;
+    for (size_t i = 0; i < manifest->n_children; i++)
+        if (strcmp(manifest->children[i]->supervisor, manifest->supervisor) == 0) return true;
+    return access_supervisor(trial->token, DEPLOY, manifest->supervisor, trial->fault) ||
+           blame(trial, "/supervisor");
+}
+
 /* Only the plan says what is pruned, and whether the supervisor changes. */
 static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
 {
@@ -252,6 +284,8 @@ static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
         const Brood__PlanStep *step = plan.plan->pdata[i];
         allowed = access_name(trial->state, trial->token, DEPLOY, step->name, trial->fault) ||
                   blame(trial, "/prune");
+        if (allowed && rolls_back_by_itself(command->apply_manifest))
+            allowed = may_fall_back(trial, step->name);
     }
     apply_result_clear(&plan);
     return allowed;
@@ -262,7 +296,8 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
     const Brood__ApplyManifest *manifest = command->apply_manifest;
     for (size_t i = 0; i < manifest->n_children; i++)
         if (!may_put(trial, manifest->children[i])) return false;
-    return token_allows_all(trial->token, DEPLOY) || may_follow_plan(trial, command);
+    if (token_allows_all(trial->token, DEPLOY) && !rolls_back_by_itself(manifest)) return true;
+    return may_name_supervisor(trial, manifest) && may_follow_plan(trial, command);
 }
 
 /* To resume or to roll back is to write the specs that come of it. */

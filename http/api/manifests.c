@@ -79,8 +79,21 @@ static void wait_done(struct request *request, const Brood__Deployment *deployme
     response_fault_with(request, &fault, "deployment", shown);
 }
 
+/* Any manifest can name another team's owner. */
+static void hide_foreign(struct request *request, GPtrArray *names)
+{
+    const struct state *state = request_read_lock(request);
+    for (guint i = names->len; i-- > 0;)
+        if (!access_name(state, request->caller.rules, BROOD__RULE__RIGHT__READ, names->pdata[i],
+                         NULL))
+            g_ptr_array_remove_index(names, i);
+    request_read_unlock(request);
+}
+
 static void apply_done(struct request *request, struct apply_result *result)
 {
+    if (result->left_over != NULL) hide_foreign(request, result->left_over);
+    request->shown_index = result->revision;
     GString *text = answer_of(result);
     if (request_parameter(request, "wait") == NULL || result->deployment == 0)
         response_string(request, MHD_HTTP_OK, g_string_append_c(text, '}'));

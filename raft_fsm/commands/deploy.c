@@ -47,8 +47,7 @@ static bool is_proven(const struct state *state, const struct child_record *chil
            MAX(child->started_at_ms, child->lineage.at_ms) + PROVEN_MS < state->at_ms;
 }
 
-/* The last generation that ran well; the current one if none that is kept did. A reference. */
-static struct spec *last_good_spec(const struct state *state, const struct child_record *child)
+struct spec *child_last_good_spec(const struct state *state, const struct child_record *child)
 {
     if (is_proven(state, child)) return spec_ref(child->spec);
     const struct step *step = state_step(state, child->name);
@@ -83,7 +82,7 @@ static struct step *add_step(const struct state *state, struct deployment *deplo
                    : planned->n_changes > 0 ? STEP_ACTION(UPDATE)
                                             : STEP_ACTION(NONE);
     if (spec != NULL) step->target = spec_new(spec);
-    if (child != NULL) step->before = last_good_spec(state, child);
+    if (child != NULL) step->before = child_last_good_spec(state, child);
     if (step->action == STEP_ACTION(UPDATE))
         step->disrupts =
             planned->restarts || planned->reloads || change_disrupts(child->spec, step->target);
@@ -178,6 +177,9 @@ static bool covers(const struct state *state, const struct deployment *earlier,
                    const struct deployment *wanted)
 {
     const Brood__Deployment *head = earlier->head;
+    /* Without steps it may be visible to its maker alone. */
+    if (earlier->step_count == 0 && g_strcmp0(head->caller, wanted->head->caller) != 0)
+        return false;
     if (!deployment_is_active(earlier)) {
         return head->state == DEPLOYMENT(SUCCEEDED) && wanted->step_count == 0 &&
                wanted->supervisor_before == NULL &&

@@ -17,6 +17,9 @@ bool check_deployment_room(const struct state *state, const Brood__ApplyManifest
  * That is a new one, unless the same manifest is being deployed or has been. */
 void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
                             struct apply_result *result);
+/* What a rollback returns to: the last generation that ran well, or the current one if none that is
+ * kept did. A reference. */
+struct spec *child_last_good_spec(const struct state *state, const struct child_record *child);
 /* Can going from one spec to the other take the child out of service? */
 bool change_disrupts(const struct spec *from, const struct spec *to);
 /* The head of a deployment that the command under way makes. */

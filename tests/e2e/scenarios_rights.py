@@ -173,6 +173,20 @@ def check_deployments(cluster, shop):
     tamed = cluster.apply([dict(SPEC, name="mighty")], supervisor="shop")["deployment"]
     refused(cluster, shop, "POST", f"/v1/deployments/{tamed}/rollback", words="as the user 'root'")
     cluster.ask("POST", f"/v1/deployments/{tamed}/abort", headers=shop)
+    doomed = {"supervisor": "shop", "children": [dict(SPEC, name="mighty", command=["/bin/false"])], "update": {}}
+    for who in (shop, holder(cluster, "everywhere", "deploy all")):
+        refused(cluster, who, "POST", "/v1/apply", doomed, "as the user 'root'", "/update/on_failure")
+    cluster.ask("POST", "/v1/apply", dict(doomed, update={"on_failure": "pause"}), headers=shop)
+
+
+def check_idle_manifests(cluster, shop):
+    """Those that change no child of another scope neither show it anything nor see anything of it."""
+    probe = {"supervisor": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
+    expect_equal([cluster.ask("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"] for who in ({}, shop)], [["first"], []], "left over")
+    refused(cluster, shop, "POST", "/v1/apply", {"supervisor": "bank", "children": [], "message": "forged"}, field="/supervisor")
+    idle = {"children": [], "message": "confidential"}
+    refused(cluster, shop, "GET", f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle)['deployment']}")
+    cluster.ask("GET", f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle, headers=shop)['deployment']}", headers=shop)
 
 
 def check_keys(cluster, shop):
@@ -209,5 +223,6 @@ def a_token_for_one_scope_finds_no_way_out_of_it(cluster):
     check_writes(cluster, shop)
     check_reads(cluster, shop)
     check_deployments(cluster, shop)
+    check_idle_manifests(cluster, shop)
     check_keys(cluster, shop)
     check_delegation(cluster)
