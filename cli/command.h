@@ -34,7 +34,8 @@ command_function register_command, unregister_command, rebalance_command;
 command_function status_command, export_command, import_command;
 command_function push_command, blobs_command, blobs_remove_command;
 command_function secret_command, secret_set_command, secret_remove_command, secret_key_command;
-command_function nodes_command, nodes_remove_command, drain_command, undrain_command;
+command_function nodes_command, nodes_set_command, nodes_remove_command, drain_command,
+    undrain_command;
 command_function events_command, cluster_command, supervisors_command, groups_command, api_command;
 command_function snapshot_command, snapshot_save_command, snapshot_inspect_command,
     snapshot_restore_command;

@@ -48,6 +48,7 @@ const struct command commands[] = {
     {"supervisors", supervisors_command, "List the supervisors"},
     {"groups", groups_command, "List, join or leave groups"},
     {"nodes", nodes_command, "List the nodes"},
+    {"nodes set", nodes_set_command, "Change the labels or the weight of a node"},
     {"nodes rm", nodes_remove_command, "Remove a node that is permanently gone"},
     {"nodes revoke", node_revoke_command, "Revoke a node's token and certificates"},
     {"node revoke", node_revoke_command, NULL},

@@ -249,3 +249,10 @@ bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *p
     }
     return true;
 }
+
+bool weight_check(uint32_t weight, struct fault *fault)
+{
+    return (weight >= 1 && weight <= LIMIT_NODE_WEIGHT) ||
+           fault_set(fault, FAULT_INVALID, "/weight", "a node's weight is from 1 to %d",
+                     LIMIT_NODE_WEIGHT);
+}

@@ -36,5 +36,7 @@ bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *p
 /* Does it hold for these labels? */
 bool constraint_holds(const struct constraint *constraint, Brood__StringEntry *const *labels,
                       size_t count);
+/* Of a node; the fault's field is "/weight". */
+bool weight_check(uint32_t weight, struct fault *fault);
 
 #endif

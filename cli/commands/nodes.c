@@ -1,4 +1,4 @@
-/* nodes, nodes rm, drain, undrain: list the nodes, forget one, move its children away. */
+/* nodes, nodes set, nodes rm, drain, undrain: list the nodes; change, forget or empty one. */
 #include "cli/command.h"
 #include "cli/pages.h"
 #include "cli/show.h"
@@ -174,5 +174,61 @@ int nodes_remove_command(int argc, char **argv)
     if (!api_ask(api, &(struct question){.method = "DELETE", .path = path}, &reply))
         exit_code = reply_fail(&reply);
     else if (global_options.output == OUTPUT_TABLE) printf("%s: removed\n", line.arguments[0]);
+    return exit_code;
+}
+
+/* ------------------------------------------------------------------ set */
+
+#define NO_WEIGHT G_MININT
+
+static char **option_labels;
+static int option_weight = NO_WEIGHT;
+
+static const GOptionEntry set_options[] = {
+    {"label", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_labels,
+     "A label (repeatable); together they replace all that it has", "KEY=VALUE"},
+    {"weight", 0, 0, G_OPTION_ARG_INT, &option_weight,
+     "Its share of children, relative to other nodes", "N"},
+    {NULL, 0, 0, 0, NULL, NULL, NULL},
+};
+
+/* For g_free. */
+static char *patch_of_options(void)
+{
+    cJSON *patch = cJSON_CreateObject(), *labels = cJSON_AddObjectToObject(patch, "labels");
+    for (char **label = option_labels; label != NULL && *label != NULL; label++) {
+        g_auto(GStrv) pair = g_strsplit(*label, "=", 2);
+        cJSON_AddStringToObject(labels, pair[0], pair[1]);
+    }
+    if (option_weight != NO_WEIGHT) cJSON_AddNumberToObject(patch, "weight", option_weight);
+    char *text = cJSON_PrintUnformatted(patch);
+    cJSON_Delete(patch);
+    return text;
+}
+
+int nodes_set_command(int argc, char **argv)
+{
+    int exit_code = EXIT_DONE;
+    struct command_line line = {
+        .usage = "NODE [--label KEY=VALUE]... [--weight N]",
+        .summary = "Changes the labels or the weight of a node. In a cluster with tokens, the\n"
+                   "agent's own settings count only when the node first registers.",
+        .options = set_options,
+        .arguments_min = 1,
+        .arguments_max = 1};
+    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    if (option_labels == NULL && option_weight == NO_WEIGHT)
+        return command_fail(EXIT_USAGE, "give --label or --weight");
+    for (char **label = option_labels; label != NULL && *label != NULL; label++)
+        if (strchr(*label, '=') == NULL)
+            return command_fail(EXIT_USAGE, "--label: '%s' is not of the form KEY=VALUE", *label);
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    g_autofree char *path = api_path("/v1/nodes/", line.arguments[0], "");
+    g_autofree char *body = patch_of_options();
+    reply_autoclear struct reply reply = {0};
+    if (!api_ask(api, &(struct question){.method = "PATCH", .path = path, .body = body}, &reply))
+        return reply_fail(&reply);
+    print_node(line.arguments[0], &reply);
     return exit_code;
 }

@@ -73,17 +73,11 @@ static bool check_registration(const Brood__AgentRegistration *registration, str
         return fault_set(fault, FAULT_INVALID, "/former", "'former' has at most %d starts",
                          LIMIT_AGENT_STARTS);
     }
-    if (registration->weight < 1 || registration->weight > LIMIT_NODE_WEIGHT) {
-        return fault_set(fault, FAULT_INVALID, "/weight", "a node's weight is from 1 to %d",
-                         LIMIT_NODE_WEIGHT);
-    }
-    /* Servers put it into URLs that they ask with their own certificate. */
-    if (registration->http != NULL && strpbrk(registration->http, "/\\?#@") != NULL)
-        return fault_set(fault, FAULT_INVALID, "/http", "'http' must be host:port");
     if (registration->http_key != NULL && strlen(registration->http_key) != KEY_DIGEST_SIZE)
         return fault_set(fault, FAULT_INVALID, "/http_key",
                          "'http_key' must be a SHA-256 in base64");
-    return labels_check(registration->labels, registration->n_labels, "/labels", fault);
+    return weight_check(registration->weight, fault) &&
+           labels_check(registration->labels, registration->n_labels, "/labels", fault);
 }
 
 void agents_register(struct request *request)

@@ -111,7 +111,8 @@ void nodes_patch(struct request *request)
     asked.kind = BROOD__NODE_CHANGE__KIND__PATCH;
     asked.patch = request_decode(request, &brood__node_patch__descriptor);
     if (asked.patch == NULL) return;
-    if (labels_check(asked.patch->labels, asked.patch->n_labels, "/labels", &fault))
+    if (labels_check(asked.patch->labels, asked.patch->n_labels, "/labels", &fault) &&
+        (!asked.patch->has_weight || weight_check(asked.patch->weight, &fault)))
         change(request, &asked);
     else response_fault(request, &fault);
     message_free(asked.patch);

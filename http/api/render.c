@@ -37,7 +37,8 @@ struct kept {
 static uint64_t node_stamp(const struct node_record *node)
 {
     if (node == NULL) return 0;
-    return ((uint64_t)g_str_hash(node->registration->address) << 2 |
+    const char *address = node->registration->address; /* an agent need not say one */
+    return ((uint64_t)g_str_hash(address != NULL ? address : "") << 2 |
             (uint64_t)node->registration->containment << 1) |
            1;
 }

@@ -201,10 +201,11 @@ void era_rise_above(struct state *state, const Brood__AgentRegistration *registr
  * released. */
 void era_take_children(struct state *state, const char *node,
                        const Brood__AgentRegistration *registration);
-/* What the node is told to kill must be dead before it is started anywhere. */
+/* What the node is told to kill must be dead before it is started anywhere. Without `may_add`, only
+ * those that are strays already. */
 void era_take_strays(struct state *state, const char *node,
                      const Brood__AgentRegistration *registration,
-                     const Brood__AgentRegistered *answer);
+                     const Brood__AgentRegistered *answer, bool may_add);
 
 /* ---- assignments.c: what the leader and the agents say of placements */
 bool check_report(const struct state *state, const Brood__Report *command,

@@ -131,15 +131,21 @@ void era_take_children(struct state *state, const char *node,
 
 void era_take_strays(struct state *state, const char *node,
                      const Brood__AgentRegistration *registration,
-                     const Brood__AgentRegistered *answer)
+                     const Brood__AgentRegistered *answer, bool may_add)
 {
     if (state->era.number == 1) return;
-    state_end_strays(state, node);
-    if (registration->past == NULL) return; /* an older agent does not report the kills */
-    g_autoptr(GHashTable) idle = by_name(registration->past->idle, registration->past->n_idle);
-    for (size_t i = 0; i < answer->n_kill; i++) {
-        const Brood__LiveChild *live = answer->kill[i];
+    const Brood__AgentPast *past = registration->past; /* without it, kills are not reported */
+    g_autoptr(GHashTable) idle = past != NULL ? by_name(past->idle, past->n_idle) : NULL;
+    g_autoptr(GPtrArray) strays = g_ptr_array_new();
+    for (size_t i = 0; past != NULL && i < answer->n_kill; i++) {
+        Brood__LiveChild *live = answer->kill[i];
         if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
+        const struct stray stray = {.name = live->name, .node = (char *)node, .epoch = live->epoch};
+        if (may_add || g_tree_lookup(state->strays, &stray) != NULL) g_ptr_array_add(strays, live);
+    }
+    state_end_strays(state, node);
+    for (guint i = 0; i < strays->len; i++) {
+        const Brood__LiveChild *live = strays->pdata[i];
         state_add_stray(state, live->name, node, live->epoch);
     }
 }

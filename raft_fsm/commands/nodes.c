@@ -4,6 +4,8 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
+#define REASON_CLAIMS "its agent asks for other labels or another weight: see 'brood nodes set'"
+
 void node_settle_children(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
@@ -150,13 +152,40 @@ static void note_unkillable(struct state *state, const Brood__RegisterNode *comm
     }
 }
 
+/* On an open server there is nobody to distrust: whoever asks could also ask as an admin. */
+static bool caller_has_credentials(const struct state *state)
+{
+    const Brood__Caller *caller = state->caller;
+    return caller != NULL && (caller->token != NULL || caller->has_certified_at);
+}
+
+/* Labels and weight decide which children, and so which secrets, a node is given. */
+static void undo_claims(struct state *state, const struct node_record *old,
+                        struct node_record *next)
+{
+    const Brood__AgentRegistration *granted = old->registration, *claimed = next->registration;
+    bool same = claimed->weight == granted->weight && claimed->n_labels == granted->n_labels;
+    for (size_t i = 0; same && i < granted->n_labels; i++)
+        same = message_equal(&claimed->labels[i]->base, &granted->labels[i]->base);
+    if (same) return;
+    node_set_labels(next, granted->labels, granted->n_labels);
+    next->registration->weight = granted->weight;
+    string_set(&next->reason, REASON_CLAIMS);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "claims_ignored", next->name,
+                    BROOD__NODE_STATE__NODE_READY, -1, REASON_CLAIMS);
+}
+
 void apply_register_node(struct state *state, const Brood__RegisterNode *command,
                          struct apply_result *result)
 {
     if (!check_register_node(state, command, result)) return;
     const struct node_record *old = state_node(state, command->name);
     bool awaited = old != NULL && state_node_is_awaited(state, old);
-    era_rise_above(state, command->registration);
+    /* A node may have been stolen since it joined. So it chooses its labels once, and is believed
+     * about the lost history once after each recovery. */
+    bool distrusted = old != NULL && caller_has_credentials(state);
+    bool tells_past = !distrusted || awaited;
+    if (tells_past) era_rise_above(state, command->registration);
     result->revision = state->revision;
     bool rebooted =
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
@@ -167,6 +196,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     node_take_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
     string_set(&next->reason, "");
+    if (distrusted) undo_claims(state, old, next);
     note_unkillable(state, command, next);
     next->session = state->revision;
     result->created = old == NULL;
@@ -184,7 +214,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     node_settle_children(state, command->name);
     result->node = node_ref(state_node(state, command->name));
     result->registered = registration_answer(state, command);
-    era_take_strays(state, command->name, command->registration, result->registered);
+    era_take_strays(state, command->name, command->registration, result->registered, tells_past);
 }
 
 /* ----------------------------------------------------------------- changes */
@@ -271,6 +301,9 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
 static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node_record *next)
 {
     if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
+    if (patch != NULL && patch->has_weight)
+        MESSAGE_SET(next->registration, weight, CLAMP(patch->weight, 1, LIMIT_NODE_WEIGHT));
+    if (strcmp(next->reason, REASON_CLAIMS) == 0) string_set(&next->reason, "");
     if (patch != NULL && patch->has_eligible) {
         next->eligible = patch->eligible;
         string_set(&next->aside_reason, NULL); /* the operator has decided */

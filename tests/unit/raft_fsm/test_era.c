@@ -1,5 +1,6 @@
 /* A state that was recovered from an older copy: what was decided since is not known, and may run.
  */
+#include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/era.h"
 #include "tests/unit/raft_fsm/build.h"
@@ -368,6 +369,35 @@ START_TEST(a_held_stray_outlives_its_lease_though_the_state_lacks_its_name)
 }
 END_TEST
 
+static void certified_comes_back(const char *name, uint64_t newest_index)
+{
+    Brood__Command *command = registering("n2", name, 7, name != NULL ? LIVES : NOTHING);
+    command->caller = message_new(&brood__caller__descriptor);
+    command->caller->name = g_strdup("node:n2");
+    MESSAGE_SET(command->caller, certified_at, 1);
+    MESSAGE_SET(command->register_node->registration->past, newest_index, newest_index);
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+
+START_TEST(a_node_with_credentials_is_believed_once_about_the_past)
+{
+    certified_comes_back(NULL, 0);
+    put("db"), put("web");
+    begin();
+    comes_back("n1", NULL, 0, NOTHING);
+    uint64_t heard = state_revision(state) + 1000;
+    certified_comes_back("db", heard);
+    ck_assert_uint_gt(state_revision(state), heard);
+    settle();
+    certified_comes_back("db", heard); /* the answer was lost */
+    ck_assert(!placed("db", "n1"));
+    uint64_t before = state_revision(state);
+    certified_comes_back("web", LIMIT_REVISION - 1);
+    ck_assert_uint_eq(state_revision(state), before + 1);
+    ck_assert(placed("web", "n1"));
+}
+END_TEST
+
 /* The former n2 had left, has reported a stray, or was never heard again. */
 START_TEST(another_machine_takes_no_name_that_a_held_child_waits_for)
 {
@@ -458,6 +488,7 @@ Suite *suite_era(void)
     tcase_add_test(tests, one_that_waits_to_be_started_again_gets_a_new_epoch);
     tcase_add_test(tests, an_end_that_nobody_was_told_of_is_waited_for);
     tcase_add_test(tests, an_agent_that_has_heard_of_more_lifts_the_revision);
+    tcase_add_test(tests, a_node_with_credentials_is_believed_once_about_the_past);
     tcase_add_test(tests, a_second_recovery_from_one_copy_repeats_no_epoch);
     tcase_add_test(tests, a_held_stray_outlives_its_lease_though_the_state_lacks_its_name);
     tcase_add_loop_test(tests, another_machine_takes_no_name_that_a_held_child_waits_for, 0, 3);
