@@ -1563,7 +1563,7 @@ paths:
     patch:
       operationId: updateNode
       tags: ["nodes"]
-      summary: "Change a node’s labels or its eligibility for new children"
+      summary: "Change a node’s labels, its weight or its eligibility for new children"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2717,7 +2717,6 @@ components:
         path: {"type": "string"}
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "public", "known", "agent", "join", "server", "bootstrap"]}
         scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
-        nodes: {"type": "boolean", "description": "Any node may ask too"}
         servers: {"type": "boolean", "description": "Any server may ask too"}
     ServerRelease:
       type: object
@@ -2889,7 +2888,8 @@ components:
       type: object
       additionalProperties: false
       properties:
-        labels: {"type": "object", "description": "Map of strings. Overrides the agent’s labels until the agent is started with different ones", "additionalProperties": {"type": "string"}}
+        labels: {"type": "object", "description": "Map of strings. Replaces the agent’s labels; without tokens only until the agent is started with different ones", "additionalProperties": {"type": "string"}}
+        weight: {"type": "integer", "minimum": 1, "maximum": 1000, "description": "Replaces the agent’s weight; without tokens only until the agent registers again"}
         eligible: {"type": "boolean"}
     FenceCheck:
       type: object

@@ -38,12 +38,9 @@ static void name_caller(struct caller *caller, Brood__Token__Kind kind, const ch
     g_strlcat(caller->name, name, sizeof caller->name);
 }
 
-/* Where tokens are not enforced, anybody can say anything. */
 static void take_address(struct request *request)
 {
-    bool believed = request->from_server || !options_of(request)->tokens;
-    const char *from =
-        believed && request->forwarded ? request_header(request, GATE_FROM_HEADER) : NULL;
+    const char *from = request->forwarded ? request_header(request, GATE_FROM_HEADER) : NULL;
     if (from == NULL || *from == '\0' || from[strspn(from, "0123456789abcdef.:")] != '\0')
         from = connections_address(request->connection);
     g_strlcpy(request->caller.from, from, sizeof request->caller.from);
@@ -183,8 +180,7 @@ static bool check_route(const struct request *request, const struct state *state
     Brood__Token__Kind kind = request->caller.kind;
     bool anonymous = kind == BROOD__TOKEN__KIND__ANONYMOUS;
     if (anonymous && !options_of(request)->tokens && route->right != RIGHT_JOIN) return true;
-    if (kind == BROOD__TOKEN__KIND__NODE && (route->also & FOR_NODES) != 0) return true;
-    if (kind == BROOD__TOKEN__KIND__SERVER && (route->also & FOR_SERVERS) != 0) return true;
+    if (kind == BROOD__TOKEN__KIND__SERVER && route->servers_too) return true;
     switch (route->right) {
     case RIGHT_PUBLIC: return true;
     case RIGHT_KNOWN: return !anonymous || need(request, "a token", fault);
@@ -268,8 +264,11 @@ void gate_audit(struct request *request, const char *outcome, uint64_t index)
 
 void gate_leave(struct request *request)
 {
-    if (request->caller.admitted && request->begun) {
-        unsigned status = request->status;
+    unsigned status = request->status;
+    /* These did nothing and come again: without a leader, from every agent again and again. */
+    bool sent_away =
+        status == MHD_HTTP_SERVICE_UNAVAILABLE || status == MHD_HTTP_TEMPORARY_REDIRECT;
+    if (request->caller.admitted && request->begun && !sent_away) {
         bool unknown = status == 0 || status == MHD_HTTP_GATEWAY_TIMEOUT;
         gate_audit(request, unknown ? "unknown_outcome" : status < 300 ? "done" : "failed", 0);
     }

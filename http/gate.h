@@ -10,9 +10,8 @@
 struct request;
 struct http_thread;
 
-#define GATE_FROM_HEADER                                                                           \
-    "X-Brood-From" /* the client's address, as the forwarding server saw it                        \
-                    */
+/* The client's address, as the forwarding server saw it. */
+#define GATE_FROM_HEADER "X-Brood-From"
 
 struct caller {
     Brood__Token__Kind kind;

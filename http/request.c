@@ -121,7 +121,6 @@ static bool find_route(struct request *request, const char *method, struct fault
                             request->route->parameters, fault)) {
         return false;
     }
-    request->forwarded = request_header(request, "X-Brood-Forwarded") != NULL;
     return target_flag(&request->target, "pretty", &request->pretty, fault);
 }
 

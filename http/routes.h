@@ -55,15 +55,12 @@ enum route_scope {
 const char *route_right_name(enum route_right right);
 const char *route_scope_name(enum route_scope scope);
 
-/* Who may ask besides those with the right. */
-enum { FOR_NODES = 1, FOR_SERVERS = 2 };
-
 struct route {
     enum http_method method;
     const char *pattern;
     enum route_right right;
     enum route_scope scope;
-    unsigned also; /* FOR_… */
+    bool servers_too; /* a server may ask without the right */
     enum route_where where;
     /* Answers, or starts what will answer. For a read, the state is as recent as was asked for. */
     void (*handle)(struct request *request);

@@ -39,12 +39,14 @@ bool sender_check(struct request *request, struct fault *fault)
     g_autoptr(GError) error = NULL;
 
     if (!check_page(request, tls, fault)) return false;
-    if (tls == NULL) return true;
-    if (!tls_connection_identify(tls, &request->certificate, &error))
+    if (tls != NULL && !tls_connection_identify(tls, &request->certificate, &error))
         return fault_set(fault, FAULT_UNAUTHORIZED, "", "%s", error->message);
     request->from_server = request->certificate.role == TLS_SERVER;
+    /* Where tokens are not enforced, anybody can say anything. */
+    request->forwarded = (request->from_server || !request->thread->server->options.tokens) &&
+                         request_header(request, "X-Brood-Forwarded") != NULL;
     /* A server lends its own identity to nothing that it forwards. */
-    if (request->from_server && request_header(request, "X-Brood-Forwarded") != NULL)
+    if (request->from_server && request->forwarded)
         request->certificate =
             tls_identity_parse(request_header(request, SENDER_CERTIFICATE_HEADER));
     return true;

@@ -8,7 +8,7 @@
 /* On a forwarded request: the certificate that the first server saw, as by tls_identity_format. */
 #define SENDER_CERTIFICATE_HEADER "X-Brood-Certificate"
 
-/* Sets request->certificate and request->from_server.
+/* Sets request->certificate, request->from_server and request->forwarded.
  * errors  FAULT_FORBIDDEN for Host or Origin, FAULT_UNAUTHORIZED for the certificate */
 bool sender_check(struct request *request, struct fault *fault);
 

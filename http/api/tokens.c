@@ -100,12 +100,11 @@ void routes_list(struct request *request)
     for (size_t i = 0; i < route_count; i++) {
         const struct route *route = &routes[i];
         g_string_append_printf(text,
-                               "%s{\"method\":\"%s\",\"path\":\"%s\",\"right\":\"%s\",\"scope\":\"%"
-                               "s\",\"nodes\":%s,\"servers\":%s}",
+                               "%s{\"method\":\"%s\",\"path\":\"%s\","
+                               "\"right\":\"%s\",\"scope\":\"%s\",\"servers\":%s}",
                                i > 0 ? "," : "", http_method_name(route->method), route->pattern,
                                route_right_name(route->right), route_scope_name(route->scope),
-                               (route->also & FOR_NODES) != 0 ? "true" : "false",
-                               (route->also & FOR_SERVERS) != 0 ? "true" : "false");
+                               route->servers_too ? "true" : "false");
     }
     g_string_append(text, "],\"next_cursor\":null}");
     response_string(request, MHD_HTTP_OK, text);
@@ -131,7 +130,11 @@ static bool may_bootstrap(struct request *request, const char *hash, struct faul
     const struct state *state = request_read_lock(request);
     bool may = state_token_by_hash(state, hash) != NULL || state_check_bootstrap(state, fault);
     request_read_unlock(request);
-    return may;
+    /* Or a local user could come between the election and the server's own request. */
+    const char *chosen = request->thread->server->options.admin_token_hash;
+    if (!may || !token_hash_is_valid(chosen) || strcmp(hash, chosen) == 0) return may;
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "the first admin token is the one in this server's --admin-token-file");
 }
 
 /* The secret stays in this request: only its hash is proposed. */
