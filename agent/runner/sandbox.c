@@ -143,6 +143,15 @@ static bool add_all(GArray *places, const struct setting *setting, struct start_
     return add(places, "/tmp", EMPTY, failure) && add(places, "/var/tmp", EMPTY, failure);
 }
 
+/* The user may also rename a folder that it cannot enter, and put one of its own there. */
+static bool is_still_there(int tree, int target)
+{
+    struct stat copied, found;
+    errno = ESTALE;
+    return fstat(tree, &copied) == 0 && fstat(target, &found) == 0 &&
+           copied.st_dev == found.st_dev && copied.st_ino == found.st_ino;
+}
+
 static bool mount_place(const struct place *place)
 {
     struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
@@ -154,6 +163,7 @@ static bool mount_place(const struct place *place)
     if (target < 0) return errno == ENOENT;
     int tree = place->tree >= 0 ? place->tree : target;
     bool good =
+        (place->access == OWN || is_still_there(tree, target)) &&
         (place->access != READ_ONLY || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE,
                                                      &read_only, sizeof read_only) == 0) &&
         (tree == target ||
