@@ -80,6 +80,11 @@ bool deployment_is_active(const struct deployment *deployment)
            deployment->head->state == DEPLOYMENT(PAUSED);
 }
 
+bool deployment_returns(const struct deployment *deployment)
+{
+    return deployment->head->rolling_back || deployment->head->rollback_of != NULL;
+}
+
 char *deployment_id(uint64_t number)
 {
     return g_strdup_printf("d-%" G_GUINT64_FORMAT, number);
@@ -93,9 +98,26 @@ uint64_t deployment_number(const char *id)
     return number;
 }
 
+char *step_stand_in(const struct step *step)
+{
+    return g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
+}
+
 char *step_subject(const struct step *step)
 {
-    return g_strconcat(step->name, step->stand_in == STAND_IN_STARTS ? STAND_IN_SUFFIX : "", NULL);
+    return step->stand_in == STAND_IN_STARTS ? step_stand_in(step) : g_strdup(step->name);
+}
+
+const Brood__FailingChild *step_failure(const struct step *step)
+{
+    const Brood__Deployment *head = step->deployment->head;
+    g_autofree char *stand_in = step_stand_in(step);
+    for (size_t i = head->n_failing; i > 0; i--) {
+        const Brood__FailingChild *failing = head->failing[i - 1];
+        if (g_strcmp0(failing->name, step->name) == 0 || g_strcmp0(failing->name, stand_in) == 0)
+            return failing;
+    }
+    return NULL;
 }
 
 char *child_condition(const struct child_record *child)
@@ -211,6 +233,12 @@ struct deployment *deployment_edit(struct state *state, const struct deployment 
     return own;
 }
 
+struct step *step_edit(struct state *state, const struct step *step)
+{
+    ptrdiff_t position = step - step->deployment->steps;
+    return &deployment_edit(state, step->deployment)->steps[position];
+}
+
 void deployment_announce(struct state *state, struct deployment *deployment, const char *type)
 {
     Brood__Deployment *head = deployment->head;
@@ -319,6 +347,17 @@ bool child_is_missed(const struct child_record *child)
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
 }
 
+bool child_has_quit(const struct child_record *child)
+{
+    if (child->state != BROOD__CHILD_STATE__COMPLETED || child->lineage.unproven == 0 ||
+        child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
+        child->ended_at_ms < child->lineage.at_ms)
+        return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    return spec->n_ports > 0 ||
+           (spec->ready != NULL && spec->ready->type != BROOD__READY__TYPE__EXEC);
+}
+
 /* Could this be what a blocked deployment waits for? */
 static bool may_unblock(const struct child_record *old, const struct child_record *next)
 {
@@ -353,6 +392,15 @@ static uint32_t new_failures(const struct child_record *old, const struct child_
     return next->ends > old->ends ? next->ends - old->ends : next->streak > old->streak;
 }
 
+/* Whoever stops a child that is on trial does not want the next one to get the same release. */
+static bool cuts_trial_short(const struct step *step, const struct child_record *old,
+                             const struct child_record *next)
+{
+    return old->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           next->desired == BROOD__DESIRED__DESIRED_STOPPED && step->state != STEP(DONE) &&
+           !deployment_returns(step->deployment);
+}
+
 void deployments_note_child(struct state *state, const struct child_record *old,
                             const struct child_record *next)
 {
@@ -361,9 +409,8 @@ void deployments_note_child(struct state *state, const struct child_record *old,
     const char *name = next != NULL ? next->name : old->name;
     const struct step *found = state_step(state, name);
     if (found == NULL) return;
-    ptrdiff_t position = found - found->deployment->steps;
-    struct deployment *deployment = deployment_edit(state, found->deployment);
-    struct step *step = &deployment->steps[position];
+    struct step *step = step_edit(state, found);
+    struct deployment *deployment = step->deployment;
     step->touched = deployment->changed = true;
     if (state->deployments->acting != deployment->head->create_index && is_write(old, next)) {
         g_free(deployment->head->reason);
@@ -373,6 +420,7 @@ void deployments_note_child(struct state *state, const struct child_record *old,
     bool is_subject = (strcmp(name, step->name) != 0) == (step->stand_in == STAND_IN_STARTS);
     if (old == NULL || next == NULL || !is_subject || step->state == STEP(WAITING)) return;
     step->failures += new_failures(old, next);
+    if (cuts_trial_short(step, old, next)) step->failures = deployment->head->update->max_failures;
     if (step->state == STEP(WATCHING) &&
         (!child_is_up(next) || child_fencing_token(old) != child_fencing_token(next)))
         step->state = STEP(STARTING);

@@ -51,11 +51,17 @@ struct deployment {
 };
 
 bool deployment_is_active(const struct deployment *deployment);
+/* Is it a rollback, of itself or of another one? */
+bool deployment_returns(const struct deployment *deployment);
 /* "d-17", for g_free; and back, or 0 if it is no id. */
 char *deployment_id(uint64_t number);
 uint64_t deployment_number(const char *id);
+/* The name that its stand-in has, if it has one. For g_free. */
+char *step_stand_in(const struct step *step);
 /* The name of the child by which the step is judged now: its own or its stand-in's. For g_free. */
 char *step_subject(const struct step *step);
+/* The last entry of `failing` for its child or its stand-in, or NULL. Borrowed. */
+const Brood__FailingChild *step_failure(const struct step *step);
 /* "starting: not ready yet". For g_free. */
 char *child_condition(const struct child_record *child);
 

@@ -32,6 +32,8 @@ void state_load_deployment(struct state *state, struct deployment *deployment);
 /* Returns the stored deployment for changing; pointers to it and its steps from before are void. An
  * active one is looked at after the command. */
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment);
+/* The same for one of its steps. */
+struct step *step_edit(struct state *state, const struct step *step);
 /* Stamps modify_index and adds an event. */
 void deployment_announce(struct state *state, struct deployment *deployment, const char *type);
 /* Changes state and reason, with an event named after the state. */
@@ -47,6 +49,9 @@ bool child_serves(const struct child_record *child);
 bool child_is_up(const struct child_record *child);
 /* Is it a service that should serve, and does not? */
 bool child_is_missed(const struct child_record *child);
+/* Is it a service that has exited with success before its spec was proven? A port or a readiness
+ * check tells a transient service from a job. */
+bool child_has_quit(const struct child_record *child);
 /* Before a child's record is replaced; one of the two is NULL if it is created or removed. */
 void deployments_note_child(struct state *state, const struct child_record *old,
                             const struct child_record *next);

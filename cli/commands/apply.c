@@ -6,6 +6,7 @@
 #include "cli/rollout.h"
 #include "cli/show.h"
 #include "cli/wait.h"
+#include "model/manifest.h"
 #include <stdio.h>
 
 static char *option_timeout, *option_if_plan;
@@ -93,11 +94,13 @@ static void add_child(cJSON *children, const char *name, bool ok, const char *re
 /* A child is not "ok" if it has failed, or if the rollout ended or timed out while it started. */
 static void add_children(cJSON *children, const cJSON *deployment)
 {
-    const cJSON *step = NULL;
+    const cJSON *failing = json_member(deployment, "failing"), *step = NULL;
     cJSON_ArrayForEach(step, json_member(deployment, "children"))
     {
         const char *name = json_text_or_empty(step, "name");
-        const cJSON *failure = json_named(json_member(deployment, "failing"), name);
+        g_autofree char *stand_in = g_strconcat(name, STAND_IN_SUFFIX, NULL);
+        const cJSON *failure = json_named(failing, name);
+        if (failure == NULL) failure = json_named(failing, stand_in);
         bool stuck = json_is(step, "state", "failed") || json_is(step, "state", "starting");
         add_child(children, name, failure == NULL && !stuck,
                   json_text_or_empty(failure != NULL ? failure : step, "reason"),

@@ -8,7 +8,6 @@
 #include "http/response.h"
 #include "model/json.h"
 #include "model/limits.h"
-#include "model/manifest.h"
 #include "raft_fsm/deployments.h"
 
 #include <string.h>
@@ -23,7 +22,7 @@ static Brood__Deployment *summary_of(const struct deployment *deployment)
 {
     Brood__Deployment *message = message_copy(&deployment->head->base);
     message->has_done = message->has_total = true;
-    bool returns = message->rolling_back || message->rollback_of != NULL;
+    bool returns = deployment_returns(deployment);
     for (size_t i = 0; i < deployment->step_count; i++) {
         message->done += deployment->steps[i].state == STEP(DONE);
         message->total += !returns || deployment->steps[i].state != STEP(SKIPPED);
@@ -34,14 +33,10 @@ static Brood__Deployment *summary_of(const struct deployment *deployment)
 /* For g_free. */
 static char *reason_of(const struct state *state, const struct step *step)
 {
-    const Brood__Deployment *head = step->deployment->head;
+    const Brood__FailingChild *failure = step->state == STEP(FAILED) ? step_failure(step) : NULL;
+    if (failure != NULL) return g_strdup(failure->reason);
     g_autofree char *name = step_subject(step);
-    g_autofree char *stand_in = g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
     const struct child_record *child = state_child(state, name);
-    for (size_t i = head->n_failing; i > 0 && step->state == STEP(FAILED); i--)
-        if (strcmp(head->failing[i - 1]->name, name) == 0 ||
-            strcmp(head->failing[i - 1]->name, stand_in) == 0)
-            return g_strdup(head->failing[i - 1]->reason);
     bool is_live = step->state == STEP(STARTING) && deployment_is_active(step->deployment);
     return is_live && child != NULL ? child_condition(child) : g_strdup("");
 }

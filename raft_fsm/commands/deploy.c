@@ -42,7 +42,8 @@ bool change_disrupts(const struct spec *from, const struct spec *to)
 
 static bool is_proven(const struct state *state, const struct child_record *child)
 {
-    if (child->lineage.unproven == 0 || child->state == BROOD__CHILD_STATE__COMPLETED) return true;
+    if (child->lineage.unproven == 0) return true;
+    if (child->state == BROOD__CHILD_STATE__COMPLETED) return !child_has_quit(child);
     return child_is_up(child) && state_step(state, child->name) == NULL &&
            MAX(child->started_at_ms, child->lineage.at_ms) + PROVEN_MS < state->at_ms;
 }
@@ -63,9 +64,8 @@ struct spec *child_last_good_spec(const struct state *state, const struct child_
 static bool needs_watching(const struct state *state, const struct child_record *child,
                            bool rolls_others)
 {
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
-        child->state == BROOD__CHILD_STATE__COMPLETED)
-        return false;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
+    if (child->state == BROOD__CHILD_STATE__COMPLETED) return child_has_quit(child);
     return !is_proven(state, child) || (!rolls_others && !child_is_up(child));
 }
 
@@ -206,6 +206,20 @@ static void supersede(struct state *state, const struct deployment *older, Brood
     rollout_end(state, own, DEPLOYMENT(ABORTED), reason);
 }
 
+/* While a child is being replaced, its stand-in may be all that serves. It stays until the child
+ * has passed under the new step. */
+static void inherit_stand_in(struct state *state, struct step *step)
+{
+    const struct step *older = state_step(state, step->name);
+    if (older == NULL || older->stand_in != STAND_IN_SERVES || older->state == STEP(WAITING) ||
+        step->target == NULL)
+        return;
+    g_autofree char *name = step_stand_in(step);
+    if (!child_is_up(state_child(state, name))) return;
+    step_edit(state, older)->stand_in = STAND_IN_NONE;
+    step->stand_in = STAND_IN_SERVES;
+}
+
 static void take_name(struct state *state, const char *name, Brood__Deployment *head)
 {
     const struct step *step = state_step(state, name);
@@ -270,6 +284,8 @@ void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *com
         deployment_unref(deployment);
         return;
     }
+    for (size_t i = 0; i < deployment->step_count; i++)
+        inherit_stand_in(state, &deployment->steps[i]);
     if (search.found != NULL && deployment_is_active(search.found))
         supersede(state, search.found, deployment->head);
     for (guint i = 0; i < rivals->len; i++)

@@ -61,6 +61,24 @@ static bool check_undo(const struct state *state, const struct deployment *ended
     return true;
 }
 
+/* "It is rolled back" is no answer while its specs run again. */
+static bool check_still_undone(const struct state *state, const struct deployment *undone,
+                               struct fault *fault)
+{
+    for (size_t i = 0; i < undone->step_count; i++) {
+        const struct step *step = &undone->steps[i];
+        const struct child_record *child = state_child(state, step->name);
+        if (child == NULL || child->lineage.deployment == undone->head->create_index ||
+            step_is_job(step) || !has_spec(child, step->target) || has_spec(child, step->before))
+            continue;
+        return fault_set(
+            fault, FAULT_CONFLICT, "",
+            "%s was rolled back, but '%s' has its spec again: roll the later change back",
+            undone->head->id, step->name);
+    }
+    return true;
+}
+
 /* Asking for what is so already changes nothing, and is no error. */
 static bool is_so(const Brood__Deployment *head, Brood__DeploymentRequest__Kind kind)
 {
@@ -83,7 +101,9 @@ bool check_deployment_request(const struct state *state, const Brood__Deployment
     }
     const Brood__Deployment *head = deployment->head;
     result->deployment = command->deployment;
-    if (is_so(head, command->kind)) return true;
+    if (is_so(head, command->kind))
+        return head->state != DEPLOYMENT(ROLLED_BACK) ||
+               check_still_undone(state, deployment, &result->fault);
     if (!deployment_is_active(deployment)) {
         if (command->kind != REQUEST(ROLLBACK)) {
             return fault_set(
@@ -131,7 +151,8 @@ static void undo(struct state *state, const struct deployment *ended)
 static void resume(struct state *state, struct deployment *deployment)
 {
     Brood__Deployment *head = deployment->head;
-    bool returns = head->rolling_back || head->rollback_of != NULL;
+    bool returns = deployment_returns(deployment);
+    rollout_restart_siblings(state, deployment);
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !returns))

@@ -8,7 +8,6 @@
 #include "raft_fsm/commands/rollout.h"
 #include "base/message.h"
 #include "model/limits.h"
-#include "model/manifest.h"
 #include "model/spec.h"
 #include <string.h>
 
@@ -37,6 +36,12 @@ bool step_is_job(const struct step *step)
            (step->rule != 0 && step->deployment->rules[step->rule - 1]->job);
 }
 
+/* Does it count against the release that the step's child has exited with success? */
+static bool has_quit(const struct step *step, const struct child_record *child)
+{
+    return step->deployment->gradual && !step_is_job(step) && child_has_quit(child);
+}
+
 static const struct child_record *subject_of(const struct state *state, const struct step *step)
 {
     g_autofree char *name = step_subject(step);
@@ -46,7 +51,7 @@ static const struct child_record *subject_of(const struct state *state, const st
 static void remove_stand_in(struct state *state, struct step *step)
 {
     if (step->stand_in == STAND_IN_NONE) return;
-    g_autofree char *name = g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
+    g_autofree char *name = step_stand_in(step);
     step->stand_in = STAND_IN_NONE;
     if (state_child(state, name) != NULL) child_remove(state, state_child(state, name));
 }
@@ -97,6 +102,10 @@ static void step_pass(struct state *state, struct step *step)
  * exit does. For g_free. */
 static char *failure_of(const struct child_record *child)
 {
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
+        return g_strdup("it was stopped on request before it had passed");
+    if (child_has_quit(child))
+        return g_strdup("it has exited with success, but is expected to serve");
     const char *bracket = strchr(child->reason, '(');
     if (child->state == BROOD__CHILD_STATE__STARTING && bracket != NULL &&
         g_str_has_suffix(bracket, ")"))
@@ -145,7 +154,7 @@ static void judge(struct state *state, struct step *step)
         step->generation = child->generation;
         step_set_spec(state, &step->target, child->spec); /* one copy for both */
     }
-    bool given_up = child->state == BROOD__CHILD_STATE__FAILED &&
+    bool given_up = (child->state == BROOD__CHILD_STATE__FAILED || has_quit(step, child)) &&
                     child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     if (given_up || prefetch_has_failed(child) ||
         step->failures >= step->deployment->head->update->max_failures) {
@@ -174,6 +183,37 @@ static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
     return check_name_free(state, spec->name, "", result);
 }
 
+static void ask_child(struct state *state, char *name, Brood__ChildRequest__Kind kind)
+{
+    Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
+    struct apply_result result = {0};
+    request.name = name;
+    request.kind = kind;
+    apply_child_request(state, &request, &result);
+    apply_result_clear(&result);
+}
+
+void rollout_restart_siblings(struct state *state, const struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        if (step->state != STEP(FAILED) || step->target == NULL) continue;
+        const struct supervisor_record *supervisor =
+            state_supervisor(state, step->target->supervisor);
+        if (supervisor == NULL || supervisor->reason[0] == '\0') continue;
+        g_autofree char *reason = g_strdup(supervisor->reason); /* the first start clears it */
+        g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
+        for (guint j = 0; j < children->len; j++) {
+            const struct child_record *child = children->pdata[j];
+            const char *why = child->given_up != NULL ? child->given_up : child->reason;
+            if (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+                child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+                g_str_has_prefix(why, reason))
+                ask_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
+        }
+    }
+}
+
 /* A child that has failed with this very spec gets another try. */
 static void retry(struct state *state, const struct step *step)
 {
@@ -182,16 +222,12 @@ static void retry(struct state *state, const struct step *step)
         prefetch_again(state, child);
         return;
     }
-    bool is_down =
-        child->state == BROOD__CHILD_STATE__FAILED || child->state == BROOD__CHILD_STATE__BACKOFF;
+    bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
+                   child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(step, child);
     bool is_stale = child->reload_trouble != NULL && child->reloaded_index == child->reload_index;
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || (!is_down && !is_stale)) return;
-    Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
-    struct apply_result result = {0};
-    request.name = step->name;
-    request.kind = is_down ? BROOD__CHILD_REQUEST__KIND__START : BROOD__CHILD_REQUEST__KIND__RELOAD;
-    apply_child_request(state, &request, &result);
-    apply_result_clear(&result);
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
+    if (is_down) ask_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
+    else if (is_stale) ask_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
 }
 
 static void step_begin(struct state *state, struct step *step)
@@ -305,11 +341,13 @@ static void reverse_step(struct state *state, struct step *step)
     const struct child_record *child = state_child(state, step->name);
     bool exists = child != NULL && !child->removing;
     bool is_back = step->before == NULL ? !exists : exists && spec_equal(child->spec, step->before);
-    if (is_back || step_is_job(step) || (exists && child->state == BROOD__CHILD_STATE__COMPLETED)) {
+    bool has_completed =
+        exists && child->state == BROOD__CHILD_STATE__COMPLETED && !has_quit(step, child);
+    if (is_back || step_is_job(step) || has_completed) {
         step_skip(state, step);
         return;
     }
-    g_autofree char *stand_in = g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
+    g_autofree char *stand_in = step_stand_in(step);
     if (step->stand_in == STAND_IN_STARTS || !child_is_up(state_child(state, stand_in)))
         remove_stand_in(state, step);
     step_set_spec(state, &step->target, step->before);
@@ -339,6 +377,7 @@ void rollout_reverse(struct state *state, struct deployment *deployment,
 void rollout_turn_back(struct state *state, struct deployment *deployment, const char *reason)
 {
     deployment->head->rolling_back = true;
+    rollout_restart_siblings(state, deployment);
     rollout_reverse(state, deployment, deployment->supervisor_before);
     deployment_enter(state, deployment, DEPLOYMENT(RUNNING), reason);
 }
@@ -351,12 +390,27 @@ static char *last_failure(const Brood__Deployment *head, const char *prefix)
     return g_strdup_printf("%s'%s' has failed: %s", prefix, last->name, last->reason);
 }
 
+/* After a rollback: has a child failed with the very spec that it was to return to? */
+static bool keeps_failed_spec(const struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        if (step->state == STEP(SKIPPED) && step->action == STEP_ACTION(NONE) &&
+            !step_is_job(step) && step_failure(step) != NULL)
+            return true;
+    }
+    return false;
+}
+
 static void succeed(struct state *state, struct deployment *deployment)
 {
     const Brood__Deployment *head = deployment->head;
     if (head->rolling_back) {
-        g_autofree char *reason = last_failure(head, "");
-        rollout_end(state, deployment, DEPLOYMENT(ROLLED_BACK), reason);
+        bool in_vain = keeps_failed_spec(deployment);
+        g_autofree char *reason =
+            last_failure(head, in_vain ? "there is no better spec to return to, and " : "");
+        rollout_end(state, deployment, in_vain ? DEPLOYMENT(FAILED) : DEPLOYMENT(ROLLED_BACK),
+                    reason);
         return;
     }
     rollout_end(state, deployment, DEPLOYMENT(SUCCEEDED), "");
@@ -372,7 +426,7 @@ static void succeed(struct state *state, struct deployment *deployment)
 static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
 {
     const Brood__Deployment *head = deployment->head;
-    bool returns = head->rolling_back || head->rollback_of != NULL;
+    bool returns = deployment_returns(deployment);
     g_autofree char *reason =
         last_failure(head, returns ? "the rollback has stopped, because " : "");
     if (returns || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps))

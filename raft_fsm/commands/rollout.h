@@ -52,6 +52,9 @@ void rollout_reverse(struct state *state, struct deployment *deployment,
                      Brood__SupervisorSpec *settings);
 /* The same for an active deployment, which will then end as rolled_back. */
 void rollout_turn_back(struct state *state, struct deployment *deployment, const char *reason);
+/* Starts the children that a supervisor with `on_limit: stop_all` has stopped along with a failed
+ * step. */
+void rollout_restart_siblings(struct state *state, const struct deployment *deployment);
 /* A job is there to complete. It is never rolled back, which would run the former one again. */
 bool step_is_job(const struct step *step);
 
@@ -61,6 +64,7 @@ struct gate {
     const struct deployment *deployment;
     size_t busy;        /* steps that count for max_parallel */
     size_t open;        /* steps that have not ended, other than deletions */
+    bool moving;        /* some step has begun and not ended */
     bool failed;        /* some step has */
     GHashTable *missed; /* group or stem → its members that are missed; a cache */
     char *reason;       /* why the first blocked step waits; NULL: none is blocked */

@@ -8,6 +8,8 @@
 #include "raft_fsm/commands/rollout.h"
 #include <string.h>
 
+static bool is_held(const struct gate *gate, const struct step *step);
+
 void gate_open(struct gate *gate, const struct state *state, const struct deployment *deployment)
 {
     *gate = (struct gate){.state = state, .deployment = deployment};
@@ -16,7 +18,9 @@ void gate_open(struct gate *gate, const struct state *state, const struct deploy
         const struct step *step = &deployment->steps[i];
         bool waits = step->state == STEP(WAITING);
         bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
-        gate->busy += step->disrupts && (begun || (waits && step->stand_in != STAND_IN_NONE));
+        bool keeps_turn = waits && step->stand_in != STAND_IN_NONE && !is_held(gate, step);
+        gate->busy += step->disrupts && (begun || keeps_turn);
+        gate->moving = gate->moving || begun;
         gate->open += step->target != NULL && (waits || begun);
         gate->failed = gate->failed || step->state == STEP(FAILED);
     }
@@ -61,8 +65,7 @@ static enum gate_answer ask_predecessor(struct gate *gate, const struct step *st
 
 static enum gate_answer ask_predecessors(struct gate *gate, const struct step *step)
 {
-    const Brood__Deployment *head = gate->deployment->head;
-    if (step->rule == 0 || head->rolling_back || head->rollback_of != NULL) return GATE_GO;
+    if (step->rule == 0 || deployment_returns(gate->deployment)) return GATE_GO;
     const Brood__RolloutRule *rule = gate->deployment->rules[step->rule - 1];
     for (size_t i = 0; i < rule->n_after; i++) {
         /* From the last, which is the one most likely to be unfinished. */
@@ -73,6 +76,15 @@ static enum gate_answer ask_predecessors(struct gate *gate, const struct step *s
         }
     }
     return GATE_GO;
+}
+
+/* Does `after` keep it waiting? */
+static bool is_held(const struct gate *gate, const struct step *step)
+{
+    struct gate aside = {.state = gate->state, .deployment = gate->deployment};
+    bool held = step->state == STEP(WAITING) && ask_predecessors(&aside, step) != GATE_GO;
+    g_free(aside.reason);
+    return held;
 }
 
 /* -------------------------------------------------------------------- peers */
@@ -94,12 +106,14 @@ static void add_missed(struct missed *missed, const char *name)
 }
 
 /* Nothing waits for a stand-in, for a child that is to be deleted, or for one whose failure
- * `on_failure: continue` has accepted. */
+ * `on_failure: continue` has accepted. Nor, when nothing else moves, for one that `after` holds
+ * back: the two would wait for each other. */
 static bool count_member(const struct child_record *child, void *data)
 {
     const struct census *census = data;
     if (!child_is_missed(child)) return true;
     const struct step *its = own_step(census->gate, child->name);
+    if (its != NULL && !census->gate->moving && is_held(census->gate, its)) return true;
     if (its == NULL ||
         (its->target != NULL && its->state != STEP(FAILED) && strcmp(its->name, child->name) == 0))
         add_missed(census->missed, child->name);
@@ -163,7 +177,7 @@ bool step_needs_stand_in(const struct step *step, const struct child_record *chi
 static enum gate_answer ask_stand_in(struct gate *gate, const struct step *step,
                                      const struct child_record *child)
 {
-    g_autofree char *name = g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
+    g_autofree char *name = step_stand_in(step);
     const struct child_record *other = state_child(gate->state, name);
     if (step->stand_in == STAND_IN_SERVES)
         return child_is_up(other) ? GATE_GO : block(gate, step, name, "is ready");
@@ -202,5 +216,6 @@ enum gate_answer gate_ask(struct gate *gate, const struct step *step)
         !spec_equal(child_assigned_spec(child), step->target))
         answer = gate_ask_to_stop(gate, step, child);
     gate->busy += answer == GATE_GO && needs_turn;
+    gate->moving = gate->moving || answer == GATE_GO;
     return answer;
 }

@@ -111,6 +111,11 @@ def a_rollout_starts_first_keeps_its_order_and_outlives_a_node(cluster):
                  ["migrate", "web-0.next", "web-0", "smoke", "web-0.next", "web-0"], "starts")
     expect_equal((fewest_ready(cluster, second), releases(cluster)), (1, ["1"]), "the only replica")
 
+    done = cluster.run("apply", "-f", "-", "--wait", "-o", "json",
+                       stdin=json.dumps(manifest(cluster, web(cluster, "2", bad="web-0.next", count=1), start_first=True, stable_ms=60000)))
+    child, = json.loads(done.stdout)["children"]
+    expect(done.returncode == 10 and not child["ok"] and "no database" in child["last_output"], f"a stand-in that fails: {done}")
+
     never = web(cluster, "3", count=1, ready={"type": "notify", "timeout_ms": 600000})
     late = outcome(cluster, begin(cluster, manifest(cluster, never, deadline_ms=500, on_failure="pause")), "paused")
     expect("deadline" in late["reason"], late)

@@ -68,6 +68,13 @@ static void crash(const char *name)
     DO(report(state, name, BROOD__CHILD_STATE__BACKOFF, false));
 }
 
+static void complete(const char *name)
+{
+    Brood__Command *end = report(state, name, BROOD__CHILD_STATE__COMPLETED, true);
+    end->report->report->children[0]->incarnation = 1;
+    DO(end);
+}
+
 /* "running: 2/done 2/starting 1/waiting": each step's child has this program, and the step this
  * state. */
 static const char *picture(void)
@@ -274,9 +281,7 @@ START_TEST(a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_
                       "{'name':'web','count':2,'command':['2'],'after':{'job':'completed'}}]}"));
     pass("job");
     EXPECT("running: j/starting 1/waiting 1/waiting 1/waiting");
-    Brood__Command *end = report(state, "job", BROOD__CHILD_STATE__COMPLETED, true);
-    end->report->report->children[0]->incarnation = 1;
-    DO(end);
+    complete("job");
     pass("web-0");
     EXPECT("running: j/done 2/done 2/starting 1/waiting");
     pass("web-1"), pass("web-2");
@@ -307,6 +312,89 @@ START_TEST(prune_takes_the_children_of_its_owner_alone_and_no_job)
         ask(apply_manifest(
             "{'supervisor':'kept','owner':'b','children':[{'name':'y','command':['y']}]}")),
         FAULT_CONFLICT);
+}
+END_TEST
+
+START_TEST(a_child_that_is_stopped_on_trial_has_failed_and_stays_stopped)
+{
+    DO(release(2, ""));
+    bring_up("web-0");
+    DO(child_request("web-0", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    EXPECT("rolled_back: 1/done 1/skipped 1/skipped");
+    DO(release(2, ""));
+    EXPECT("running: 2/done 2/starting 1/waiting");
+}
+END_TEST
+
+START_TEST(a_transient_service_that_exits_with_success_has_failed)
+{
+    for (int i = 0; i < 2; i++) {
+        DO(apply_manifest(
+            "{'supervisor':'shop','update':{'on_failure':'%s'},'children':["
+            "{'name':'web','count':3,'command':['2'],'restart':'transient','ports':{'a':0}}]}",
+            i == 0 ? "pause" : "rollback"));
+        bring_up("web-0"), complete("web-0");
+    }
+    pass("web-0");
+    EXPECT("rolled_back: 1/done 1/skipped 1/skipped");
+}
+END_TEST
+
+START_TEST(a_release_with_nothing_to_return_to_is_not_called_rolled_back)
+{
+    DO(apply_manifest("{'children':[{'name':'new','command':['1']}]}"));
+    DO(apply_manifest("{'update':{},'children':[{'name':'new','command':['1']}]}"));
+    bring_up("new"), crash("new");
+    EXPECT("failed: 1/skipped");
+}
+END_TEST
+
+START_TEST(a_rollback_can_be_repeated_until_its_release_is_back)
+{
+    DO(release(2, ""));
+    pass("web-0"), pass("web-1"), pass("web-2");
+    uint64_t undone = current;
+    DO(deployment_request(undone, REQUEST(ROLLBACK)));
+    pass("web-0"), pass("web-1"), pass("web-2");
+    DO(deployment_request(undone, REQUEST(ROLLBACK)));
+    DO(release(2, ""));
+    ck_assert_int_eq(ask(deployment_request(undone, REQUEST(ROLLBACK))), FAULT_CONFLICT);
+}
+END_TEST
+
+START_TEST(a_rollback_starts_what_the_supervisor_has_stopped_with_the_release)
+{
+    DO(apply_manifest("{'supervisor':'shop','max_restarts':0,'on_limit':'stop_all','update':{},"
+                      "'children':[{'name':'web','count':2,'command':['2']}]}"));
+    bring_up("web-0"), crash("web-0");
+    ck_assert(state_child(state, "web-2")->want_down);
+    pass("web-0"), bring_up("web-1"), bring_up("web-2");
+    EXPECT("rolled_back: 1/done 1/skipped");
+    ck_assert_int_eq(state_child(state, "web-1")->state, BROOD__CHILD_STATE__RUNNING);
+    ck_assert_int_eq(state_child(state, "web-2")->state, BROOD__CHILD_STATE__RUNNING);
+}
+END_TEST
+
+START_TEST(a_peer_that_is_down_does_not_block_the_child_that_it_comes_after)
+{
+    crash("web-1");
+    DO(apply_manifest(
+        "{'supervisor':'shop','update':{},'children':[{'name':'web-0','command':['2']},"
+        "{'name':'web-1','command':['2'],'after':{'web-0':'ready'}}]}"));
+    pass("web-0"), pass("web-1");
+    EXPECT("succeeded: 2/done 2/done");
+}
+END_TEST
+
+START_TEST(a_stand_in_serves_on_when_its_rollout_is_superseded)
+{
+    DO(release(2, "'start_first':true"));
+    pass("web-0.next");
+    DO(release(3, "'start_first':true"));
+    EXPECT("running: 3/starting 1/waiting 1/waiting");
+    ck_assert(!state_child(state, "web-0.next")->removing);
+    pass("web-0");
+    ck_assert(state_child(state, "web-0.next")->removing);
 }
 END_TEST
 
@@ -360,7 +448,9 @@ static Brood__Command *random_manifest(GRand *random)
     const char *policy = PICK(random, "", "'update':{},", "'update':{'start_first':true},",
                               "'update':{'start_first':true,'stable_ms':0,'on_failure':'pause'},",
                               "'update':{'max_parallel':2,'on_failure':'continue'},",
-                              "'strategy':'one_for_all','update':{'stable_ms':0},");
+                              "'strategy':'one_for_all','update':{'stable_ms':0},",
+                              "'max_restarts':0,'on_limit':'stop_all','update':{},",
+                              "'strategy':'rest_for_one','max_restarts':0,'on_limit':'stop_all',");
     const char *after = PICK(random, "", "", "'job':'completed'", "'job':'ready'");
     int number = g_rand_int_range(random, 0, 9);
     return apply_manifest("{'supervisor':'shop','prune':true,'adopt':true,%s'children':["
@@ -421,6 +511,13 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_broken_stand_in_never_touches_its_child);
     tcase_add_test(tests, a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job);
     tcase_add_test(tests, prune_takes_the_children_of_its_owner_alone_and_no_job);
+    tcase_add_test(tests, a_child_that_is_stopped_on_trial_has_failed_and_stays_stopped);
+    tcase_add_test(tests, a_transient_service_that_exits_with_success_has_failed);
+    tcase_add_test(tests, a_release_with_nothing_to_return_to_is_not_called_rolled_back);
+    tcase_add_test(tests, a_rollback_can_be_repeated_until_its_release_is_back);
+    tcase_add_test(tests, a_rollback_starts_what_the_supervisor_has_stopped_with_the_release);
+    tcase_add_test(tests, a_peer_that_is_down_does_not_block_the_child_that_it_comes_after);
+    tcase_add_test(tests, a_stand_in_serves_on_when_its_rollout_is_superseded);
     tcase_add_test(tests, a_recovery_pauses_a_rollout);
     tcase_add_test(tests, generations_are_bounded_in_number_and_in_bytes);
     tcase_add_test(tests, deployments_are_bounded);
