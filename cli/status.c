@@ -8,8 +8,15 @@
 
 #define STARTING_MAX_MS 60000
 
-const char *const status_troubled_states[] = {"failed",  "backoff",  "lost",     "unknown",
-                                              "pending", "starting", "stopping", NULL};
+const char *const status_child_filters[] = {"state=failed",
+                                            "state=backoff",
+                                            "state=lost",
+                                            "state=unknown",
+                                            "state=pending",
+                                            "state=starting",
+                                            "state=stopping",
+                                            "state=running&fetch_failed",
+                                            NULL};
 
 static void add_problem(cJSON *status, const char *subject, const char *advice, const char *format,
                         ...) __attribute__((format(printf, 4, 5)));
@@ -200,6 +207,17 @@ static void judge_child(cJSON *status, const cJSON *child, const struct status_k
     add_problem(status, subject, advice, "%s: %s", state, reason_of(child));
 }
 
+static void judge_paused(cJSON *status, const cJSON *deployment)
+{
+    const char *id = json_text_or_empty(deployment, "id");
+    g_autofree char *subject = g_strconcat("deployment ", id, NULL);
+    g_autofree char *advice =
+        g_strdup_printf("brood deployments resume %s, or brood rollback %s", id, id);
+    if (cJSON_GetArraySize(json_member(deployment, "failing")) > 0)
+        add_problem(status, subject, advice, "paused: %s", reason_of(deployment));
+    else add_note(status, "%s is paused: %s", subject, advice);
+}
+
 /* ---------------------------------------------------------------- all */
 
 static cJSON *status_new(void)
@@ -253,6 +271,7 @@ cJSON *status_judge(const struct status_known *known)
     cJSON_ArrayForEach(item, known->nodes) judge_node(status, item);
     cJSON_ArrayForEach(item, known->supervisors) judge_supervisor(status, item);
     cJSON_ArrayForEach(item, known->children) judge_child(status, item, known);
+    cJSON_ArrayForEach(item, known->paused) judge_paused(status, item);
     judge_failed_jobs(status, known->children);
     summarise(status, known);
     conclude(status);

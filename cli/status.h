@@ -7,8 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* States in which a child may be in trouble; ends with NULL. */
-extern const char *const status_troubled_states[];
+/* Queries for the children that may be in trouble; ends with NULL. */
+extern const char *const status_child_filters[];
 
 /* GET /v1/cluster?stale of one server: only that server knows its disk and its certificate. */
 struct status_server {
@@ -21,7 +21,8 @@ struct status_server {
 struct status_known {
     const Brood__Cluster *cluster;
     const cJSON *supervisors, *nodes; /* the items of their lists */
-    const cJSON *children; /* those in the states above; a starting one with its `events` */
+    const cJSON *children; /* those of the queries above; a starting one with its `events` */
+    const cJSON *paused;   /* deployments */
     const struct status_server *servers;
     size_t server_count;
     int64_t now_ms;

@@ -35,14 +35,13 @@ static void add_events(struct api *api, cJSON *child)
 
 static bool get_children(struct api *api, cJSON *children, struct reply *reply)
 {
-    for (const char *const *state = status_troubled_states; *state != NULL; state++) {
-        g_autofree char *path =
-            g_strdup_printf("/v1/children?limit=%d&state=%s", CHILDREN_MAX, *state);
+    for (const char *const *filter = status_child_filters; *filter != NULL; filter++) {
+        g_autofree char *path = g_strdup_printf("/v1/children?limit=%d&%s", CHILDREN_MAX, *filter);
         if (!api_get(api, path, reply)) return false;
         cJSON *items = json_member(reply->json, "items");
         while (cJSON_GetArraySize(items) > 0) {
             cJSON *child = cJSON_DetachItemFromArray(items, 0);
-            if (g_strcmp0(*state, "starting") == 0) add_events(api, child);
+            if (json_is(child, "state", "starting")) add_events(api, child);
             cJSON_AddItemToArray(children, child);
         }
     }
@@ -77,13 +76,15 @@ static cJSON *judge_with_servers(struct api *api, struct status_known known)
 
 static cJSON *get_status(struct api *api, int *exit_code)
 {
-    reply_autoclear struct reply cluster = {0}, supervisors = {0}, nodes = {0}, page = {0};
+    reply_autoclear struct reply cluster = {0}, supervisors = {0}, nodes = {0}, page = {0},
+                                 paused = {0};
     g_autoptr(cJSON) children = cJSON_CreateArray();
     const struct reply *failed = NULL;
     if (!api_get_cluster(api, false, &cluster)) failed = &cluster;
     else if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) failed = &supervisors;
     else if (!pages_get(api, "/v1/nodes", 0, 0, &nodes)) failed = &nodes;
     else if (!get_children(api, children, &page)) failed = &page;
+    else if (!pages_get(api, "/v1/deployments?state=paused", 0, 0, &paused)) failed = &paused;
     if (failed != NULL) {
         *exit_code = failed->exit_code;
         return status_unknown(failed->error, failed->status != 0);
@@ -91,7 +92,8 @@ static cJSON *get_status(struct api *api, int *exit_code)
     struct status_known known = {.cluster = cluster.cluster,
                                  .supervisors = pages_items(&supervisors),
                                  .nodes = pages_items(&nodes),
-                                 .children = children};
+                                 .children = children,
+                                 .paused = pages_items(&paused)};
     cJSON *status = judge_with_servers(api, known);
     *exit_code = json_true(status, "ok") ? EXIT_DONE : EXIT_FAILED;
     return status;

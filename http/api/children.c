@@ -75,7 +75,8 @@ struct scan {
     const struct state *state;
     const struct waiter_interest *filter;
     const Brood__Token *token;
-    GArray *found; /* struct child_view */
+    bool fetch_failed; /* only those that run on without their new artifacts */
+    GArray *found;     /* struct child_view */
     size_t looked_at;
     const char *last; /* borrowed from the state; copied before the lock is given up */
     bool end;
@@ -101,6 +102,8 @@ static bool scan_child(const struct child_record *child, void *data)
         (filter->group != NULL && !child_in_group(child, filter->group))) {
         return true;
     }
+    if (scan->fetch_failed && (child->prefetch == NULL || child->prefetch->trouble == NULL))
+        return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view view = child_view_take(scan->state, child);
     g_array_append_val(scan->found, view);
@@ -157,16 +160,17 @@ void children_list(struct request *request)
 {
     struct waiter_interest filter;
     struct list list;
-    bool first = true, room = true;
+    bool first = true, room = true, fetch_failed = false;
     uint64_t index = 0;
 
     if (!children_interest(request, &filter) || !check_known(request, filter.supervisor) ||
-        !list_open(&list, request))
+        !request_flag(request, "fetch_failed", &fetch_failed) || !list_open(&list, request))
         return;
     g_autofree char *after = g_strdup(list.after);
     for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
         GArray *found = child_views_new();
         scan = (struct scan){.filter = &filter, .found = found, .end = true};
+        scan.fetch_failed = fetch_failed;
         scan.token = request->caller.rules;
         scan.state = request_read_lock(request);
         if (first) index = request->shown_index;
