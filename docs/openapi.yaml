@@ -613,6 +613,10 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
+        - name: fetch_failed
+          in: query
+          description: "Only children whose former generation runs on because the new artifacts cannot be fetched"
+          schema: {"type": "boolean"}
         - name: supervisor
           in: query
           description: "Only children of this supervisor; 404 if there is no such supervisor"
@@ -1373,6 +1377,10 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
+        - name: missing
+          in: query
+          description: "Only those whose file the answering server lacks; with `stale`, that is the one asked"
+          schema: {"type": "boolean"}
       responses:
         "200":
           description: "Sorted by sum"
@@ -2039,7 +2047,7 @@ paths:
       operationId: removeServer
       tags: ["cluster"]
       summary: "Remove a server from the cluster"
-      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, or while another server is joining or leaving."
+      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until most of the others have copied its blobs."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "The server’s id", "schema": {"type": "string"}, "example": "4"}
         - {"$ref": "#/components/parameters/dry_run"}

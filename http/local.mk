@@ -16,6 +16,7 @@ http_libhttp_a_SOURCES = \
 	http/routes.c http/routes.h \
 	http/sender.c http/sender.h \
 	http/target.c http/target.h \
+	http/blobs/server_removal.c http/blobs/server_removal.h \
 	http/blobs/receive.c \
 	http/blobs/replicate.c \
 	http/blobs/send.c \

@@ -38,7 +38,7 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/children", READ, EACH, .where = ON_LEADER_OR_STALE, .handle = children_list,
           .interest = children_interest,
-          .parameters = {"supervisor", "group", "node", "state", "prefix", PAGES}),
+          .parameters = {"supervisor", "group", "node", "state", "prefix", "fetch_failed", PAGES}),
     ROUTE(GET, CHILD, READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = children_get,
           .interest = child_interest, .parameters = {"explain"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, .where = ON_LEADER, .handle = children_put,
@@ -113,8 +113,8 @@ const struct route routes[] = {
           .parameters = {"force"}),
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, .where = ON_LEADER, .handle = nodes_confirm_dead),
 
-    ROUTE(GET, "/v1/blobs", READ, ALL, .where = ON_LEADER_OR_STALE, .handle = blobs_list,
-          .interest = blobs_interest, .parameters = {PAGES}),
+    ROUTE(GET, "/v1/blobs", READ, ALL, .servers_too = true, .where = ON_LEADER_OR_STALE,
+          .handle = blobs_list, .interest = blobs_interest, .parameters = {"missing", PAGES}),
     ROUTE(GET, BLOB, READ, ANY, .where = ON_LEADER_OR_STALE, .handle = blobs_get,
           .interest = blobs_interest),
     ROUTE(PUT, BLOB, DEPLOY, ANY, .where = ON_LEADER, .receive = blobs_receive, .handle = blobs_put,

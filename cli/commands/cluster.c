@@ -1,6 +1,7 @@
 /* cluster: shows the servers; adds, removes or replaces one; raises the format. */
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/pages.h"
 #include "cli/show.h"
 #include "cli/table.h"
 #include "model/json.h"
@@ -146,7 +147,7 @@ static int await_server(struct api *api, unsigned id, bool voter, int64_t deadli
     }
 }
 
-/* Retries while another change of membership is under way. */
+/* Retries while another change of membership is under way, or blobs are being copied. */
 static int ask(struct api *api, const struct question *question, int64_t deadline_ms)
 {
     reply_autoclear struct reply reply = {0};
@@ -165,7 +166,40 @@ static int remove_server(struct api *api, unsigned id, int64_t deadline_ms)
     return exit_code != EXIT_DONE ? exit_code : await_server(api, id, false, deadline_ms);
 }
 
-/* Announces the server, unless it has joined by itself, and waits until it votes. */
+/* Has the server copied all blobs, except those that the leader lacks too? */
+static bool has_blobs(struct api *api, unsigned id)
+{
+    reply_autoclear struct reply cluster = {0}, lost = {0}, missing = {0};
+    if (!api_get_cluster(api, false, &cluster) || find_server(cluster.cluster, id) == NULL ||
+        !pages_get(api, "/v1/blobs?missing", 0, 0, &lost))
+        return false;
+    g_autofree char *url = api_url_of(api, find_server(cluster.cluster, id)->http);
+    g_autofree char *path = g_strdup_printf(
+        "/v1/blobs?stale&missing&limit=1000&min_index=%" G_GUINT64_FORMAT, lost.index);
+    api_get_each(api, (const char *const[]){url}, 1, path, &missing);
+    return missing.exit_code == EXIT_DONE &&
+           cJSON_GetArraySize(pages_items(&missing)) <= cJSON_GetArraySize(pages_items(&lost));
+}
+
+/* Once this has returned, the operator may destroy the next old server. */
+static int await_blobs(struct api *api, unsigned id, int64_t deadline_ms)
+{
+    reply_autoclear struct reply any = {0};
+    if (!api_get(api, "/v1/blobs?limit=1", &any)) return reply_fail(&any);
+    if (cJSON_GetArraySize(pages_items(&any)) == 0) return EXIT_DONE;
+    fprintf(stderr, "server %u copies the blobs\n", id);
+    while (!has_blobs(api, id)) {
+        if (monotonic_ms() >= deadline_ms)
+            return command_fail(
+                EXIT_TIMED_OUT,
+                "timed out waiting for server %u to say that it has all blobs: brood status", id);
+        g_usleep(POLL_MS * 1000);
+    }
+    return EXIT_DONE;
+}
+
+/* Announces the server, unless it has joined by itself, and waits until it votes and has the blobs.
+ */
 static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
 {
     reply_autoclear struct reply reply = {0};
@@ -185,7 +219,8 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
     if (!is_voter(server))
         fprintf(stderr, "server %u is expected; start it with: brood server --id %u --join …\n", id,
                 id);
-    return await_server(api, id, true, deadline_ms);
+    int exit_code = await_server(api, id, true, deadline_ms);
+    return exit_code != EXIT_DONE || option_no_wait ? exit_code : await_blobs(api, id, deadline_ms);
 }
 
 /* A live server is removed last, so that there are never fewer voters than before. One that is

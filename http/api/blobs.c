@@ -2,6 +2,8 @@
 #include "raft_fsm/blobs.h"
 #include "base/message.h"
 #include "http/api/handlers.h"
+#include "http/blobs/store.h"
+#include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
 #include "model/json.h"
@@ -24,10 +26,12 @@ static char *render(const struct state *state, const Brood__Blob *blob, size_t *
 void blobs_list(struct request *request)
 {
     struct list list;
-    if (!list_open(&list, request)) return;
+    bool missing = false;
+    if (!request_flag(request, "missing", &missing) || !list_open(&list, request)) return;
     const struct state *state = request_read_lock(request);
     for (const Brood__Blob *blob = state_next_blob(state, list.after);
          blob != NULL && list_has_room(&list); blob = state_next_blob(state, blob->sha256)) {
+        if (missing && blob_store_has(request->thread->server->blobs, blob->sha256)) continue;
         size_t size = 0;
         g_autofree char *text = render(state, blob, &size);
         list_add(&list, blob->sha256, text, size);

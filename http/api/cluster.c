@@ -5,6 +5,7 @@
 #include "config.h"
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
+#include "http/blobs/server_removal.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
@@ -281,13 +282,17 @@ static void remove_done(struct request *request, struct apply_result *result)
     else server_answer(request, MHD_HTTP_ACCEPTED, request->number);
 }
 
-void cluster_remove_server(struct request *request)
+static void propose_removal(struct request *request)
 {
     Brood__RemoveServer remove = BROOD__REMOVE_SERVER__INIT;
-
-    if (!request_check_empty(request) || !read_server_id(request)) return;
     remove.id = request->number;
     request_write(request, COMMAND(REMOVE_SERVER, .remove_server = &remove), remove_done);
+}
+
+void cluster_remove_server(struct request *request)
+{
+    if (request_check_empty(request) && read_server_id(request))
+        blobs_check_server_removal(request, request->number, propose_removal);
 }
 
 /* Is another voter reachable? Only the leader knows. */

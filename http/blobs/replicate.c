@@ -11,9 +11,8 @@
 #include "raft_fsm/blobs.h"
 
 #define LOOK_MS 500
-#define SILENT_LOOKS                                                                               \
-    10 /* in a row at which Raft does not hear a server: it will not answer here                   \
-        */
+/* After so many in a row at which Raft does not hear a server, its answer is given up. */
+#define SILENT_LOOKS 10
 
 struct peer {
     struct request *request;

@@ -153,6 +153,8 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         expect(words in child["reason"] and "hidden" not in child["reason"], f"'{words}' in the reason: {child['reason']}")
         expect_equal([child[field] for field in ("state", "pid", "running_generation", "failure")], ["running", first["pid"], 1, "bad_artifact"], words)
     expect_equal(list(outside.iterdir()), [], "files outside")
+    status = cluster.run("status")
+    expect(status.returncode == 1 and "cannot be fetched" in status.stdout and "twin" not in status.stdout, f"brood status: {status}")
     back = cluster.put(good)
     expect_equal([back[field] for field in ("pid", "running_generation", "failure", "reason")], [first["pid"], None, None, ""], "after the return")
     new = cluster.put(spec_of(wrong, name="new"), status=409)["child"]
@@ -167,6 +169,7 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     os.chmod(cluster.directory, 0o711)
     paused = cluster.ask("POST", "/v1/apply?wait=running", manifest, status=409)["deployment"]
     expect(paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"], f"a rollout: {paused}")
+    expect(f"brood deployments resume {paused['id']}" in cluster.run("status").stdout, "brood status names it")
     origin.files = files
     cluster.ask("POST", f"/v1/deployments/{paused['id']}/resume")
     wait_until("it succeeds", lambda: cluster.ask("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded", 10 * cluster.slow)
@@ -308,6 +311,52 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     for number in (third, 4):
         wait_copy(cluster, number, two)
         wait_copy(cluster, number, one)  # its damaged file is found after the start
+
+
+@scenario(closed=True, agents=0)
+def blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
+    for through_leader in (False, True):
+        leader, content = cluster.wait_leader(), program(1, MIB)
+        follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
+        servers = ",".join(map(cluster.url, (leader, follower) if through_leader else (follower,)))
+        cluster.server(third).freeze()  # so the push cannot end before the kill
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pushing = pool.submit(push, cluster, content, "--server", servers)
+            wait_copy(cluster, leader, content)
+            expect(not pushing.done(), "the push waits for the third server")
+            cluster.server(leader).end()
+            cluster.server(third).thaw()
+            cluster.start()
+            pushing.result()
+        expect(all(blob_file(cluster, number, sum_of(content)).read_bytes() == content for number in (1, 2, 3)), "all have it")
+        cluster.ask("GET", f"/v1/blobs/{sum_of(content)}")
+
+
+@scenario(closed=True, servers=1, agents=0)
+def blobs_outlive_the_replacement_of_their_server(cluster):
+    kept, lost = program(1, MIB), program(2)
+    push(cluster, kept)
+    push(cluster, lost)
+    blob_file(cluster, 1, sum_of(lost)).unlink()  # what nobody has must not hold the replacement up
+    new = cluster.programs["server-2"] = cluster.new_server(2).start()
+    expect_equal(cluster.run("cluster", "add", "2", "--http", new.http, "--raft", new.raft).returncode, 0, "brood cluster add")
+    expect(blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy")
+
+    new.stop()
+    blob_file(cluster, 2, sum_of(kept)).unlink()
+    blob_file(cluster, 2).rename(f"{cluster.directory}/aside")
+    blob_file(cluster, 2).touch()  # now it cannot copy
+    cluster.server_count = 2
+    cluster.start()
+    refusal = cluster.ask("DELETE", "/v1/cluster/servers/1", status=409)
+    expect(refusal["retryable"] and "server 2 has not copied" in refusal["detail"], f"the removal of the last copy: {refusal}")
+    new.stop()
+    blob_file(cluster, 2).unlink()
+    cluster.start()
+    done = cluster.run("cluster", "replace", "1", "2", server=2)
+    expect_equal(done.returncode, 0, f"brood cluster replace: {done.stderr}")
+    expect(cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob")
+    expect_equal(cluster.programs.pop("server-1").process.wait(30 * cluster.slow), 78, "the exit code of the removed server")
 
 
 @scenario(closed=True, servers=1, agents=1)
