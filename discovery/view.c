@@ -14,6 +14,12 @@
  * of time together, again and again. */
 #define CONNECTING_MAX 8
 #define COMPLAIN_MS 10000
+/* Against a flood of questions about names that do not exist. They can take only so many watches
+ * from those that do; and each watch stays for a while, which bounds the load on the servers. */
+#define UNPROVEN_SHARE (LIMIT_WATCHES / 8)
+#define TENURE_MS 1000
+#define NAMES "/v1/names/"
+#define GROUPS "/v1/groups/"
 
 enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_CLUSTER };
 
@@ -22,8 +28,10 @@ struct watch {
     enum watch_kind kind;
     char *path;
     uv_timer_t timer; /* until the next query */
-    uint64_t used_ms;
+    uint64_t opened_ms, used_ms;
+    bool proven; /* it has led to something that exists */
     bool failing;
+    uint64_t failing_since_ms;
     enum { TURN_NONE, TURN_WAITS, TURN_TAKEN } turn; /* to connect */
     struct members members;
     GPtrArray *ready; /* owns what `members` shows */
@@ -45,6 +53,7 @@ struct view {
     unsigned connecting;
     int64_t lease_ms;
     uint64_t retry_ms;      /* after a failure, no query is repeated before this */
+    uint64_t full_until_ms; /* no room is looked for before this */
     uint64_t complained_ms; /* 0: never */
     bool warned_away;
 };
@@ -56,6 +65,7 @@ static struct watch *watch_open(struct view *view, enum watch_kind kind, const c
     struct watch *watch = g_new0(struct watch, 1);
     watch->view = view;
     watch->kind = kind;
+    watch->opened_ms = uv_now(view->options.loop);
     watch->path = g_strdup(path);
     watch->ready = g_ptr_array_new_with_free_func(message_free);
     watch->gathered = g_ptr_array_new_with_free_func(message_free);
@@ -195,10 +205,21 @@ static void try_again(struct watch *watch)
     /* Of the watches that fail together, the first moves on to the next server for all. */
     if (now_ms >= view->retry_ms && strcmp(watch->server, endpoints_current(endpoints)) == 0)
         view->retry_ms = now_ms + endpoints_failed(endpoints);
+    if (!watch->failing) watch->failing_since_ms = now_ms;
     watch->failing = true;
     watch->index = 0;
     g_ptr_array_set_size(watch->gathered, 0);
     uv_timer_start(&watch->timer, ask, MAX(view->retry_ms, now_ms + PAUSE_MS) - now_ms, 0);
+}
+
+/* To answer for a group, DNS must also know that no child has its name. */
+static void prove(struct watch *watch)
+{
+    watch->proven = true;
+    if (watch->kind != WATCH_GROUP) return;
+    g_autofree char *path = g_strconcat(NAMES, watch->path + strlen(GROUPS), NULL);
+    struct watch *namesake = g_hash_table_lookup(watch->view->watches, path);
+    if (namesake != NULL) namesake->proven = true;
 }
 
 static void publish(struct watch *watch, unsigned status)
@@ -207,7 +228,8 @@ static void publish(struct watch *watch, unsigned status)
     endpoints_answered(view->options.endpoints);
     if (view->warned_away) g_printerr("brood: %s answers\n", watch->server);
     view->warned_away = watch->failing = false;
-    if (status != 200) g_ptr_array_set_size(watch->gathered, 0);
+    if (status == 200) prove(watch);
+    else g_ptr_array_set_size(watch->gathered, 0);
     if (status == 403) watch->index = 0;
     g_ptr_array_unref(watch->ready);
     watch->ready = watch->gathered;
@@ -272,6 +294,7 @@ static void on_header(struct client_call *call, const char *line, void *data)
 /* What cannot be fetched again now is not dropped. */
 static bool is_replaceable(const struct watch *watch)
 {
+    if (uv_now(watch->view->options.loop) - watch->opened_ms < TENURE_MS) return false;
     return watch->members.outcome == MEMBERS_UNKNOWN ? watch->failing : !watch->failing;
 }
 
@@ -313,25 +336,45 @@ static void ask(uv_timer_t *timer)
     watch->call = client_send(view->options.client, &request);
 }
 
-static bool make_room(struct view *view)
+/* The watch that gives way to a new one, or NULL. */
+static const struct watch *least_needed(const struct view *view)
 {
-    if (g_hash_table_size(view->watches) < LIMIT_WATCHES) return true;
-    const struct watch *oldest = NULL;
+    const struct watch *oldest_proven = NULL, *oldest_unproven = NULL;
+    unsigned unproven = 0;
     GHashTableIter iterator;
     g_hash_table_iter_init(&iterator, view->watches);
     for (void *value; g_hash_table_iter_next(&iterator, NULL, &value);) {
         const struct watch *watch = value;
-        if (is_replaceable(watch) && (oldest == NULL || watch->used_ms < oldest->used_ms))
-            oldest = watch;
+        const struct watch **oldest = watch->proven ? &oldest_proven : &oldest_unproven;
+        unproven += !watch->proven;
+        if (is_replaceable(watch) && (*oldest == NULL || watch->used_ms < (*oldest)->used_ms))
+            *oldest = watch;
     }
-    return oldest != NULL && g_hash_table_remove(view->watches, oldest->path);
+    return oldest_unproven != NULL || unproven >= UNPROVEN_SHARE ? oldest_unproven : oldest_proven;
+}
+
+static bool make_room(struct view *view)
+{
+    uint64_t now_ms = uv_now(view->options.loop);
+    if (g_hash_table_size(view->watches) < LIMIT_WATCHES) return true;
+    if (now_ms < view->full_until_ms) return false;
+    const struct watch *watch = least_needed(view);
+    if (watch == NULL) view->full_until_ms = now_ms + PAUSE_MS;
+    return watch != NULL && g_hash_table_remove(view->watches, watch->path);
+}
+
+static bool is_too_stale(const struct watch *watch)
+{
+    const struct view_options *options = &watch->view->options;
+    return watch->failing && options->max_stale_ms != 0 &&
+           uv_now(options->loop) - watch->failing_since_ms >= options->max_stale_ms;
 }
 
 static struct members find(enum members_of kind, const char *name, void *data)
 {
     struct view *view = data;
     bool is_group = kind == MEMBERS_OF_GROUP;
-    g_autofree char *path = g_strconcat(is_group ? "/v1/groups/" : "/v1/names/", name, NULL);
+    g_autofree char *path = g_strconcat(is_group ? GROUPS : NAMES, name, NULL);
     struct watch *watch = g_hash_table_lookup(view->watches, path);
     if (watch == NULL) {
         if (!make_room(view)) return (struct members){.outcome = MEMBERS_UNKNOWN};
@@ -339,7 +382,7 @@ static struct members find(enum members_of kind, const char *name, void *data)
         g_hash_table_insert(view->watches, watch->path, watch);
     }
     watch->used_ms = uv_now(view->options.loop);
-    return watch->members;
+    return is_too_stale(watch) ? (struct members){.outcome = MEMBERS_UNKNOWN} : watch->members;
 }
 
 struct members_source view_source(struct view *view)

@@ -13,6 +13,7 @@ struct view_options {
     struct client *client;
     struct endpoints *endpoints; /* the cluster's other servers are added */
     uint64_t idle_ms;            /* what is not asked for so long is dropped; 0: never */
+    uint64_t max_stale_ms; /* what no server confirms for so long is unknown again; 0: never */
     /* From the loop, after each answer about members. They may be the same as before. */
     void (*heard)(void *data);
     void *data;
@@ -24,7 +25,7 @@ struct view *view_open(const struct view_options *options);
 void view_close(struct view *view);
 
 /* The first question about a name begins its watch, and finds MEMBERS_UNKNOWN. Beyond LIMIT_WATCHES
- * the least recently used one makes room. */
+ * the least recently used one makes room; names that do not exist make room for each other. */
 struct members_source view_source(struct view *view);
 /* Of the cluster's nodes; 0 until a server has said it. */
 int64_t view_lease_ms(const struct view *view);

@@ -69,13 +69,17 @@ static bool await(const bool *happened, int64_t limit_ms)
 
 /* ---------------------------------------------------------------- dns */
 
-static char *option_listen, *option_ttl;
+#define MAX_STALE_DEFAULT_MS 86400000 /* RFC 8767 suggests one to three days */
+
+static char *option_listen, *option_ttl, *option_max_stale;
 
 static const GOptionEntry dns_options[] = {
     {"listen", 0, 0, G_OPTION_ARG_FILENAME, &option_listen,
      "Listen address for UDP and TCP (default: " LISTEN_DEFAULT ")", "IP:PORT"},
     {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &option_ttl,
      "How long clients may cache an answer (default: the cluster's lease)", "DURATION"},
+    {"max-stale", 0, 0, G_OPTION_ARG_FILENAME, &option_max_stale,
+     "How long to answer from memory without servers (default: 24h; 0: no limit)", "DURATION"},
     {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
 
 int dns_command(int argc, char **argv)
@@ -89,13 +93,17 @@ int dns_command(int argc, char **argv)
                    "  dig @127.0.0.1 -p 4753 web.brood A _http._tcp.web.brood SRV",
         .options = dns_options};
     g_autoptr(GError) error = NULL;
-    int64_t ttl_ms = -1;
+    int64_t ttl_ms = -1, max_stale_ms = MAX_STALE_DEFAULT_MS;
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!option_duration("ttl", option_ttl, &ttl_ms)) return EXIT_USAGE;
+    if (!option_duration("ttl", option_ttl, &ttl_ms) ||
+        !option_duration("max-stale", option_max_stale, &max_stale_ms))
+        return EXIT_USAGE;
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     const char *listen = option_listen != NULL ? option_listen : LISTEN_DEFAULT;
-    struct dns_server *server = dns_server_open(service_begin(api), listen, ttl_ms, &error);
+    struct view_options servers = service_begin(api);
+    servers.max_stale_ms = (uint64_t)max_stale_ms;
+    struct dns_server *server = dns_server_open(servers, listen, ttl_ms, &error);
     if (server != NULL) {
         g_printerr("brood: serving .brood on %s\n", listen);
         brood_notify("READY=1");

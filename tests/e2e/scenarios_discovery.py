@@ -30,9 +30,9 @@ def replicas(name, count, **fields):
 
 
 class Resolver:
-    def __init__(self, cluster, port, scope="all"):
+    def __init__(self, cluster, port, scope="all", options=()):
         self.address = ("127.0.0.1", port)
-        self.program = reader(cluster, f"dns-{port}", "dns", "--listen", f"127.0.0.1:{port}", scope=scope)
+        self.program = reader(cluster, f"dns-{port}", "dns", "--listen", f"127.0.0.1:{port}", *options, scope=scope)
         wait_until("it listens", lambda: "serving" in self.program.said(), 10 * cluster.slow)
 
     def dig(self, question):
@@ -115,6 +115,27 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     cluster.ask("POST", "/v1/children/web-1/start")
     wait_until("DNS follows again", lambda: len(resolver.records("web.brood SRV")) == 2, 15 * cluster.slow, 0.1)
     expect_equal(resolver.program.stop(), 0, "its exit code")
+
+
+@scenario(seconds=90, closed=True, servers=1, agents=1, lease_ms=30000)
+def dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
+    cluster.apply([replicas("web", 1)])
+    cluster.wait_all_running(1)
+    flooded, strict = Resolver(cluster, cluster.port + 53), Resolver(cluster, cluster.port + 54, options=("--max-stale", "1ms"))
+    for resolver in (flooded, strict):
+        resolver.expect("web.brood", "ANSWER: 1")
+    with socket.socket(type=socket.SOCK_DGRAM) as udp:
+        udp.settimeout(20)
+        for burst in range(6):
+            for number in range(100):
+                udp.sendto(query(number, f"x{burst}-{number}.brood"), flooded.address)
+            for _ in range(100):
+                udp.recv(512)
+    cluster.server(1).end()
+    flooded.expect("web.brood", "ANSWER: 1")
+    wait_until("the stale answer goes", lambda: "SERVFAIL" in strict.dig("web.brood"), 20 * cluster.slow)
+    cluster.start()
+    wait_until("it answers again", lambda: strict.records("web.brood") == ["127.0.0.1"], 20 * cluster.slow)
 
 
 TEMPLATE = """{{{{
