@@ -224,6 +224,7 @@ static void on_report(const Brood__RunnerReport *report, void *data)
     message_autofree Brood__RunnerReport *shown = message_copy(&report->base);
     mask_secrets(subject, shown->reason);
     mask_secrets(subject, shown->reload_trouble);
+    mask_secrets(subject, shown->hook_trouble);
     mask_secrets(subject, shown->left);
     feed(subject->checks, &identity,
          (struct supervisor_event){.kind = EVENT_RUNNER, .report = shown});

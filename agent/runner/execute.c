@@ -6,6 +6,7 @@
 #include "agent/warden/kernel_files.h"
 #include "model/attributes.h"
 #include "model/limits.h"
+#include "model/secrets.h"
 #include "model/spec.h"
 #include "model/variables.h"
 #include <errno.h>
@@ -18,13 +19,15 @@
 
 /* ---------------------------------------------------------------- environment and arguments */
 
-static void take_variable(void *name, void *value, void *variables)
+static void take_variable(void *name, void *value, void *data)
 {
-    if (!environment_is_reserved(name))
-        g_hash_table_replace(variables, g_strdup(name), g_strdup(value));
+    struct setting *setting = data;
+    if (!environment_is_reserved(name) && secrets_find(setting->spec, name) == NULL)
+        g_hash_table_replace(setting->variables, g_strdup(name), g_strdup(value));
 }
 
-static bool read_env_files(struct setting *setting, struct start_failure *failure)
+/* `tells`: log an optional file that is there, but cannot be read. */
+static bool read_env_files(struct setting *setting, bool tells, struct start_failure *failure)
 {
     g_autoptr(GHashTable) found = variables_new();
     for (size_t i = 0; i < setting->spec->n_env_files; i++) {
@@ -32,10 +35,11 @@ static bool read_env_files(struct setting *setting, struct start_failure *failur
         const char *path = setting->spec->env_files[i] + optional;
         g_autofree char *text = setting_read_file(path, LIMIT_ENV_FILE_BYTES);
         if (text != NULL) variables_parse(found, text);
-        else if (!optional || (errno != ENOENT && errno != ENOTDIR))
-            return setting_fail(failure, "environment file '%s'", path);
+        else if (!optional) return setting_fail(failure, "environment file '%s'", path);
+        else if (tells && errno != ENOENT)
+            setting_log("environment file '%s' is skipped: %s", path, g_strerror(errno));
     }
-    g_hash_table_foreach(found, take_variable, setting->variables);
+    g_hash_table_foreach(found, take_variable, setting);
     return true;
 }
 
@@ -193,7 +197,7 @@ struct start_failure setting_execute(struct setting *setting, const Brood__Hook 
 {
     struct start_failure failure;
     Brood__ChildSpec spec = *setting->spec;
-    if (!read_env_files(setting, &failure)) return failure;
+    if (!read_env_files(setting, hook == NULL, &failure)) return failure;
     if (main_pid > 0)
         g_hash_table_replace(setting->variables, g_strdup("MAINPID"),
                              g_strdup_printf("%d", main_pid));

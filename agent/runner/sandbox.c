@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 /* Of two for the same path, the later one wins. */
-enum access { SPARED, READ_ONLY, WRITABLE, OWN, EMPTY };
+enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, EMPTY };
 
 struct place {
     char *path; /* without links */
@@ -140,7 +140,9 @@ static bool add_all(GArray *places, const struct setting *setting, struct start_
         good = add(places, path, WRITABLE, failure);
     }
     if (!good || !sandbox->private_tmp) return good;
-    return add(places, "/tmp", EMPTY, failure) && add(places, "/var/tmp", EMPTY, failure);
+    const char *artifacts = g_hash_table_lookup(setting->variables, "BROOD_ARTIFACTS");
+    return (artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure)) &&
+           add(places, "/tmp", EMPTY, failure) && add(places, "/var/tmp", EMPTY, failure);
 }
 
 /* The user may also rename a folder that it cannot enter, and put one of its own there. */
@@ -158,14 +160,16 @@ static bool mount_place(const struct place *place)
     if (place->access == EMPTY)
         return mount("tmpfs", place->path, "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777") == 0;
     /* A private /tmp hides what was below it, except for what is the child's own. */
-    if (place->access == OWN && g_mkdir_with_parents(place->path, 0755) != 0) return false;
+    bool is_own = place->access == OWN || place->access == OWN_READ_ONLY;
+    if (is_own && g_mkdir_with_parents(place->path, 0755) != 0) return false;
     int target = open_exactly(place->path);
     if (target < 0) return errno == ENOENT;
     int tree = place->tree >= 0 ? place->tree : target;
+    bool is_read_only = place->access == READ_ONLY || place->access == OWN_READ_ONLY;
     bool good =
-        (place->access == OWN || is_still_there(tree, target)) &&
-        (place->access != READ_ONLY || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE,
-                                                     &read_only, sizeof read_only) == 0) &&
+        (is_own || is_still_there(tree, target)) &&
+        (!is_read_only || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE, &read_only,
+                                        sizeof read_only) == 0) &&
         (tree == target ||
          move_mount(tree, "", target, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0);
     close(target);

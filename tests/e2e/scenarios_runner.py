@@ -361,3 +361,30 @@ def the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
         expect_equal(os.listdir(data / "run/web"), [], "what is left")
         if cluster.node("own")["containment"] == "weak":
             Child(cluster, "forking").put(process={"forking": True}).becomes("failed", "needs cgroups")
+
+
+@scenario(servers=1, agents=1)
+def artifacts_secrets_and_the_channel_pass_through_a_runner_whose_death_is_a_crash(cluster):
+    if not works("unshare", "-rm"):
+        return
+    web = Child(cluster, "web")
+    (web.home / "run").write_text("sleep 1000 & echo $! $KEY $MODE >>diary; exec cat <&$BROOD_CHANNEL_FD >>diary\n")
+    blob = cluster.run("push", str(web.home / "run")).stdout.strip()
+    web.home = pathlib.Path(cluster.data, "agent-n1/data/web")  # a private /tmp hides any other
+    web.put("running", cwd=None, command=sh("cd $BROOD_DATA_DIR && . $BROOD_ARTIFACTS/run"), channel=True,
+            artifacts=[{"blob": blob, "to": "run"}], secrets={"KEY": "open-sesame"}, sandbox={"private_tmp": True},
+            env_files=["-/etc", "-/tmp/options"], ready={"type": "command", "command": sh("test -s $BROOD_DATA_DIR/diary")},
+            hooks={"before_start": [hook("(echo KEY=changeme; echo MODE=file) >/tmp/options")],
+                   "after_stop": [hook("echo $KEY is wrong >&2; exit 1")]})
+    worker, *values = web.diary()[0].split()
+    expect_equal(values, ["open-sesame", "file"], "a secret wins over an environment file")
+    cluster.run("send", "web", "[1]")
+    web.notes('{"type":"message","body":[1]}')
+
+    pid = web["pid"]
+    os.kill(int(pathlib.Path(f"/proc/{pid}/stat").read_text().split()[3]), signal.SIGKILL)
+    wait_until("it runs again", lambda: web["restarts"] == 1 and web["ready"], 20 * cluster.slow)
+    expect(not process_lives(pid) and not process_lives(int(worker)), "a process has outlived its runner")
+    web.ask("stop")
+    web.becomes("stopped", "*** is wrong")
+    expect("open-sesame" not in json.dumps(cluster.events()), "an event has the secret")
