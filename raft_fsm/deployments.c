@@ -122,6 +122,9 @@ const Brood__FailingChild *step_failure(const struct step *step)
 
 char *child_condition(const struct child_record *child)
 {
+    if (child->state == BROOD__CHILD_STATE__RUNNING && child->reason[0] == '\0' &&
+        child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return g_strdup("running: a temporary child is a job, and passes only by completing");
     return g_strconcat(json_enum_name(&brood__child_state__descriptor, (int)child->state),
                        child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
 }

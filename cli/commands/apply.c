@@ -153,6 +153,7 @@ static void note_result(cJSON *step, const cJSON *child)
     cJSON *result = cJSON_AddObjectToObject(step, "result");
     cJSON_AddStringToObject(result, "state", json_text(child, "state"));
     cJSON_AddStringToObject(result, "reason", json_text(child, "reason"));
+    cJSON_AddStringToObject(result, "restart", json_text(json_member(child, "spec"), "restart"));
     cJSON_AddBoolToObject(result, "has_readiness", wait_has_readiness(child));
     cJSON_AddBoolToObject(result, "goes_on", json_is(child, "state", "running") && is_job(child));
 }
@@ -182,13 +183,14 @@ static int add_results(struct api *api, cJSON *report, bool until_completed, int
 /* What a successful rollout has not shown. */
 static void print_caveats(const cJSON *report)
 {
-    unsigned unchecked = 0, jobs = 0;
+    unsigned unchecked = 0, jobs = 0, temporary = 0;
     const cJSON *step = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
         const cJSON *result = json_member(step, "result");
         const char *name = json_text_or_empty(step, "name");
         jobs += json_true(result, "goes_on");
+        temporary += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
         unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");
         if (json_is(result, "state", "stopped"))
             printf("%s is stopped, and stays so: brood start %s\n", name, name);
@@ -198,6 +200,8 @@ static void print_caveats(const cJSON *report)
     if (unchecked > 0)
         printf("without a 'ready' check, and only seen to stay alive: %u\n", unchecked);
     if (jobs > 0) printf("jobs still running: %u (--wait=completed waits for them)\n", jobs);
+    if (temporary > 0)
+        printf("temporary, so neither restarted nor moved to another node: %u\n", temporary);
 }
 
 static int await_all(struct api *api, cJSON *report, bool until_completed, int64_t deadline_ms)

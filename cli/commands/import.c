@@ -20,6 +20,8 @@ static const GOptionEntry options[] = {
      "FILE"},
     {"defaults", 0, 0, G_OPTION_ARG_NONE, &chosen.defaults,
      "Also keep the source's minor defaults, such as its limit of starts", NULL},
+    {"permanent", 0, 0, G_OPTION_ARG_NONE, &chosen.permanent,
+     "Make daemons permanent that their supervisor does not restart", NULL},
     {"all", 0, 0, G_OPTION_ARG_NONE, &chosen.all,
      "Also import services that their supervisor does not start", NULL},
     {"format", 0, 0, G_OPTION_ARG_FILENAME, &chosen.format,

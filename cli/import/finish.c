@@ -22,6 +22,25 @@ static void take_options(struct draft *child, const cJSON *environment)
     draft_set(child, "placement.require", constraints, "--require");
 }
 
+static bool is_temporary_daemon(const struct draft *child)
+{
+    return !child->is_job && text_among(map_text(child->spec, "restart"), "temporary");
+}
+
+/* To its source, "no restart" speaks of a crash alone. */
+static void judge_restart(struct draft *child)
+{
+    if (!is_temporary_daemon(child)) return;
+    if (child->import->options->permanent) {
+        draft_set_text(child, "restart", "permanent", "--permanent");
+        return;
+    }
+    draft_lose(
+        child, LOSS_NOTE, "restart",
+        "a temporary child also ends for good when its node reboots, is drained or loses its "
+        "lease, and a rollout waits for it to complete; for a daemon, use --permanent");
+}
+
 /* By way of its text, because an escape can put any byte into a string. */
 static bool is_accepted(const struct draft *child, struct fault *fault)
 {
@@ -101,8 +120,7 @@ static void place(struct order *order, struct draft *child)
             : first->supervisor->child != NULL || child->supervisor->child != NULL
                 ? "they have different supervisors; apply that one first"
             : order->has_temporary_daemon
-                ? "`after` would take daemons that are never restarted for jobs; give each a "
-                  "restart policy"
+                ? "`after` would take daemons that are never restarted for jobs; use --permanent"
                 : NULL;
         if (obstacle == NULL) map_set(after, first->name, first->is_job ? "completed" : "ready");
         else
@@ -127,9 +145,7 @@ static void sort(struct import *import, GHashTable *originals)
     g_ptr_array_sort(all, compare_priorities);
     for (guint i = 0; i < all->len; i++) {
         const struct draft *child = all->pdata[i];
-        if (!child->left_out && !child->is_job &&
-            text_among(map_text(child->spec, "restart"), "temporary"))
-            order.has_temporary_daemon = true;
+        if (!child->left_out && is_temporary_daemon(child)) order.has_temporary_daemon = true;
     }
     for (guint i = 0; i < all->len; i++)
         place(&order, all->pdata[i]);
@@ -150,6 +166,7 @@ void import_finish(struct import *import)
     for (guint i = 0; i < import->children->len && import->error == NULL; i++) {
         struct draft *child = import->children->pdata[i];
         take_options(child, environment);
+        judge_restart(child);
         validate(child);
         if (!child->left_out) claim_names(child, names);
         if (!child->left_out) g_hash_table_insert(originals, (void *)child->original, child);

@@ -401,11 +401,6 @@ static void take_restart(struct unit *unit)
                    : restarts ? "transient"
                               : "temporary",
                    restart.why);
-    if (!restarts && !child->is_job) {
-        draft_lose(child, LOSS_NOTE, "Restart",
-                   "a temporary child does not come back after a reboot either; for a daemon, set "
-                   "restart: permanent");
-    }
     if (always && child->is_job)
         draft_lose(child, LOSS_REFUSED, "Restart", "systemd refuses %s for a oneshot",
                    restart.text);

@@ -252,6 +252,11 @@ static bool check_starts(struct unit *unit, cJSON *all)
             child, LOSS_LOST, "ExecCondition",
             "its failure now fails the start, instead of skipping it; see placement.require");
     }
+    if (child->is_job && map_get(all, "ExecStop")->child != NULL &&
+        !unit_flag(unit, "RemainAfterExit")) {
+        draft_lose(child, LOSS_LOST, "ExecStop",
+                   "brood does not run it when the job completes; move it to hooks.after_stop");
+    }
     return !child->left_out;
 }
 

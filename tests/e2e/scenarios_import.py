@@ -50,3 +50,19 @@ def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     cluster.wait_state("sv", "running")
     cluster.wait_state("once", "completed")
     expect_equal(marks.read_text().count("once"), 1, "runs of the job")
+
+
+@scenario(servers=1, agents=1)
+def a_daemon_that_is_imported_as_temporary_is_told_so_at_each_step(cluster):
+    def apply(*arguments, more=""):
+        return cluster.run("apply", "-f", "-", "--wait", stdin=cluster.run("import", *arguments).stdout + more)
+
+    db = write_unit(cluster, "db", "ExecStart=/bin/sleep 1000")
+    web = write_unit(cluster, "web", "ExecStart=/bin/sleep 1000\n[Unit]\nAfter=db.service")
+    done = apply(db, more=f"update: {{deadline_ms: {int(1500 * cluster.slow)}}}\n")
+    expect(done.returncode != 0 and "passes only by completing" in done.stderr, done)
+    done = apply(db)
+    expect(done.returncode == 0 and "neither restarted nor moved" in done.stdout, done)
+    done = apply("--strict", "--permanent", web, db, more="update: {stable_ms: 0}\n")
+    expect(done.returncode == 0 and "neither restarted" not in done.stdout, done)
+    expect_equal([child["spec"]["restart"] for child in cluster.children("state=running")], ["permanent"] * 2, "what runs")
