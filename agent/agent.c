@@ -6,6 +6,7 @@
 #include "base/message.h"
 #include "base/trace.h"
 #include "client/endpoints.h"
+#include "model/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -114,6 +115,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
     registration->http = g_strdup(agent_http_address(agent->http));
     registration->http_key = g_strdup(agent_http_key(agent->http));
     registration->version = g_strdup(agent->options->version);
+    MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->has_containment = TRUE;
     registration->containment = agent->weak ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
     describe_labels(registration, agent->options->labels);

@@ -2927,6 +2927,7 @@ components:
         machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot"}
         instance: {"type": "string", "description": "A random id for this start of the agent"}
         former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
+        spec_level: {"type": "integer", "minimum": 0, "default": 0, "description": "Which fields of a spec the agent carries out. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
         uptime_ms: {"type": "integer", "description": "Time since the machine booted"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
     AgentRegistered:

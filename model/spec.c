@@ -515,6 +515,14 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
     return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
 }
 
+unsigned spec_level(const Brood__ChildSpec *spec)
+{
+    if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
+        spec_needs_runner(spec))
+        return 1;
+    return 0;
+}
+
 bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     g_auto(GStrv) changes = spec_changes(a, b);

@@ -51,6 +51,13 @@ const Brood__Sandbox *spec_sandbox(const Brood__ChildSpec *spec);
 const Brood__Hooks *spec_hooks(const Brood__ChildSpec *spec);
 const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
 
+/* An agent ignores the fields that it does not know, and would run a child without its sandbox or
+ * secrets. So a release that adds a field for agents raises this, and such a spec goes only to
+ * nodes that have registered with its level. 1: artifacts, secrets, reloads, the runner. */
+#define SPEC_LEVEL 1
+/* The lowest that carries out all of a canonical spec. */
+unsigned spec_level(const Brood__ChildSpec *spec);
+
 /* Whether a canonical spec has a field that only a runner (agent/runner/) can carry out. */
 bool spec_needs_runner(const Brood__ChildSpec *spec);
 bool spec_can_reload(const Brood__ChildSpec *spec);

@@ -60,6 +60,7 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->partition = message->partition;
     spec->retain_ms = message->retain_ms;
     spec->channel = message->channel;
+    spec->level = (uint8_t)spec_level(message);
     spec->has_secrets = message->n_secrets > 0;
     for (size_t i = 0; i < message->n_secrets; i++)
         spec->has_plain_secrets |= secret_is_plain(message->secrets[i]->value);

@@ -3,6 +3,7 @@
 #include "base/message.h"
 #include "model/constraint.h"
 #include "model/limits.h"
+#include "model/spec.h"
 #include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
@@ -325,6 +326,11 @@ const char *state_node_state_name(const struct state *state, const struct node_r
     return state_node_child_count(state, node->name) > 0 ? "draining" : "drained";
 }
 
+bool node_is_too_old(const struct node_record *node, unsigned level)
+{
+    return node->registration->spec_level < level;
+}
+
 const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec)
 {
     struct constraint parsed;
@@ -350,6 +356,7 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
     if (node->draining) return "draining";
     if (!node->eligible) return "not eligible";
     if (node->aside_reason != NULL) return "set aside";
+    if (spec != NULL && node_is_too_old(node, spec_level(spec))) return REFUSAL_OLD_AGENT;
     const char *unmet = spec != NULL ? node_unmet_constraint(node, spec) : NULL;
     if (constraint != NULL) *constraint = unmet;
     return unmet != NULL ? "constraint not met" : NULL;

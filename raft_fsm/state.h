@@ -30,6 +30,7 @@ struct spec {
     bool channel;
     bool has_readiness;                  /* it is not ready as soon as it starts */
     bool has_secrets, has_plain_secrets; /* plain: not sealed */
+    uint8_t level;                       /* see SPEC_LEVEL */
     size_t group_count;
     char **groups;
     char **blobs; /* that its artifacts name; NULL-terminated, or NULL */
@@ -351,6 +352,10 @@ const char *state_node_state_name(const struct state *state, const struct node_r
  * not NULL) is its text, borrowed from the spec. */
 const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
                                const char **constraint);
+
+#define REFUSAL_OLD_AGENT "its agent is too old for this spec"
+/* Whether its agent would ignore a part of a spec of that level. */
+bool node_is_too_old(const struct node_record *node, unsigned level);
 
 /* The entry of placement.require that the node does not meet; NULL: it meets all. */
 const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec);

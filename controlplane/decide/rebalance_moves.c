@@ -116,6 +116,7 @@ static bool is_open(const struct search *search, const struct look *look, const 
 {
     const char *node = place->node->name;
     if (state_node_refuses(place->node, look->spec, NULL) != NULL ||
+        node_is_too_old(place->node, look->child->spec->level) ||
         place->children >= LIMIT_NODE_CHILDREN ||
         state_node_penalty(search->state, node, look->child->name, state_at_ms(search->state)) >
             0) {

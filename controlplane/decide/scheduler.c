@@ -191,6 +191,8 @@ static void look(const struct scheduler *scheduler, struct candidate *candidate,
                  const struct child_record *child, const Brood__ChildSpec *spec, GHashTable *apart)
 {
     candidate->refusal = state_node_refuses(candidate->node, spec, &candidate->constraint);
+    if (candidate->refusal == NULL && node_is_too_old(candidate->node, child->spec->level))
+        candidate->refusal = REFUSAL_OLD_AGENT; /* `spec` is unpacked only for placement rules */
     if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
         candidate->refusal = "it could not be started there";
     if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN)

@@ -293,7 +293,8 @@ static bool check_move(const struct state *state, const struct child_record *chi
                      child->name);
 }
 
-static bool check_reload(const struct child_record *child, struct fault *fault)
+static bool check_reload(const struct state *state, const struct child_record *child,
+                         struct fault *fault)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     if (!spec_can_reload(spec))
@@ -301,6 +302,9 @@ static bool check_reload(const struct child_record *child, struct fault *fault)
             fault, FAULT_CONFLICT, "",
             "'%s' cannot be reloaded: its spec has neither reload.signal nor reload.commands",
             child->name);
+    if (child->node != NULL && node_is_too_old(state_node(state, child->node), child->spec->level))
+        return fault_set(fault, FAULT_CONFLICT, "", "'%s' cannot be reloaded: " REFUSAL_OLD_AGENT,
+                         child->name);
     if (child->state == BROOD__CHILD_STATE__RUNNING) return true;
     return fault_set(fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s", child->name,
                      json_enum_name(&brood__child_state__descriptor, (int)child->state));
@@ -321,7 +325,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__MOVE:
         return check_move(state, child, command->node, &result->fault);
-    case BROOD__CHILD_REQUEST__KIND__RELOAD: return check_reload(child, &result->fault);
+    case BROOD__CHILD_REQUEST__KIND__RELOAD: return check_reload(state, child, &result->fault);
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
         if (child->node == NULL || child->pid == 0) {
             return fault_set(&result->fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s",

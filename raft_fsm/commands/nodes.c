@@ -175,6 +175,21 @@ static void undo_claims(struct state *state, const struct node_record *old,
                     BROOD__NODE_STATE__NODE_READY, -1, REASON_CLAIMS);
 }
 
+/* After a downgrade, the agent would start them again without what it does not know. */
+static void stop_newer_children(struct state *state, const char *node)
+{
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        if (child->want_down || !node_is_too_old(state_node(state, node), child->spec->level))
+            continue;
+        struct child_record *next = child_copy(child);
+        string_set(&next->reason, REFUSAL_OLD_AGENT);
+        child_want_down(state, next, -1);
+        state_store_child(state, next, "state");
+    }
+}
+
 void apply_register_node(struct state *state, const Brood__RegisterNode *command,
                          struct apply_result *result)
 {
@@ -191,6 +206,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
     struct node_record *next = old != NULL ? node_copy(old) : node_new(command->name);
     if (old == NULL) next->create_index = state->revision;
+    bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
     if (joins) string_set(&next->aside_reason, NULL);
     node_take_registration(next, command->registration);
@@ -212,6 +228,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     overlaps_end(state, command->name, command->registration->children,
                  rebooted ? 0 : command->registration->n_children);
     node_settle_children(state, command->name);
+    if (downgraded) stop_newer_children(state, command->name);
     result->node = node_ref(state_node(state, command->name));
     result->registered = registration_answer(state, command);
     era_take_strays(state, command->name, command->registration, result->registered, tells_past);

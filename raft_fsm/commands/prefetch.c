@@ -17,6 +17,7 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
 {
     if (old->prefetch == NULL && (old->pid == 0 || old->want_down || after->n_artifacts == 0))
         return;
+    if (node_is_too_old(state_node(state, old->node), next->spec->level)) return; /* it leaves */
     g_autofree char *has = folder_of(before);
     g_autofree char *needs = folder_of(after);
     struct prefetch prefetch = {.outgoing = child_assigned_spec(old), .index = state->revision};

@@ -81,7 +81,7 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
 {
     struct apart apart = {.puts = puts, .nodes = g_hash_table_new(g_str_hash, g_str_equal)};
     const Brood__Placement *placement = put->spec->placement;
-    for (size_t i = 0; i < placement->n_apart_from; i++) {
+    for (size_t i = 0; placement != NULL && i < placement->n_apart_from; i++) {
         apart.entry = placement->apart_from[i];
         const struct child_record *child = state_child(puts->state, apart.entry);
         if (g_str_has_prefix(apart.entry, "group:")) {
@@ -115,18 +115,20 @@ static const char *find_other_node(struct puts *puts, const struct put *put, GHa
     return NULL;
 }
 
-/* If the new placement forbids the child's node, records in `step` whether it moves, and why. */
+/* If the new spec forbids the child's node, records in `step` whether it moves, and why. */
 static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
 {
-    const Brood__Placement *placement = put->spec->placement;
     const struct child_record *old = put->old;
-    if (placement == NULL || old->node == NULL || old->want_down || puts->looks >= LOOKS_MAX)
-        return;
-    const char *unmet = node_unmet_constraint(state_node(puts->state, old->node), put->spec);
+    if (old->node == NULL || old->want_down || puts->looks >= LOOKS_MAX) return;
+    const struct node_record *node = state_node(puts->state, old->node);
+    bool too_old = node_is_too_old(node, spec_level(put->spec));
+    if (put->spec->placement == NULL && !too_old) return;
+    const char *unmet = node_unmet_constraint(node, put->spec);
     g_autoptr(GHashTable) apart = apart_nodes(puts, put);
     const char *entry = unmet == NULL ? g_hash_table_lookup(apart, old->node) : NULL;
-    if (unmet == NULL && entry == NULL) return;
-    g_autofree char *why = place_refusal_text(old->node, unmet, entry);
+    if (unmet == NULL && entry == NULL && !too_old) return;
+    g_autofree char *why = too_old ? g_strdup_printf("node '%s': " REFUSAL_OLD_AGENT, old->node)
+                                   : place_refusal_text(old->node, unmet, entry);
     if (put->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !step->restarts) {
         step->reason = g_strdup_printf("%s; it is temporary, and stays", why);
         return;

@@ -58,7 +58,7 @@ class Agent:
         while True:
             _, answer = await self.leases.ask("PUT", self.path, {
                 "id": self.name, "boot_id": self.name, "address": "127.0.0.1", "http": "127.0.0.1:9", "instance": self.name,
-                "machine": self.name, "uptime_ms": 10 ** 9,
+                "machine": self.name, "uptime_ms": 10 ** 9, "spec_level": 1,
                 "children": [{"name": name, "epoch": epoch} for name, epoch in self.running.items()]}, 10.0)
             self.session, self.lease, self.granted = answer["session"], answer["lease_ms"] / 1000, time.monotonic()
             work = asyncio.ensure_future(self.follow(answer["index"]))

@@ -1,7 +1,6 @@
 """From one release to another and back, one process at a time: children run on, and no write is lost."""
 
 import json
-import json
 import os
 import signal
 import time
@@ -78,3 +77,38 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
     expect(written == [(number, 1) for number in range(int(found["acknowledged"]))],
            f"{len(written)} children are not what {found['acknowledged']:.0f} acknowledged writes made, once each")
     remark(f"{len(written)} writes acknowledged, {found['rate']:.0f} a second, none lost; longest pause {found['longest_gap']:.0f} ms")
+
+
+@scenario(servers=1, agents=1, lease_ms=60000)
+def an_agent_gets_no_spec_of_which_it_would_ignore_a_part(cluster):
+    def register(**level):
+        agent = {"id": "a", "boot_id": "b", "address": "127.0.0.1", "http": "127.0.0.1:9", **level}
+        return cluster.ask("PUT", "/v1/agents/old", agent, status=(200, 201))["session"]
+
+    def spec(name, **fields):
+        return {"name": name, "command": ["/bin/sleep", "1000"], **fields}
+
+    too_old = "its agent is too old for this spec"
+    newer = {"sandbox": {"no_new_privileges": True}, "secrets": {"KEY": "value"}, "reload": {"signal": "SIGHUP"},
+             "artifacts": [{"url": "http://127.0.0.1:9/a", "sha256": "0" * 64}]}
+    cluster.put(spec("settled", stop_mode="all"))
+    session = register()
+    expect(too_old in cluster.ask("POST", "/v1/children/settled/move", {"node": "old"}, status=409)["detail"], "a move there")
+    cluster.ask("PATCH", "/v1/nodes/n1", {"eligible": False})
+    for field, value in newer.items():
+        cluster.put(spec(field, **{field: value}), wait=None)
+        wait_until(f"a child with {field} says why it waits", lambda f=field: too_old in cluster.child(f)["reason"])
+
+    cluster.put(spec("plain"), wait=None)
+    status = {"name": "plain", "epoch": cluster.wait_state("plain", "starting")["epoch"], "incarnation": 1, "state": "running", "pid": 7}
+    cluster.ask("POST", "/v1/agents/old/reports", {"session": session, "children": [status]})
+    cluster.put(spec("plain", reload=newer["reload"]), wait=None)
+    expect(too_old in cluster.ask("POST", "/v1/children/plain/reload", status=409)["detail"], "a reload that nobody would do")
+    expect(too_old in cluster.apply([spec("plain", artifacts=newer["artifacts"])])["plan"][0]["reason"], "the plan")
+    expect_equal(cluster.child("plain")["state"], "stopping", "a child whose node would never fetch")
+
+    register(spec_level=1)
+    for field in newer:
+        cluster.wait_state(field, "starting")
+    register()
+    expect_equal({(child["state"], child["reason"]) for child in map(cluster.child, newer)}, {("stopping", too_old)}, "after a downgrade")

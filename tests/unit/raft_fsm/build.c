@@ -2,6 +2,7 @@
 #include "base/message.h"
 #include "model/json.h"
 #include "model/manifest.h"
+#include "model/spec.h"
 #include <string.h>
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)
@@ -120,6 +121,7 @@ Brood__Command *register_node(const char *name, const char *id, const char *boot
         g_new(Brood__AgentRegistration, 1);
     brood__agent_registration__init(registration);
     registration->id = g_strdup(id);
+    MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->boot_id = g_strdup(boot_id);
     registration->address = g_strdup("127.0.0.1");
     return command;
