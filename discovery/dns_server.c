@@ -156,11 +156,14 @@ static void on_tick(uv_timer_t *tick)
         connection_close(oldest);
 }
 
-/* One pass over the waiting queries serves all that is heard in a turn of the loop. */
+/* One pass over the waiting queries serves all that is heard until then. The more of them
+ * wait, the later it comes, or in a flood the passes would leave no time to read new queries. */
 static void on_heard(void *data)
 {
     struct dns_server *server = data;
-    if (server->waiting.length > 0) uv_timer_start(&server->tick, on_tick, 0, TICK_MS);
+    uint64_t delay_ms = TICK_MS * server->waiting.length / LIMIT_DNS_WAITING;
+    if (server->waiting.length > 0 && delay_ms < uv_timer_get_due_in(&server->tick))
+        uv_timer_start(&server->tick, on_tick, delay_ms, TICK_MS);
 }
 
 /* ---------------------------------------------------------------- queries */
