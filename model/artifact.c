@@ -47,11 +47,11 @@ static bool check_url(const char *url, const struct json_path *at, struct fault 
 static bool check_source(const Brood__Artifact *artifact, const struct json_path *at,
                          struct fault *fault)
 {
-    if ((artifact->url == NULL) == (artifact->blob == NULL))
-        return json_path_refuse(at, fault, "an artifact has either a 'url' or a 'blob'");
     if (!check_sum(artifact->blob, json_path_key(at, "blob"), fault) ||
         !check_sum(artifact->sha256, json_path_key(at, "sha256"), fault))
         return false;
+    if ((artifact->url == NULL) == (artifact->blob == NULL))
+        return json_path_refuse(at, fault, "an artifact has either a 'url' or a 'blob'");
     if (artifact->blob != NULL) {
         return artifact->sha256 == NULL || strcmp(artifact->sha256, artifact->blob) == 0 ||
                json_path_refuse_key(at, "sha256", fault,

@@ -8,6 +8,7 @@
 #include "model/constraint.h"
 #include "model/json.h"
 #include "model/limits.h"
+#include "model/message_check.h"
 #include "model/secret_keys.h"
 #include "model/spec.h"
 
@@ -59,6 +60,7 @@ static bool heard_since_boot(struct request *request, int64_t uptime_ms)
 
 static bool check_registration(const Brood__AgentRegistration *registration, struct fault *fault)
 {
+    if (!message_check(&registration->base, fault)) return false;
     if (registration->id == NULL || registration->boot_id == NULL) {
         return fault_set(fault, FAULT_INVALID, registration->id == NULL ? "/id" : "/boot_id",
                          "an agent must say its id and its boot_id");

@@ -317,7 +317,8 @@ static void act(struct request *request, Brood__ChildRequest__Kind kind, char *n
 
 void children_delete(struct request *request)
 {
-    if (child_wait_parse(request)) act(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL);
+    if (child_wait_parse(request) && request_check_empty(request))
+        act(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL);
 }
 
 void children_start(struct request *request)

@@ -170,8 +170,9 @@ static bool parse(struct request *request, struct stream *stream, uint64_t *afte
         !parse_topics(request_parameter(request, "topic"), &stream->topics, fault)) {
         return false;
     }
-    if (last != NULL && g_ascii_isdigit(*last)) { /* a browser that connects again */
-        *after = g_ascii_strtoull(last, NULL, 10);
+    if (last != NULL && *last != '\0') { /* a browser that connects again */
+        if (!g_ascii_string_to_unsigned(last, 10, 0, UINT64_MAX, after, NULL))
+            return fault_set(fault, FAULT_INVALID, "", "Last-Event-ID must be an event's index");
         *has_after = true;
     }
     return true;

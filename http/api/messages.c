@@ -10,6 +10,7 @@
 #include "model/json.h"
 #include "model/json_text.h"
 #include "model/limits.h"
+#include "model/spec.h"
 
 #include <string.h>
 
@@ -474,8 +475,12 @@ static bool add_member(const struct child_record *child, void *data)
 static void to_group(struct request *request, bool call)
 {
     const char *group = request->arguments[0];
+    struct fault fault;
+    if (!name_check(group, "", &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
     struct scan scan = {.delivery = delivery_open(request, call)};
-
     if (scan.delivery == NULL) return;
     scan.state = request_read_lock(request);
     size_t members = state_member_count(scan.state, group);

@@ -136,7 +136,8 @@ void supervisors_delete(struct request *request)
     Brood__DeleteSupervisor asked = BROOD__DELETE_SUPERVISOR__INIT;
     Brood__Condition condition;
 
-    if (!request_condition(request, &condition, &asked.condition)) return;
+    if (!request_check_empty(request) || !request_condition(request, &condition, &asked.condition))
+        return;
     asked.name = (char *)request->arguments[0];
     request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &asked), delete_done);
 }
