@@ -1,13 +1,13 @@
 # The REST API of brood, served as JSON at /openapi.json. openapi_json.awk defines the YAML subset that this file uses.
-# A test sends every operation's example to a real server, and checks that every route in http/routes.c is listed here.
+# tests/e2e/scenarios_openapi.py compares all of it with running servers; tests/openapi lints it and generates a client from it.
 openapi: "3.0.3"
 info:
   title: brood
   version: "1"
-  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors."
+  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors, except in what agents and servers send to each other."
 servers:
   - url: "{scheme}://{address}"
-    description: "Any server of the cluster. The defaults are those of `brood dev`"
+    description: "Any server"
     variables:
       scheme: {"enum": ["http", "https"], "default": "http"}
       address: {"description": "The server’s `--http`", "default": "127.0.0.1:4700"}
@@ -58,6 +58,9 @@ paths:
         "200":
           description: "Registered. The response says which live children to keep and which to kill"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/AgentRegistered"}}}
+        "204":
+          description: "With `dry_run`: it would be done"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -85,6 +88,7 @@ paths:
         "200":
           description: "Granted. The lease counts from when the request was sent"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/LeaseGrant"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -159,6 +163,7 @@ paths:
         "200":
           description: "Accepted; `index` is the revision"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Index"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -185,9 +190,11 @@ paths:
         "200":
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GroupList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}:
     get:
@@ -213,10 +220,12 @@ paths:
         "200":
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GroupMembers"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/groups/{group}/members/{name}:
     put:
@@ -236,6 +245,7 @@ paths:
         "201":
           description: "Joined"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Membership"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -257,6 +267,7 @@ paths:
       responses:
         "204":
           description: "Left"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -290,6 +301,7 @@ paths:
         "202":
           description: "The number of members that received the message"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Published"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -323,6 +335,7 @@ paths:
         "200":
           description: "Each member’s result, successful or not"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Replies"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -351,11 +364,12 @@ paths:
             example: {"strategy": "one_for_one", "max_children": 10, "max_restarts": 5, "max_seconds": 60, "on_limit": "stop_child"}
       responses:
         "200":
-          description: "Updated or unchanged"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
+          description: "Updated or unchanged. With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Supervisor"}, {"$ref": "#/components/schemas/Step"}]}}}
         "201":
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -377,15 +391,18 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
       responses:
         "200":
           description: "The supervisor"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
       operationId: deleteSupervisor
@@ -404,6 +421,7 @@ paths:
         "202":
           description: "The supervisor will be removed once its children are gone"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -432,9 +450,11 @@ paths:
         "200":
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/SupervisorList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/supervisors/{name}/children:
     post:
@@ -468,10 +488,11 @@ paths:
       responses:
         "200":
           description: "With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/PlanStep"}}}
         "201":
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -516,11 +537,12 @@ paths:
             example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent"}
       responses:
         "200":
-          description: "Updated or unchanged; compare the generation"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+          description: "Updated or unchanged; compare the generation. With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Child"}, {"$ref": "#/components/schemas/PlanStep"}]}}}
         "201":
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -550,15 +572,18 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
       responses:
         "200":
           description: "The child, with all defaults filled in"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Child"}, {"$ref": "#/components/schemas/Placing"}]}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
       operationId: deleteChild
@@ -572,7 +597,7 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - name: wait
           in: query
-          description: "Wait until all of the child’s processes are gone"
+          description: "With any value, or none: wait until all of the child’s processes are gone"
           schema: {"type": "string"}
         - name: timeout_ms
           in: query
@@ -591,6 +616,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
           description: "Removed (with `wait`)"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -620,7 +646,7 @@ paths:
         - name: supervisor
           in: query
           description: "Only children of this supervisor; 404 if there is no such supervisor"
-          schema: {"type": "string"}
+          schema: {"type": "string", "example": "shop"}
         - name: group
           in: query
           description: "Only children in this group"
@@ -641,10 +667,12 @@ paths:
         "200":
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/ChildList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/start:
     post:
@@ -674,6 +702,7 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -712,6 +741,7 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -750,6 +780,7 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -794,6 +825,7 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -828,6 +860,7 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -854,6 +887,7 @@ paths:
         "200":
           description: "The child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -903,11 +937,11 @@ paths:
         - name: from
           in: query
           description: "Resume an interrupted response from this position. Lines at that position may be repeated"
-          schema: {"type": "string"}
+          schema: {"type": "string", "pattern": "^[0-9]+\\.[0-9]+$", "example": "812.1732304929123"}
       responses:
         "200":
           description: "Text"
-          content: {"text/plain": {"schema": {"type": "string"}}}
+          content: {"text/plain": {"schema": {"type": "string"}}, "text/event-stream": {"schema": {"type": "string"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -937,10 +971,12 @@ paths:
         "200":
           description: "Newest first"
           content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/GenerationList"}, {"$ref": "#/components/schemas/Generation"}]}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/events:
     get:
@@ -949,6 +985,9 @@ paths:
       summary: "List a child’s events, oldest first"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -960,11 +999,12 @@ paths:
         - name: limit
           in: query
           description: "Return at most this many of the newest events (default 100)"
-          schema: {"type": "integer", "minimum": 0}
+          schema: {"type": "integer", "minimum": 1, "maximum": 1000}
       responses:
         "200":
           description: "Events"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/EventList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -997,11 +1037,13 @@ paths:
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 0), so that an immediate exit does not count as success"
           schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
       responses:
         "200":
           description: "The name’s location"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1031,11 +1073,12 @@ paths:
             example: {"address": "10.0.0.9", "ports": {"sql": 5432}, "meta": {"team": "a"}, "ttl_ms": 30000}
       responses:
         "200":
-          description: "Refreshed, or changed"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
+          description: "Refreshed, or changed. With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Name"}, {"$ref": "#/components/schemas/Step"}]}}}
         "201":
           description: "Registered"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1060,6 +1103,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
           description: "The name is free"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1090,6 +1134,7 @@ paths:
         "200":
           description: "Whether this is the newest fencing token of a child that is allowed to run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/FenceState"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1120,6 +1165,7 @@ paths:
         "202":
           description: "Written to the child’s socket"
           content: {"application/json": {"schema": {"type": "object", "properties": {"name": {"type": "string"}}}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1163,6 +1209,7 @@ paths:
         "200":
           description: "The reply’s body: any JSON"
           content: {"application/json": {"schema": {"description": "The child’s reply"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1210,6 +1257,7 @@ paths:
         "200":
           description: "The action taken for each child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Plan"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1245,9 +1293,11 @@ paths:
         "200":
           description: "Newest first"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/DeploymentList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/deployments/{id}:
     get:
@@ -1268,10 +1318,12 @@ paths:
         "200":
           description: "The deployment"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/deployments/{id}/pause:
     post:
@@ -1289,6 +1341,7 @@ paths:
         "200":
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1311,6 +1364,7 @@ paths:
         "200":
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1333,6 +1387,7 @@ paths:
         "200":
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1355,6 +1410,7 @@ paths:
         "200":
           description: "The deployment to follow"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1385,9 +1441,11 @@ paths:
         "200":
           description: "Sorted by sum"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/blobs/{sha256}:
     get:
@@ -1403,15 +1461,18 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
       responses:
         "200":
           description: "The blob"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobRecord"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
     put:
       operationId: pushBlob
@@ -1428,11 +1489,12 @@ paths:
         content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}, "example": "#!/bin/sh\necho hello\n"}}
       responses:
         "200":
-          description: "The cluster had it"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
+          description: "The cluster had it. With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/BlobRecord"}, {"$ref": "#/components/schemas/Step"}]}}}
         "201":
           description: "Stored"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Blob"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobRecord"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1461,8 +1523,12 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
       responses:
+        "200":
+          description: "With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
           description: "Removed"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1503,7 +1569,7 @@ paths:
       description: "Sent by the leader during a push."
       parameters:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
-        - {"name": "size_bytes", "in": "query", "description": "Of the file", "schema": {"type": "integer"}}
+        - {"name": "size_bytes", "in": "query", "description": "Of the file", "schema": {"type": "integer"}, "example": 21}
         - {"name": "from", "in": "query", "description": "The id of the server to ask first", "schema": {"type": "integer"}}
         - {"name": "asked_index", "in": "query", "description": "The revision at which the push began", "schema": {"type": "integer"}}
       responses:
@@ -1540,9 +1606,11 @@ paths:
         "200":
           description: "Sorted by name"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/NodeList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}:
     get:
@@ -1558,15 +1626,18 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
       responses:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
     patch:
       operationId: updateNode
@@ -1588,6 +1659,7 @@ paths:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1607,6 +1679,7 @@ paths:
       responses:
         "204":
           description: "Removed"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1637,11 +1710,11 @@ paths:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
-        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/undrain:
     post:
@@ -1658,11 +1731,11 @@ paths:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
-        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/confirm-dead:
     post:
@@ -1685,6 +1758,7 @@ paths:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1697,6 +1771,7 @@ paths:
       tags: ["tokens"]
       summary: "Create the first admin token"
       description: "Works once, from the server’s own machine or with a client certificate."
+      security: []
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1713,8 +1788,8 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
         "204":
           description: "With `dry_run`: it would be created"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1740,6 +1815,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
         "204":
           description: "With `dry_run`: it would be created"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1781,9 +1857,11 @@ paths:
         "200":
           description: "Sorted by id"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/TokenList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
     post:
       operationId: createToken
@@ -1796,6 +1874,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
       requestBody:
+        required: true
         content:
           application/json:
             schema: {"$ref": "#/components/schemas/TokenRequest"}
@@ -1806,6 +1885,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
         "204":
           description: "With `dry_run`: it would be created"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1830,10 +1910,12 @@ paths:
         "200":
           description: "The token"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
     delete:
       operationId: revokeToken
@@ -1848,6 +1930,7 @@ paths:
       responses:
         "204":
           description: "Revoked"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1892,6 +1975,7 @@ paths:
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
         "204":
           description: "With `dry_run`: it would be created"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1913,6 +1997,7 @@ paths:
       responses:
         "204":
           description: "Revoked"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1936,6 +2021,7 @@ paths:
         "202":
           description: "Started. The response lists the moves currently expected"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/RebalancePlan"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1959,9 +2045,11 @@ paths:
         "200":
           description: "The cluster"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Cluster"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
     get:
       operationId: getCluster
@@ -1979,9 +2067,11 @@ paths:
         "200":
           description: "The cluster"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Cluster"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/trace:
     get:
@@ -2018,7 +2108,7 @@ paths:
       operationId: addServer
       tags: ["cluster"]
       summary: "Add a server to the cluster"
-      description: "`brood server --join` sends this request itself, with its token. Without a token, the server is only announced, and is added once it starts. It first receives the log, and becomes a voter when it has caught up; `role` in `GET /v1/cluster` shows the progress. Returns 409 `conflict` while another server is joining or leaving, or a voter is unreachable; retry later. Returns 409 `exists` if the id has ever been used or an address is in use. A server with damaged files sends `replaces`, which removes its old id in the same log entry."
+      description: "`brood server --join` sends this request itself, with its token. Without a token, the server is only announced, and is added once it starts. It first receives the log, and becomes a voter when it has caught up; `role` in `GET /v1/cluster` shows the progress. Returns 409 `conflict` while another server is joining or leaving, or a voter is unreachable (`dry_run` checks neither); retry later. Returns 409 `exists` if the id has ever been used or an address is in use. A server with damaged files sends `replaces`, which removes its old id in the same log entry."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2037,6 +2127,9 @@ paths:
         "201":
           description: "The server is being added"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
+        "204":
+          description: "With `dry_run`: the request is valid"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -2047,7 +2140,7 @@ paths:
       operationId: removeServer
       tags: ["cluster"]
       summary: "Remove a server from the cluster"
-      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until most of the others have copied its blobs."
+      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until most of the others have copied its blobs. `dry_run` does not check the first two."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "The server’s id", "schema": {"type": "string"}, "example": "4"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2057,6 +2150,9 @@ paths:
         "202":
           description: "It is being removed"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
+        "204":
+          description: "With `dry_run`: the request is valid"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -2075,10 +2171,12 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
+        required: true
         content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServerRelease"}, "example": {"version": "0.1.0", "format": 1}}}
       responses:
         "204":
           description: "Recorded"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -2097,6 +2195,7 @@ paths:
       responses:
         "202":
           description: "The transfer has started"
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -2147,7 +2246,7 @@ paths:
         - name: topic
           in: query
           description: "Comma-separated topics: child, node, cluster, supervisor, deployment, name, token, blob"
-          schema: {"type": "string"}
+          schema: {"type": "string", "example": "child,deployment"}
         - name: name
           in: query
           description: "Only events of this child, node or supervisor"
@@ -2156,10 +2255,11 @@ paths:
           in: query
           description: "Keep streaming new events (default true)"
           schema: {"type": "boolean"}
+        - {"name": "Last-Event-ID", "in": "header", "description": "The same as `after`", "schema": {"type": "string", "pattern": "^[0-9]+$"}}
       responses:
         "200":
           description: "Events"
-          content: {"application/x-ndjson": {"schema": {"$ref": "#/components/schemas/Event"}}}
+          content: {"application/x-ndjson": {"schema": {"$ref": "#/components/schemas/Event"}}, "text/event-stream": {"schema": {"type": "string"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -2199,7 +2299,7 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "503":
           description: "Not ready; a line says why"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+          content: {"text/plain": {"schema": {"type": "string"}}}
         default: {"$ref": "#/components/responses/Other"}
   /metrics:
     get:
@@ -2254,7 +2354,7 @@ paths:
       responses:
         "200":
           description: "The file"
-          content: {"text/javascript": {"schema": {"type": "string"}}}
+          content: {"text/javascript": {"schema": {"type": "string"}}, "text/css": {"schema": {"type": "string"}}, "text/html": {"schema": {"type": "string"}}, "image/svg+xml": {"schema": {"type": "string"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
@@ -2285,8 +2385,8 @@ components:
     wait_ms:
       name: wait_ms
       in: query
-      description: "Maximum time to block (default 30000). The server adds up to 1/16 of it"
-      schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+      description: "Maximum time to block (default 30000). More than 600000 counts as 600000. The server adds up to 1/16 of it"
+      schema: {"type": "integer", "minimum": 0}
     redirect:
       name: redirect
       in: query
@@ -2322,6 +2422,11 @@ components:
       in: header
       description: "With *, return 412 if the object exists"
       schema: {"type": "string"}
+    If-None-Match-on-read:
+      name: If-None-Match
+      in: header
+      description: "Return 304 if the object has one of these ETags"
+      schema: {"type": "string"}
     Idempotency-Key:
       name: Idempotency-Key
       in: header
@@ -2356,8 +2461,11 @@ components:
       description: "Timed out; the problem document includes the state and its reason"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Other:
-      description: "Any other problem: 405, 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (unknown_outcome: repeat the request)"
+      description: "Any other problem: 401 (a bad certificate), 403 (a foreign Host or Origin), 405, 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (timeout; unknown_outcome: repeat the request)"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+    Redirect:
+      description: "With `redirect`, from a server that does not lead"
+      headers: {"Location": {"description": "The same request, to the leader", "schema": {"type": "string"}}}
     NotModified:
       description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`"
   schemas:
@@ -2370,7 +2478,7 @@ components:
         title: {"type": "string"}
         status: {"type": "integer"}
         detail: {"type": "string", "description": "A human-readable explanation"}
-        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "gone", "precondition", "too_large", "unsupported", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
+        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
         field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter"}
         retryable: {"type": "boolean", "description": "May the same request succeed later?"}
         request_id: {"type": "string"}
@@ -2378,6 +2486,9 @@ components:
         supervisor: {"$ref": "#/components/schemas/Supervisor"}
         node: {"$ref": "#/components/schemas/Node"}
         oldest_index: {"type": "integer"}
+        name: {"$ref": "#/components/schemas/Name"}
+        blob: {"$ref": "#/components/schemas/BlobRecord"}
+        deployment: {"$ref": "#/components/schemas/Deployment"}
     Reply:
       type: object
       required: ["name", "status", "ms"]
@@ -2390,10 +2501,12 @@ components:
         ms: {"type": "integer", "description": "Duration of the call"}
     Replies:
       type: object
+      required: ["replies"]
       properties:
         replies: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
     Published:
       type: object
+      required: ["count", "failed"]
       properties:
         count: {"type": "integer", "description": "Number of members whose socket received the message"}
         failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
@@ -2412,15 +2525,14 @@ components:
         privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "default": "user"}
     ChildSpec:
       type: object
-      description: "Only name and command are required"
+      description: "The name is required too, unless the path has it"
       required: ["command"]
-      additionalProperties: false
       properties:
-        name: {"type": "string", "pattern": "[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?"}
+        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$"}
         supervisor: {"type": "string", "default": "default"}
         owner: {"type": "string", "description": "Whose manifest it belongs to", "nullable": true}
         description: {"type": "string"}
-        command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}}
+        command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}, "minItems": 1}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
         secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"type": "object", "additionalProperties": false, "properties": {"set": {"type": "boolean"}, "set_at": {"type": "string", "format": "date-time", "nullable": true}, "sealed_with": {"type": "string", "nullable": true, "description": "The id of its key; null: it is stored plain"}}}]}}
         cwd: {"type": "string", "nullable": true}
@@ -2441,8 +2553,8 @@ components:
         stop_signal: {"type": "string", "default": "SIGTERM"}
         backoff: {"type": "object", "properties": {"initial_ms": {"type": "integer"}, "factor": {"type": "number"}, "max_ms": {"type": "integer"}, "jitter": {"type": "number"}, "reset_after_ms": {"type": "integer"}}}
         restart_limit: {"type": "object", "description": "The child moves to another node after more restarts than this within the window", "properties": {"max": {"type": "integer"}, "within_ms": {"type": "integer"}}}
-        ready: {"type": "object", "description": "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies", "properties": {"type": {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}, "timeout_ms": {"type": "integer", "default": 30000}, "stable_ms": {"type": "integer", "default": 0}, "port": {"type": "string", "nullable": true, "description": "A label from ports, or a port number (requests may use a JSON number). The listening process must belong to the child"}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "host": {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}}}
-        health: {"type": "object", "nullable": true, "description": "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures", "properties": {"type": {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "default": "http"}, "port": {"type": "string", "nullable": true}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "interval_ms": {"type": "integer", "default": 5000}, "timeout_ms": {"type": "integer", "default": 1000}, "failures": {"type": "integer", "default": 3}, "start_period_ms": {"type": "integer", "description": "Failures do not count for this long after the start, or until the first check passes", "default": 0}, "host": {"type": "string", "nullable": true, "description": "Same as in ready"}}}
+        ready: {"type": "object", "description": "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies", "properties": {"type": {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}, "timeout_ms": {"type": "integer", "default": 30000}, "stable_ms": {"type": "integer", "default": 0}, "port": {"description": "A label from ports, or a port number. The listening process must belong to the child", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer"}]}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "host": {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}}}
+        health: {"type": "object", "nullable": true, "description": "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures", "properties": {"type": {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "default": "http"}, "port": {"description": "Same as in ready", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer"}]}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "interval_ms": {"type": "integer", "default": 5000}, "timeout_ms": {"type": "integer", "default": 1000}, "failures": {"type": "integer", "default": 3}, "start_period_ms": {"type": "integer", "description": "Failures do not count for this long after the start, or until the first check passes", "default": 0}, "host": {"type": "string", "nullable": true, "description": "Same as in ready"}}}
         ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer"}}
         groups: {"type": "array", "items": {"type": "string"}}
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
@@ -2451,10 +2563,11 @@ components:
         retain_ms: {"type": "integer", "description": "How long the child stays visible after its final exit", "default": 3600000}
         channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "default": false}
         handoff_timeout_ms: {"type": "integer", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "default": 5000}
-        limits: {"type": "object", "nullable": true, "description": "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force", "properties": {"memory_bytes": {"type": "integer", "minimum": 1048576}, "cpu_millis": {"type": "integer", "description": "Thousandths of a CPU", "minimum": 10, "maximum": 1000000}, "pids": {"type": "integer", "description": "Processes and threads", "minimum": 1, "maximum": 4194304}, "nofile": {"type": "integer", "minimum": 16}}}
+        limits: {"type": "object", "nullable": true, "description": "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force", "properties": {"memory_bytes": {"type": "integer", "minimum": 1048576, "nullable": true}, "cpu_millis": {"type": "integer", "description": "Thousandths of a CPU", "minimum": 10, "maximum": 1000000, "nullable": true}, "pids": {"type": "integer", "description": "Processes and threads", "minimum": 1, "maximum": 4194304, "nullable": true}, "nofile": {"type": "integer", "minimum": 16, "nullable": true}}}
         logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
     Child:
       type: object
+      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "tried_nodes", "groups", "handoff", "handoff_reason", "reload"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
@@ -2477,19 +2590,20 @@ components:
         restart_at: {"type": "string", "nullable": true, "format": "date-time"}
         ready: {"type": "boolean"}
         status_text: {"type": "string", "description": "The text that the child sent as STATUS= to NOTIFY_SOCKET"}
-        containment: {"type": "string", "nullable": true, "enum": ["cgroup", "weak"]}
+        containment: {"type": "string", "nullable": true, "enum": ["cgroup", "weak", null]}
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook"]}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
-        handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported"]}
+        handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported", null]}
         handoff_reason: {"type": "string", "description": "Why the child stayed despite a move, or did not get its state", "nullable": true}
         reload: {"type": "object", "description": "The newest reload in the current epoch", "nullable": true, "properties": {"index": {"type": "integer"}, "state": {"type": "string", "enum": ["pending", "done", "failed"]}, "reason": {"type": "string"}}}
     Name:
       type: object
+      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "external"]
       properties:
         name: {"type": "string"}
         node: {"type": "string", "nullable": true}
@@ -2514,6 +2628,7 @@ components:
         ttl_ms: {"type": "integer", "minimum": 1000, "maximum": 86400000, "default": 30000}
     RebalancePlan:
       type: object
+      required: ["moves", "complete"]
       properties:
         moves: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "from": {"type": "string"}, "to": {"type": "string"}}}}
         complete: {"type": "boolean", "description": "false: there may be more moves than those listed"}
@@ -2522,9 +2637,10 @@ components:
       additionalProperties: false
       properties:
         rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes"}
-        format: {"type": "integer", "minimum": 1, "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
+        format: {"type": "integer", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
     Placing:
       type: object
+      required: ["name", "node", "reason", "nodes"]
       properties:
         name: {"type": "string"}
         node: {"type": "string", "description": "The child’s current node", "nullable": true}
@@ -2544,14 +2660,16 @@ components:
     Artifact:
       type: object
       description: "A file that the node fetches before it starts the child: either url and sha256, or blob"
+      example: {"url": "https://example.com/shop.tar.gz", "sha256": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b", "unpack": true}
       properties:
         url: {"type": "string", "nullable": true, "description": "http or https, without a password"}
         blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
         unpack: {"type": "boolean", "default": false, "description": "tar (plain, gzip, xz, zstd) or zip"}
         to: {"type": "string", "nullable": true, "description": "Below BROOD_ARTIFACTS: the path of the file (default: the last part of the URL), or the folder to unpack into"}
-    Blob:
+    BlobRecord:
       type: object
+      required: ["sha256", "size_bytes", "pushed_at", "create_index", "modify_index", "used"]
       properties:
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$"}
         size_bytes: {"type": "integer"}
@@ -2561,22 +2679,26 @@ components:
         used: {"type": "boolean", "description": "A generation names it that runs or may be returned to"}
     BlobList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Blob"}}
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/BlobRecord"}}
         next_cursor: {"type": "string", "nullable": true}
     Group:
       type: object
+      required: ["name", "members", "running"]
       properties:
         name: {"type": "string"}
         members: {"type": "integer"}
         running: {"type": "integer"}
     GroupList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Group"}}
         next_cursor: {"type": "string", "nullable": true}
     GroupMembers:
       type: object
+      required: ["name", "members", "next_cursor"]
       properties:
         name: {"type": "string"}
         members: {"type": "array", "items": {"$ref": "#/components/schemas/Name"}}
@@ -2598,6 +2720,7 @@ components:
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "default": "stop_child", "description": "stop_child: restarts are counted per child, and only that child fails; stop_all: they are counted across all children, and all fail"}
     Supervisor:
       type: object
+      required: ["name", "strategy", "max_children", "counts", "max_restarts", "max_seconds", "on_limit", "plan", "reason", "create_index", "modify_index"]
       properties:
         name: {"type": "string"}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
@@ -2612,6 +2735,7 @@ components:
         modify_index: {"type": "integer"}
     Node:
       type: object
+      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "penalty", "set_aside", "lease_remaining_ms", "children", "version", "containment", "weight", "boot_id", "session", "create_index", "modify_index"]
       properties:
         name: {"type": "string"}
         id: {"type": "string"}
@@ -2634,6 +2758,7 @@ components:
         modify_index: {"type": "integer"}
     Cluster:
       type: object
+      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "rebalance", "rebalancing", "next_server_id", "format", "known_format", "version", "libraft", "servers", "alarms"]
       properties:
         cluster_id: {"type": "string"}
         era: {"type": "integer", "description": "Starts at 1 and increases with each recovery from an older copy. An `index`, `min_index` or `after` issued between the copy and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
@@ -2664,6 +2789,10 @@ components:
         token: {"type": "string", "nullable": true, "description": "Identifies the data directory; set once the server has asked to join a running cluster"}
         tls: {"type": "boolean", "description": "The server uses TLS with its peers. All servers of a cluster do, or none"}
         peer_secret: {"type": "boolean", "description": "The server has a `--peer-secret-file`. All servers of a cluster do, or none"}
+        cluster: {"type": "string", "description": "The cluster’s name among peers, on a server that joined later", "nullable": true}
+        cluster_id: {"type": "string", "description": "As last seen", "nullable": true}
+        known: {"type": "array", "description": "The HTTP addresses of all servers, as last seen", "items": {"type": "string"}}
+        former_ids: {"type": "array", "description": "Its ids before its files were lost", "items": {"type": "integer"}}
     Server:
       type: object
       properties:
@@ -2682,6 +2811,7 @@ components:
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For deploy, and admin for less than all: the values of `user` that its specs may have. `root` allows any spec"}
     Token:
       type: object
+      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at"]
       properties:
         id: {"type": "string", "nullable": true}
         name: {"type": "string"}
@@ -2695,6 +2825,7 @@ components:
         enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens"}
     TokenList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Token"}}
         next_cursor: {"type": "string", "nullable": true}
@@ -2715,6 +2846,7 @@ components:
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "As in TokenRequest"}
     RouteList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}}
         next_cursor: {"type": "string", "nullable": true}
@@ -2728,6 +2860,8 @@ components:
         servers: {"type": "boolean", "description": "Any server may ask too"}
     ServerRelease:
       type: object
+      required: ["version"]
+      additionalProperties: true
       properties:
         version: {"type": "string", "description": "Such as 0.1.0"}
         format: {"type": "integer", "description": "The newest format that it supports"}
@@ -2742,6 +2876,7 @@ components:
         replaces: {"type": "integer", "description": "The id of a server at the same address that has lost its files. It is removed, and the new server takes its place"}
     Event:
       type: object
+      required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "by", "from", "request_id", "previous_supervisor", "reason", "epoch", "incarnation", "supervisor", "pid"]
       properties:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
@@ -2763,26 +2898,31 @@ components:
         pid: {"type": "integer", "nullable": true}
     ChildList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Child"}}
         next_cursor: {"type": "string", "nullable": true}
     SupervisorList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Supervisor"}}
         next_cursor: {"type": "string", "nullable": true}
     NodeList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Node"}}
         next_cursor: {"type": "string", "nullable": true}
     EventList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Event"}}
         next_cursor: {"type": "string", "nullable": true}
     Step:
       type: object
+      required: ["name", "action"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
@@ -2809,15 +2949,29 @@ components:
         children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"type": "integer", "description": "Creates NAME-0, NAME-1 …"}, "after": {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}, "start_first": {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}}}]}}
     Plan:
       type: object
+      required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisor_action", "index"]
       properties:
         deployment: {"type": "string", "description": "null in a dry run. The same manifest again gets the same id", "nullable": true, "example": "d-17"}
         changed: {"type": "boolean", "description": "Whether there is something to do"}
         plan_id: {"type": "string", "description": "For if_plan"}
         result: {"$ref": "#/components/schemas/Deployment"}
-        plan: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "diff": {"type": "array", "items": {"type": "object", "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}, "action": {"type": "string", "enum": ["create", "update", "delete", "none"]}, "restarts": {"type": "boolean"}, "reloads": {"type": "boolean"}, "changes": {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}, "generation": {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}, "moves": {"type": "boolean", "description": "The child moves because its placement excludes its current node"}, "reason": {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}}}}
+        plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "description": "Children that remain although the manifest omits them: the supervisor’s other children without `prune`, or those numbered beyond a reduced `count`", "items": {"type": "string"}}
         supervisor_action: {"type": "string", "description": "What happens to the supervisor's own settings", "enum": ["create", "update", "none"]}
         index: {"type": "integer"}
+    PlanStep:
+      type: object
+      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason"]
+      properties:
+        name: {"type": "string"}
+        diff: {"type": "array", "items": {"type": "object", "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}
+        action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
+        restarts: {"type": "boolean"}
+        reloads: {"type": "boolean"}
+        changes: {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}
+        generation: {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}
+        moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node"}
+        reason: {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}
     UpdatePolicy:
       type: object
       additionalProperties: false
@@ -2830,6 +2984,7 @@ components:
         start_first: {"type": "boolean", "description": "For the children that do not say it themselves", "default": false}
     Deployment:
       type: object
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "supersedes", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -2855,6 +3010,7 @@ components:
         children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}}}}
     DeploymentList:
       type: object
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Deployment"}}
         next_cursor: {"type": "string", "nullable": true}
@@ -2907,13 +3063,14 @@ components:
         fence: {"type": "integer"}
     FenceState:
       type: object
+      required: ["current", "fence"]
       properties:
         current: {"type": "boolean"}
         fence: {"type": "integer", "description": "The newest fencing token"}
     AgentRegistration:
       type: object
       required: ["id", "boot_id"]
-      additionalProperties: false
+      additionalProperties: true
       properties:
         id: {"type": "string", "description": "The agent’s id, generated once and stored"}
         boot_id: {"type": "string"}
@@ -2923,13 +3080,21 @@ components:
         version: {"type": "string"}
         containment: {"type": "string"}
         weight: {"type": "integer", "minimum": 1, "maximum": 1000, "default": 1}
-        children: {"type": "array", "description": "Every child that may have a live process", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}, "unkillable": {"type": "boolean", "description": "The child should have died by the end of the lease, but is still alive"}}}}
+        children: {"type": "array", "description": "Every child that may have a live process", "items": {"$ref": "#/components/schemas/LiveChild"}}
         machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot"}
         instance: {"type": "string", "description": "A random id for this start of the agent"}
         former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
         spec_level: {"type": "integer", "minimum": 0, "default": 0, "description": "Which fields of a spec the agent carries out. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
         uptime_ms: {"type": "integer", "description": "Time since the machine booted"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
+        past: {"type": "object", "description": "For a cluster that was recovered from an older copy", "properties": {"idle": {"type": "array", "description": "Children that the agent keeps, with no live process", "items": {"$ref": "#/components/schemas/LiveChild"}}, "newest_index": {"type": "integer"}}}
+    LiveChild:
+      type: object
+      required: ["name"]
+      properties:
+        name: {"type": "string"}
+        epoch: {"type": "integer"}
+        unkillable: {"type": "boolean", "description": "The child should have died by the end of the lease, but is still alive", "nullable": true}
     AgentRegistered:
       type: object
       properties:
@@ -2938,12 +3103,13 @@ components:
         lease_ms: {"type": "integer"}
         kill_budget_ms: {"type": "integer"}
         servers: {"type": "array", "items": {"type": "string"}}
-        adopt: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}}}}
-        kill: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}}}}
+        adopt: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
+        kill: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
+        conflict: {"type": "array", "description": "Like kill, but ask them for their states first", "items": {"$ref": "#/components/schemas/LiveChild"}}
     LeaseRequest:
       type: object
       required: ["session"]
-      additionalProperties: false
+      additionalProperties: true
       properties:
         session: {"type": "integer"}
         stalled_ms: {"type": "integer", "description": "How long the agent's main loop has been stalled. From 3 s on, the node receives no new children"}
@@ -2961,13 +3127,55 @@ components:
       properties:
         index: {"type": "integer", "description": "Pass this as the index of the next request"}
         session: {"type": "integer"}
-        assignments: {"type": "array", "items": {"type": "object", "properties": {"spec": {"$ref": "#/components/schemas/ChildSpec"}, "generation": {"type": "integer"}, "epoch": {"type": "integer"}, "want": {"type": "string", "enum": ["up", "down"]}, "index": {"type": "integer"}, "stop_within_ms": {"type": "integer", "nullable": true}, "restarts": {"type": "integer"}, "signal": {"type": "string", "nullable": true}, "signal_index": {"type": "integer", "nullable": true}, "incarnation": {"type": "integer", "nullable": true, "description": "The newest known incarnation of this epoch"}}}}
+        assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
+    Assignment:
+      type: object
+      properties:
+        spec: {"$ref": "#/components/schemas/ChildSpec"}
+        generation: {"type": "integer"}
+        epoch: {"type": "integer"}
+        want: {"type": "string", "enum": ["up", "down"]}
+        index: {"type": "integer"}
+        stop_within_ms: {"type": "integer", "nullable": true}
+        restarts: {"type": "integer"}
+        signal: {"type": "string", "nullable": true}
+        signal_index: {"type": "integer", "nullable": true}
+        incarnation: {"type": "integer", "nullable": true, "description": "The newest known incarnation of this epoch"}
+        reload_index: {"type": "integer", "description": "When a reload was last asked for", "nullable": true}
+        ordered: {"type": "boolean", "description": "The servers restart it, with its siblings", "nullable": true}
+        streak: {"type": "integer", "description": "Crashes in a row before this epoch", "nullable": true}
+        fetch: {"type": "array", "description": "Of the next generation", "items": {"$ref": "#/components/schemas/Artifact"}}
+        fetch_index: {"type": "integer", "nullable": true}
+        keep: {"type": "array", "description": "Artifact folders that the child may return to", "items": {"type": "string"}}
+        handoff: {"type": "integer", "description": "A new number: ask the process for its state", "nullable": true}
+        handoff_within_ms: {"type": "integer", "nullable": true}
+        handoff_state: {"type": "object", "description": "For the process, once it is ready", "properties": {"index": {"type": "integer"}, "text": {"type": "string"}, "conflict": {"type": "boolean", "nullable": true}}, "nullable": true}
     AgentReport:
       type: object
       required: ["session"]
-      additionalProperties: false
+      additionalProperties: true
       properties:
         session: {"type": "integer"}
-        children: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "epoch": {"type": "integer"}, "incarnation": {"type": "integer"}, "state": {"$ref": "#/components/schemas/ChildState"}, "reason": {"type": "string"}, "pid": {"type": "integer"}, "ports": {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}, "last_exit": {"type": "object"}, "started_at": {"type": "string", "nullable": true, "format": "date-time"}, "restart_at": {"type": "string", "nullable": true, "format": "date-time"}, "ready": {"type": "boolean"}, "status_text": {"type": "string"}, "failure": {"type": "string"}, "ended": {"type": "boolean", "description": "All processes of this epoch are gone"}, "limit_reached": {"type": "boolean"}, "limits_in_force": {"type": "array", "items": {"type": "string"}}}}}
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildStatus"}}
         leaving: {"type": "boolean"}
         sequence: {"type": "integer", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
+    ChildStatus:
+      type: object
+      description: "The main fields. ChildStatus in model/brood.proto also has those of hand-offs, artifacts, hooks and reloads"
+      properties:
+        name: {"type": "string"}
+        epoch: {"type": "integer"}
+        incarnation: {"type": "integer"}
+        state: {"$ref": "#/components/schemas/ChildState"}
+        reason: {"type": "string"}
+        pid: {"type": "integer"}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}
+        last_exit: {"type": "object"}
+        started_at: {"type": "string", "nullable": true, "format": "date-time"}
+        restart_at: {"type": "string", "nullable": true, "format": "date-time"}
+        ready: {"type": "boolean"}
+        status_text: {"type": "string"}
+        failure: {"type": "string"}
+        ended: {"type": "boolean", "description": "All processes of this epoch are gone"}
+        limit_reached: {"type": "boolean"}
+        limits_in_force: {"type": "array", "items": {"type": "string"}}
