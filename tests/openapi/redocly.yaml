@@ -1,0 +1,7 @@
+# Redocly's recommended rules with each warning an error, and stricter about names and examples.
+extends: [recommended-strict]
+rules:
+  info-license: off  # the project states no licence
+  no-invalid-parameter-examples: error
+  no-invalid-schema-examples: error
+  operation-tag-defined: error
