@@ -377,9 +377,21 @@ static void node_transferred(struct raft_transfer *transfer)
     node->changed = true;
 }
 
+/* The reachable voter that lacks the fewest entries, or 0. libraft's own choice may be dead. */
+static uint64_t best_successor(const struct raft_node *node)
+{
+    struct raft_node_peer peer, best = {.id = 0, .behind = UINT64_MAX};
+    for (size_t i = 0; raft_node_peer(node, i, &peer); i++) {
+        if (peer.id == node->raft.id || peer.role != RAFT_NODE_VOTER || !peer.reachable) continue;
+        if (peer.behind < best.behind) best = peer;
+    }
+    return best.id;
+}
+
 void raft_node_transfer_to(struct raft_node *node, uint64_t id)
 {
     if (node->transferring || node->closing || !raft_node_is_ready(node)) return;
+    if (id == 0) id = best_successor(node);
     node->transfer.data = node;
     node->transferring = raft_transfer(&node->raft, &node->transfer, id, node_transferred) == 0;
 }

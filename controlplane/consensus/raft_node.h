@@ -139,8 +139,8 @@ bool raft_node_assign(struct raft_node *node, uint64_t id, enum raft_node_member
                       raft_node_change_done done, void *data);
 bool raft_node_remove(struct raft_node *node, uint64_t id, raft_node_change_done done, void *data);
 
-/* Hands leadership to another voter, if it leads; does not wait. `id` 0: to any. Until that is over
- * nothing can be proposed. */
+/* Hands leadership to another voter, if it leads; does not wait. `id` 0: to a reachable one, if
+ * there is any. Until that is over nothing can be proposed. */
 void raft_node_transfer_to(struct raft_node *node, uint64_t id);
 /* Server `id` has closed or refused a connection. If it is the leader, an election begins within
  * milliseconds instead of after the timeout. A false alarm is harmless. */

@@ -273,7 +273,7 @@ def outages(api, cluster, own):
 @scenario(kind=Cluster, agents=1, seconds=90)
 def every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
     """Through a follower, so that each answer has also been forwarded."""
-    follower = 1 + cluster.wait_leader() % 3
+    follower = max(set(cluster.numbers()) - {cluster.wait_leader()})  # so that a transfer must pass over the dead server
     with Api(cluster, follower) as api:
         furnish(api, cluster)
         for part in (refusals_that_all_share, field_examples_and_defaults, reads, messages, names_and_groups,
