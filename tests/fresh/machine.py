@@ -49,7 +49,10 @@ def pass_on(source, sink):
 def relay(listener, address):
     """Forwards each connection at `listener` to `address`."""
     while True:
-        inside, _ = listener.accept()
+        try:
+            inside, _ = listener.accept()
+        except OSError:  # it was shut down
+            return
         try:
             outside = socket.create_connection(address)
         except OSError:
@@ -129,13 +132,13 @@ class Machine:
             expect(libc.unshare(CLONE_NEWNET) == 0, f"make a network namespace: {os.strerror(ctypes.get_errno())}")
             try:
                 call("ip", "link", "set", "lo", "up")
-                listener = socket.create_server(("127.0.0.1", port))
+                self.listener = socket.create_server(("127.0.0.1", port))
                 self.shell = subprocess.Popen(
                     ["unshare", "--mount", "--pid", "--ipc", "--uts", "--fork", "--kill-child", f"{HERE}/boot", self.base, self.directory, packages],
                     stdout=subprocess.PIPE, text=True, preexec_fn=self.enter)
             finally:
                 libc.setns(own.fileno(), CLONE_NEWNET)
-        threading.Thread(target=relay, args=(listener, (self.address.hostname, port)), daemon=True).start()
+        threading.Thread(target=relay, args=(self.listener, (self.address.hostname, port)), daemon=True).start()
         expect(self.shell.stdout.readline() == "up\n", "the machine did not start")
         with open(f"/proc/{self.shell.pid}/task/{self.shell.pid}/children", encoding="utf-8") as file:
             self.first = file.read().strip()
@@ -148,6 +151,11 @@ class Machine:
     def run(self, user, command, **options):
         inside = ["nsenter", "--target", self.first, "--mount", "--pid", "--ipc", "--uts", "--net", "--root", "--wd=/"]
         return subprocess.run([*inside, "su", "-", user, "-c", command], preexec_fn=self.enter, check=False, **options)
+
+    def leave_mirror(self):
+        """Frees the mirror's port, usually 80."""
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
 
     def processes(self):
         """What runs there besides the machine's own shell and its `sleep`."""
