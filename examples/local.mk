@@ -3,6 +3,12 @@ examplesdir = $(pkgdatadir)/examples
 dist_examples_DATA = examples/examples.json examples/web.json examples/exiting-worker.json \
 	examples/crash-looper.json examples/rest-for-one.json examples/stubborn.json \
 	examples/hello.c examples/hello.py examples/hello.sh examples/hello.js
+recipesdir = $(examplesdir)/daemons
+dist_recipes_DATA = examples/daemons/gunicorn.yaml examples/daemons/haproxy.yaml examples/daemons/mariadb.yaml \
+	examples/daemons/mosquitto.yaml examples/daemons/nginx.yaml examples/daemons/node.yaml \
+	examples/daemons/php-fpm.yaml examples/daemons/postgresql.yaml examples/daemons/prometheus.yaml \
+	examples/daemons/python.yaml examples/daemons/rabbitmq.yaml examples/daemons/redis.yaml \
+	examples/daemons/tomcat.yaml examples/daemons/server.js examples/daemons/server.py
 nodist_examples_DATA = examples/installed/hello.json examples/installed/hello-node.json
 EXTRA_DIST += examples/hello.json.in examples/hello-node.json.in
 

@@ -1,10 +1,11 @@
 """Debian 12 machines on which the daemons of the file `packages` are installed, and none runs."""
 
+import fcntl
 import os
 import subprocess
 
 from harness import call, expect
-from machine import Machine, mirror
+from machine import Machine, libc, mirror
 
 with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "packages"), encoding="utf-8") as listed:
     PACKAGES = listed.read().split()
@@ -13,24 +14,50 @@ RIVALS = ["exim4-base", "ntpsec", "openntpd", "proftpd-core", "syslog-ng-core"]
 # The programs of packages that hold only a unit, those of the recipes, and clients.
 BESIDES = ["nginx", "postgresql", "strongswan-charon", "gunicorn", "nodejs", "mosquitto-clients", "libfcgi-bin", "curl", "iproute2", "procps"]
 NO_SERVICES = "printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d"
+DROPPED = {"CAP_SYS_MODULE": 16, "CAP_SYS_RAWIO": 17, "CAP_SYS_BOOT": 22, "CAP_SYS_TIME": 25, "CAP_SYSLOG": 34}
+PR_CAPBSET_DROP = 24
 
 
-def install(machine, packages):
-    done = machine.run("root", f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends {' '.join(packages)}",
-                       stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    expect(done.returncode == 0, f"apt-get install: {done.stdout[-3000:]}")
+class ConfinedMachine(Machine):
+    """It shares this kernel, whose clock, disks and settings its daemons must not change. This is no barrier to a hostile program."""
+
+    def enter(self):
+        super().enter()
+        for name, number in DROPPED.items():
+            expect(libc.prctl(PR_CAPBSET_DROP, number, 0, 0, 0) == 0, f"{name} cannot be dropped")
+
+    def boot(self, packages):
+        super().boot(packages)
+        self.packages = packages
+        self.do("""mount --bind /proc/sys/net /proc/sys/net
+            mount --rbind /proc/sys /proc/sys
+            for place in /proc/sys /sys; do mount -o remount,bind,ro $place; done
+            test ! -w /proc/sys/vm/swappiness""")
+        held = int(self.do("grep CapPrm /proc/self/status").split()[1], 16)
+        expect(not any(held >> number & 1 for number in DROPPED.values()), f"root has the capabilities {held:x}")
+
+    def do(self, script, check=True, stdin=""):
+        """Runs it as root, up to the first failure, and returns its output."""
+        done = self.run("root", f"set -e\n{script}", input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+        expect(done.returncode == 0 or not check, f"{script}: exit code {done.returncode}: {done.stdout[-3000:]}")
+        return done.stdout
+
+    def add(self, packages):
+        with open(f"{self.packages}/turn", "w", encoding="utf-8") as turn:
+            fcntl.flock(turn, fcntl.LOCK_EX)  # the machines share their downloads, and apt does not wait for that lock
+            self.do(f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends {' '.join(packages)}")
 
 
 def new_machine(directory):
     """The first one takes minutes; its disk is kept in `directory` for all later ones."""
     base = os.path.join(directory, "bookworm-daemons")
     if not os.path.exists(base):
-        first = Machine(directory, "bookworm", mirror())
+        first = ConfinedMachine(directory, "bookworm", mirror())
         try:
-            expect(first.run("root", f"{NO_SERVICES} && apt-get -qq update").returncode == 0, "apt-get update failed")
-            install(first, [package for package in PACKAGES if package not in RIVALS] + BESIDES)
+            first.do(f"{NO_SERVICES} && apt-get -qq update")
+            first.add([package for package in PACKAGES if package not in RIVALS] + BESIDES)
             call("cp", "--archive", "--one-file-system", f"/proc/{first.first}/root/.", f"{base}.unfinished")
             os.rename(f"{base}.unfinished", base)
         finally:
             first.close()
-    return Machine(directory, "bookworm-daemons", mirror())
+    return ConfinedMachine(directory, "bookworm-daemons", mirror())

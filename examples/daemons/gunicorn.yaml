@@ -1,0 +1,12 @@
+# The WSGI application `app` of /srv/app/app.py under gunicorn. See docs/recipes.md.
+name: gunicorn
+command: [/usr/bin/gunicorn, --bind, "127.0.0.1:${BROOD_PORT_HTTP}", --workers, "2", --graceful-timeout, "10", "app:app"]
+user: www-data
+cwd: /srv/app
+sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
+ports: {http: 8000}
+ready: {type: http, port: http}  # it says READY=1 before a worker has loaded the application
+reload:
+  commands: [{command: [/usr/bin/gunicorn, --check-config, "app:app"]}]  # a worker that cannot load it ends them all
+  signal: SIGHUP
+shutdown_ms: 30000  # more than --graceful-timeout

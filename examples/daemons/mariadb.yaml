@@ -1,0 +1,13 @@
+# MariaDB from Debian's package, without Galera. Run mariadb-upgrade after a major upgrade. See docs/recipes.md.
+name: mariadb
+command: [/usr/sbin/mariadbd]
+user: mysql
+umask: "0007"
+placement: {require: [mariadb-data]}  # a label of the node that has the data
+directories: [{type: runtime, path: mysqld}]
+process: {rlimits: {nofile: "32768"}}
+ports: {sql: 3306}
+ready: {type: notify, timeout_ms: 900000}
+reload:  # it reads its option files only at the start
+  commands: [{command: [/usr/bin/mariadb-admin, flush-logs, flush-privileges]}]
+shutdown_ms: 900000

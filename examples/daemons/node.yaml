@@ -1,0 +1,12 @@
+# A Node.js service, such as server.js beside this file. See docs/recipes.md.
+name: node
+command: [/usr/bin/node, server.js]  # not `npm start`: the signals are for the service
+env: {NODE_ENV: production}
+user: www-data
+cwd: /srv/app
+sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
+ports: {http: 3000}
+ready: {type: http, port: http}
+health: {type: http, port: http, timeout_ms: 5000}  # notices a blocked event loop
+reload: {signal: SIGHUP}  # ends a service that has no handler for it
+shutdown_ms: 30000

@@ -1,0 +1,11 @@
+# RabbitMQ from Debian's package. It has no reload. See docs/recipes.md.
+name: rabbitmq
+command: [/usr/lib/rabbitmq/bin/rabbitmq-server]  # the one in /usr/sbin is a wrapper that passes no signal on
+user: rabbitmq
+umask: "0027"
+cwd: /var/lib/rabbitmq
+placement: {require: [rabbitmq-data]}  # a label of the node that has the data, which is filed under the host's name
+process: {rlimits: {nofile: "65536"}}
+ports: {amqp: 5672}
+ready: {type: notify, timeout_ms: 600000}
+shutdown_ms: 120000

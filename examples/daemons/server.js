@@ -1,0 +1,13 @@
+// The service of node.yaml. It answers with the file `greeting`, reads that again on SIGHUP, and finishes its requests on SIGTERM.
+const fs = require('fs');
+const http = require('http');
+
+let greeting = fs.readFileSync('greeting');
+const server = http.createServer((request, response) => response.end(greeting));
+
+process.on('SIGHUP', () => { greeting = fs.readFileSync('greeting'); });
+process.on('SIGTERM', () => {
+  server.close();
+  setTimeout(() => server.closeAllConnections(), 10000).unref(); // close() alone waits for a silent client
+});
+server.listen(process.env.BROOD_PORT_HTTP, '127.0.0.1');
