@@ -1,4 +1,5 @@
 #include "client/summed_file.h"
+#include "base/clock.h"
 #include "base/fail_errno.h"
 #include "base/new_file.h"
 #include <errno.h>
@@ -8,13 +9,16 @@
 
 #define DIGEST_BYTES 32
 #define READ_BYTES (128 * 1024)
-#define FLUSH_BYTES (512 * 1024)
+/* Large steps keep up with a fast source; a slow one gets small steps, which delay others less. */
+#define FLUSH_MIN_BYTES (128 * 1024)
+#define FLUSH_MAX_BYTES (512 * 1024)
+#define FLUSH_MS 4
 
 struct summed_file {
     char *path;
     int descriptor;
     gnutls_hash_hd_t hash; /* GLib's does not use the processor's instructions for it */
-    uint64_t size, flushed;
+    uint64_t size, flushed, flushed_ms;
     char sum[2 * DIGEST_BYTES + 1];
 };
 
@@ -56,10 +60,12 @@ void summed_file_close(struct summed_file *file)
  * reported here is not reported by fsync again. */
 static bool flush(struct summed_file *file)
 {
-    file->flushed = file->size - file->size % FLUSH_BYTES;
-    return sync_file_range(file->descriptor, 0, (off_t)file->flushed,
-                           SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 ||
-           errno == ENOSYS;
+    file->flushed = file->size - file->size % FLUSH_MIN_BYTES;
+    bool good = sync_file_range(file->descriptor, 0, (off_t)file->flushed,
+                                SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 ||
+                errno == ENOSYS;
+    file->flushed_ms = clock_boot_ms();
+    return good;
 }
 
 bool summed_file_append(struct summed_file *file, const void *bytes, size_t size, GError **error)
@@ -68,7 +74,9 @@ bool summed_file_append(struct summed_file *file, const void *bytes, size_t size
         return fail_errno(error, "write", file->path);
     gnutls_hash(file->hash, bytes, size);
     file->size += size;
-    return file->size - file->flushed < FLUSH_BYTES || flush(file) ||
+    uint64_t step =
+        clock_boot_ms() - file->flushed_ms < FLUSH_MS ? FLUSH_MAX_BYTES : FLUSH_MIN_BYTES;
+    return file->size - file->flushed < step || flush(file) ||
            fail_errno(error, "write", file->path);
 }
 

@@ -61,8 +61,12 @@ static void write_buffer(void *data)
         upload->part = blob_store_new_part(upload->transfer.store);
         upload->file = summed_file_open(upload->part, O_RDWR | O_CREAT | O_EXCL, &error);
     }
-    if (error == NULL)
-        summed_file_append(upload->file, upload->writing->data, upload->writing->len, &error);
+    const GByteArray *bytes = upload->writing;
+    for (size_t at = 0; error == NULL && at < bytes->len; at += BLOB_PIECE_BYTES) {
+        if (blob_store_gives_way(upload->transfer.store)) g_usleep(BLOB_PAUSE_US);
+        summed_file_append(upload->file, bytes->data + at, MIN(bytes->len - at, BLOB_PIECE_BYTES),
+                           &error);
+    }
     if (error == NULL && upload->is_last) keep(upload, &error);
     if (error != NULL)
         fault_set(&upload->transfer.fault, FAULT_UNAVAILABLE, "", "%s", error->message);

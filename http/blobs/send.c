@@ -10,13 +10,11 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define PIECE_BYTES ((size_t)128 * 1024) /* other requests wait while one is sent */
-
 struct stream {
     struct transfer transfer;
     int file;
     uint64_t size, start;
-    /* What was not in the page cache, and so is read by a step. */
+    /* What was not in the page cache or has to wait, and so is read by a step. */
     char *piece;
     uint64_t piece_at;
     ssize_t piece_size; /* 0: there is none; -1: it could not be read */
@@ -32,8 +30,9 @@ static void stream_clear(void *data)
 static void read_piece(void *data)
 {
     struct stream *stream = data;
-    if (stream->piece == NULL) stream->piece = g_malloc(PIECE_BYTES);
-    ssize_t size = pread(stream->file, stream->piece, PIECE_BYTES, (off_t)stream->piece_at);
+    if (blob_store_gives_way(stream->transfer.store)) g_usleep(BLOB_PAUSE_US);
+    if (stream->piece == NULL) stream->piece = g_malloc(BLOB_PIECE_BYTES);
+    ssize_t size = pread(stream->file, stream->piece, BLOB_PIECE_BYTES, (off_t)stream->piece_at);
     stream->piece_size = size > 0 ? size : -1;
 }
 
@@ -56,8 +55,11 @@ static ssize_t read_content(void *data, uint64_t position, char *out, size_t siz
         memcpy(out, stream->piece, size);
         return (ssize_t)size;
     }
-    ssize_t size = preadv2(stream->file, &(struct iovec){out, size_max}, 1, (off_t)at, RWF_NOWAIT);
-    if (size > 0) return size;
+    if (!blob_store_gives_way(stream->transfer.store)) {
+        ssize_t size =
+            preadv2(stream->file, &(struct iovec){out, size_max}, 1, (off_t)at, RWF_NOWAIT);
+        if (size > 0) return size;
+    }
     stream->piece_at = at;
     transfer_step(request, read_piece, on_piece);
     request_suspend(request);
@@ -84,7 +86,7 @@ static void on_opened(struct request *request, struct operation *operation)
     }
     stream->start = range_start(request_header(request, MHD_HTTP_HEADER_RANGE), stream->size);
     struct MHD_Response *response = MHD_create_response_from_callback(
-        stream->size - stream->start, PIECE_BYTES, read_content, request, NULL);
+        stream->size - stream->start, BLOB_PIECE_BYTES, read_content, request, NULL);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, "application/octet-stream");
     if (stream->start > 0) {
         g_autofree char *range =

@@ -15,6 +15,9 @@
 
 #define ORPHAN_MS (2 * LIMIT_FETCH_MS) /* no push is under way for so long */
 #define SCRUB_MS (UINT64_C(24) * 3600 * 1000)
+/* The log is busy from so many commands in a window on. A rollout alone makes fewer. */
+#define BUSY_COMMANDS 10
+#define BUSY_WINDOW_MS 250
 
 /* Changed only under the claim of its sum. */
 struct file {
@@ -38,6 +41,8 @@ struct blob_store {
     GHashTable *claims; /* sums whose file a thread is working on */
     uint64_t stored_bytes, reserved_bytes;
     unsigned transfers[BLOB_TRANSFERS];
+    uint64_t window_ms, window_revision; /* at which the current window began */
+    bool log_is_busy;
 };
 
 struct task {
@@ -133,6 +138,24 @@ bool blob_store_is_busy(struct blob_store *store, enum blob_transfer kind)
 {
     g_mutex_lock(&store->mutex);
     bool busy = store->transfers[kind] > 0;
+    g_mutex_unlock(&store->mutex);
+    return busy;
+}
+
+bool blob_store_gives_way(struct blob_store *store)
+{
+    uint64_t revision = state_revision(shared_state_read(store->plane->state));
+    shared_state_done(store->plane->state);
+    g_mutex_lock(&store->mutex);
+    uint64_t elapsed_ms = clock_boot_ms() - store->window_ms;
+    uint64_t windows = MAX(elapsed_ms / BUSY_WINDOW_MS, 1);
+    bool many = revision >= store->window_revision + windows * BUSY_COMMANDS;
+    if (many || elapsed_ms >= BUSY_WINDOW_MS) {
+        store->window_ms += elapsed_ms;
+        store->window_revision = revision;
+        store->log_is_busy = many;
+    }
+    bool busy = store->log_is_busy;
     g_mutex_unlock(&store->mutex);
     return busy;
 }

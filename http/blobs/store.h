@@ -33,6 +33,13 @@ void blob_store_leave(struct blob_store *store, enum blob_transfer kind);
 /* Whether any of this kind is under way. */
 bool blob_store_is_busy(struct blob_store *store, enum blob_transfer kind);
 
+/* Blobs give way to the Raft log, with which they share disk and network. While that is busy, a
+ * transfer pauses before each piece, which keeps it below 16 MiB/s. */
+#define BLOB_PIECE_BYTES ((size_t)128 * 1024)
+#define BLOB_PAUSE_US 8000
+/* Judges by the commands that were applied between its calls. Takes the state's read lock. */
+bool blob_store_gives_way(struct blob_store *store);
+
 /* Sets room aside for a blob that is about to arrive, until blob_store_release. False with
  * FAULT_LIMIT if a new blob would pass the bound, or any would take the log's reserve. */
 bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size,

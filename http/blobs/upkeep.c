@@ -86,6 +86,8 @@ static void do_round(struct blob_upkeep *upkeep, const struct server_status *sta
     unsigned missing = 0;
     g_autoptr(GHashTable) before = upkeep->unused;
     upkeep->unused = unused_new();
+    blob_store_gives_way(
+        upkeep->store); /* so that the next transfer is judged by recent commands */
     blob_store_sweep(upkeep->store);
     for (Brood__Blob *blob = NULL; next_blob(upkeep, &blob);)
         /* Not during a push, which would have to begin again: see check_put_blob. */

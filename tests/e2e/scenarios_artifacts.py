@@ -10,11 +10,13 @@ import ssl
 import subprocess
 import tarfile
 import threading
+import time
 import zipfile
 
 from harness import expect, expect_equal, scenario, wait_until
 from programs import Agent, connect
 from scenarios_rights import USER, holder, new_token, node_holder
+from writer import Load
 
 MIB = 1 << 20
 
@@ -357,6 +359,21 @@ def blobs_outlive_the_replacement_of_their_server(cluster):
     expect_equal(done.returncode, 0, f"brood cluster replace: {done.stderr}")
     expect(cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob")
     expect_equal(cluster.programs.pop("server-1").process.wait(30 * cluster.slow), 78, "the exit code of the removed server")
+
+
+@scenario(servers=1, agents=0, alone=True)
+def blobs_give_way_to_a_busy_log(cluster):
+    content = program(1, 16 * MIB)
+    path = f"/v1/blobs/{sum_of(content)}"
+    writers = Load(cluster.build, cluster.addresses(), "--clients", 64, "--rate", 500, "--seconds", 600)
+    wait_until("the log is busy", lambda: cluster.get("/v1/cluster").index > 100, 10 * cluster.slow)
+    began = time.monotonic()
+    cluster.ask("PUT", path, content, status=201)
+    pushed = time.monotonic()
+    expect(cluster.get(path + "/content").body == content, "the bytes")
+    seconds = (pushed - began, time.monotonic() - pushed)
+    writers.finish(end=True)
+    expect(min(seconds) > 0.2, f"each way takes a second, or a quarter if the writers stall: {seconds}")
 
 
 @scenario(closed=True, servers=1, agents=1)
