@@ -334,7 +334,10 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
         child->exit_at_ms = status->last_exit->at;
     }
     if (status->has_started_at) child->started_at_ms = status->started_at;
-    if (status->started_at != 0 && child->assigned_generation == child->generation)
+    /* A process that is stopped before its execve has a start time too. */
+    bool stops = status->state == BROOD__CHILD_STATE__STOPPING ||
+                 status->state == BROOD__CHILD_STATE__STOPPED;
+    if (status->started_at != 0 && !stops && child->assigned_generation == child->generation)
         child->has_run = true;
     child->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
     child->ready = status->ready;

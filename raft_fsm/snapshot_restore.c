@@ -182,7 +182,9 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
         strings_set(&child->tried_nodes, message->status->tried_nodes,
                     message->status->n_tried_nodes);
     }
-    if (message->has_has_run) child->has_run = message->has_run; /* else derived from the status */
+    child->has_run = message->has_has_run ? message->has_run != 0
+                                          : child->started_at_ms != 0 &&
+                                                child->assigned_generation == child->generation;
 }
 
 static const char *restore_artifacts(struct child_record *child,

@@ -131,6 +131,21 @@ static void run_on(const char *node)
                      FAULT_NONE);
 }
 
+START_TEST(a_process_that_was_only_seen_to_stop_has_not_run)
+{
+    add_nodes(1);
+    apply_code(state, put_child("web", "/x"));
+    apply_code(state, assign(state, "web", "n1"));
+    apply_code(state, child_request("web", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
+    Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
+    command->report->report->children[0]->has_started_at = true;
+    command->report->report->children[0]->started_at = 1000;
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    ck_assert_uint_eq(state_child(state, "web")->started_at_ms, 1000);
+    ck_assert(!state_child(state, "web")->has_run);
+}
+END_TEST
+
 START_TEST(what_has_run_by_its_spec_waits_for_what_is_missing)
 {
     add_nodes(2);
@@ -195,6 +210,7 @@ Suite *suite_start_elsewhere(void)
     tcase_add_test(tests, where_there_is_no_other_node_it_has_failed_at_once);
     tcase_add_test(tests, a_temporary_child_and_a_crash_are_not_tried_elsewhere);
     tcase_add_test(tests, a_new_spec_a_start_a_move_and_a_run_forget_what_was_tried);
+    tcase_add_test(tests, a_process_that_was_only_seen_to_stop_has_not_run);
     tcase_add_test(tests, what_has_run_by_its_spec_waits_for_what_is_missing);
     tcase_add_test(tests, a_snapshot_keeps_what_was_tried_and_what_limits_are_in_force);
     suite_add_tcase(suite, tests);
