@@ -13,6 +13,6 @@ base_libbase_a_SOURCES = \
 	base/new_file.c base/new_file.h \
 	base/origin.c base/origin.h \
 	base/precompiled.h \
-	base/random_token.c base/random_token.h \
+	base/random.c base/random.h \
 	base/trace.c base/trace.h
 BASE_LIBS = base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

@@ -1,7 +1,7 @@
 #include "cli/token.h"
 
 #include "base/new_file.h"
-#include "base/random_token.h"
+#include "base/random.h"
 #include "cli/command.h"
 #include "model/json.h"
 #include "model/token.h"

@@ -95,15 +95,15 @@ bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t 
     return reply->exit_code == EXIT_DONE || reply->status == 404;
 }
 
-enum wait_own wait_own_time(const cJSON *child, uint64_t *first_token)
+enum wait_own wait_own_time(const cJSON *child, uint64_t *first_fencing_token)
 {
     uint64_t fencing_token = (uint64_t)json_number(child, "fence");
     if (json_is(child, "state", "starting") && json_number(child, "pid") > 0) {
-        if (*first_token == 0) *first_token = fencing_token;
-        return *first_token == fencing_token ? WAIT_OWN_START : WAIT_OWN_NONE;
+        if (*first_fencing_token == 0) *first_fencing_token = fencing_token;
+        return *first_fencing_token == fencing_token ? WAIT_OWN_START : WAIT_OWN_NONE;
     }
     bool stops = json_is(child, "state", "stopping") && !json_true(child, "unkillable");
-    return stops && *first_token == 0 ? WAIT_OWN_STOP : WAIT_OWN_NONE;
+    return stops && *first_fencing_token == 0 ? WAIT_OWN_STOP : WAIT_OWN_NONE;
 }
 
 static bool give_up(const char *name, struct reply *reply)
@@ -192,7 +192,8 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct rep
         }
         first = false;
         int64_t now_ms = monotonic_ms();
-        own = wait->patience_ms > 0 ? wait_own_time(child, &wait->first_token) : WAIT_OWN_NONE;
+        own = wait->patience_ms > 0 ? wait_own_time(child, &wait->first_fencing_token)
+                                    : WAIT_OWN_NONE;
         if (own == WAIT_OWN_STOP) deadline_ms = MAX(deadline_ms, now_ms + wait->patience_ms);
         if (own == WAIT_OWN_NONE && now_ms >= deadline_ms) return give_up(name, reply);
         if (wait_is_unplaced(child) && now_ms >= wait->place_deadline_ms)

@@ -36,9 +36,9 @@ enum wait_own {
     WAIT_OWN_STOP,  /* of what ran before, up to its shutdown_ms */
     WAIT_OWN_START, /* of the new process, until it is ready, or not in time */
 };
-/* Pure. `*first_token`, initially 0, is the fencing token of the one process that is given time to
- * get ready. Later attempts count against the timeout. */
-enum wait_own wait_own_time(const cJSON *child, uint64_t *first_token);
+/* Pure. `*first_fencing_token`, initially 0, is the fencing token of the one process that is given
+ * time to get ready. Later attempts count against the timeout. */
+enum wait_own wait_own_time(const cJSON *child, uint64_t *first_fencing_token);
 
 /* How long a child that no node can take is waited for: nodes that join take a moment. */
 #define WAIT_PLACE_MS 5000
@@ -62,9 +62,9 @@ struct wait {
     int64_t patience_ms;       /* the timeout after a wait_own phase; 0: the deadline is strict */
     int64_t stable_ms;         /* RUNNING: it has run for so long by then */
     struct wait_seen seen;     /* by a wait before this one */
-    uint64_t first_token;      /* see wait_own_time */
-    uint64_t index;            /* of our write, or 0 … */
-    uint64_t generation;       /* … and the generation that it made, to detect other writers */
+    uint64_t first_fencing_token; /* see wait_own_time */
+    uint64_t index;               /* of our write, or 0 … */
+    uint64_t generation;          /* … and the generation that it made, to detect other writers */
 };
 struct wait wait_for(enum wait_goal goal, int64_t timeout_ms);
 

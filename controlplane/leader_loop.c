@@ -1,7 +1,7 @@
 #include "controlplane/leader_loop.h"
 #include "base/clock.h"
 #include "base/message.h"
-#include "base/random_token.h"
+#include "base/random.h"
 #include "base/trace.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/era_watch.h"
@@ -94,7 +94,7 @@ static void propose_membership(void *loop, Brood__Command *command)
 
 static void name_cluster(struct leader_loop *loop)
 {
-    char *id = random_token_new(NULL);
+    char *id = random_id_new(NULL);
     if (id == NULL) return; /* until the next look */
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;

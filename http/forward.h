@@ -9,7 +9,7 @@
 #define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_revision */
 #define FORWARD_STORED_HEADER "X-Brood-Stored-Bytes" /* request.stored_bytes */
 
-/* The gate of every request that needs the leader. False: this server leads, and the caller handles
+/* For every request that needs the leader. False: this server leads, and the caller handles
  * the request. True: the request was forwarded, redirected (?redirect) or refused with 503, or it
  * waits for an election and is then dispatched again. */
 bool forward_unless_leader(struct request *request);

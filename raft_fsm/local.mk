@@ -45,7 +45,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/restarts.c \
 	raft_fsm/commands/rollout.c raft_fsm/commands/rollout.h \
-	raft_fsm/commands/rollout_gate.c \
+	raft_fsm/commands/rollout_pacer.c \
 	raft_fsm/commands/secrets.c \
 	raft_fsm/commands/sibling_restart.c \
 	raft_fsm/commands/spec_change.c \

@@ -49,7 +49,8 @@ void asker_close(struct asker *asker);
 void ask_server_self(struct asker *asker, const char *address, reply_done done);
 /* The message is a Brood__Cluster, as the leader sees it: a follower's own view may be stale. */
 void ask_server_cluster(struct asker *asker, const char *address, reply_done done);
-/* Asks that `self`, which has a token, be added in the place of server `replaces` (0: of none). */
+/* Asks that `self`, which has a directory token, be added in the place of server `replaces` (0: of
+ * none). */
 void ask_server_to_add(struct asker *asker, const char *address, const Brood__ServerSelf *self,
                        uint64_t replaces, reply_done done);
 /* Reports the release that server `id` runs. No reply: the state shows whether it arrived. */

@@ -1,7 +1,7 @@
 #include "server/first_start.h"
 
 #include "base/message.h"
-#include "base/random_token.h"
+#include "base/random.h"
 #include "controlplane/decide/bootstrap.h"
 #include "server/ask_servers.h"
 
@@ -41,7 +41,7 @@ static void log_waiting(struct first_start *start)
     else g_message("waiting until the first servers%s have found each other", count);
 }
 
-/* Stores the cluster's name, and a token, before it asks to be added. By the token the cluster
+/* Stores the cluster's name, and a directory token, before it asks to be added. By that the cluster
  * tells a repeated request from that of a server which has lost its directory. */
 static bool prepare_to_join(struct first_start *start)
 {
@@ -51,7 +51,7 @@ static bool prepare_to_join(struct first_start *start)
         if (g_strcmp0(other->phase, BOOTSTRAP_INITIALISED) == 0)
             self->cluster = bootstrap_cluster_name(other);
     }
-    if (self->token == NULL) self->token = random_token_new(&start->error);
+    if (self->token == NULL) self->token = random_id_new(&start->error);
     return self->token != NULL && server_identity_store(start->identity, &start->error);
 }
 

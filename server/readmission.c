@@ -1,7 +1,7 @@
 #include "server/readmission.h"
 #include "base/fail_errno.h"
 #include "base/message.h"
-#include "base/random_token.h"
+#include "base/random.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/peers/peer_credentials.h"
@@ -45,7 +45,7 @@ static bool store(struct readmission *readmission)
     return false;
 }
 
-/* The token is made once: by it the cluster recognises a repeated request. */
+/* The directory token is made once: by it the cluster recognises a repeated request. */
 static Brood__Rejoin *resume_or_begin(const char *data_dir, uint64_t id, GError **error)
 {
     message_autofree void *found = NULL;
@@ -53,7 +53,7 @@ static Brood__Rejoin *resume_or_begin(const char *data_dir, uint64_t id, GError 
         return NULL;
     Brood__Rejoin *kept = found;
     if (kept != NULL && kept->old_id == id && kept->token != NULL) return g_steal_pointer(&found);
-    char *token = random_token_new(error);
+    char *token = random_id_new(error);
     if (token == NULL) return NULL;
     kept = message_new(&brood__rejoin__descriptor);
     kept->has_old_id = true;

@@ -1,7 +1,7 @@
 #include "server/token_files.h"
 
 #include "base/new_file.h"
-#include "base/random_token.h"
+#include "base/random.h"
 #include <string.h>
 #include <sys/stat.h>
 

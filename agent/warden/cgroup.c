@@ -142,7 +142,7 @@ bool cgroup_clear(const char *path, int interrupt)
     while (!interrupted && !removed && populated) {
         interrupted = !kill_and_wait(path, watch, interrupt);
         if (interrupted) break;
-        removed = tree_remove(AT_FDCWD, path);
+        removed = cgroup_tree_remove(AT_FDCWD, path);
         int reason = errno;
         populated = cgroup_is_populated(watch);
         if (!removed && !populated) log_line("remove %s: %s", path, log_why(reason));
@@ -344,5 +344,5 @@ bool cgroup_remove_tree(const struct process *process)
 {
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "");
-    return tree_remove(base.directory, entry);
+    return cgroup_tree_remove(base.directory, entry);
 }

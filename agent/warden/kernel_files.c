@@ -47,7 +47,7 @@ static bool first_directory(int at, const char *path, char name[static NAME_MAX 
 }
 
 /* Depth first, without recursion: children choose how deep their cgroups are. */
-bool tree_remove(int at, const char *top)
+bool cgroup_tree_remove(int at, const char *top)
 {
     char path[PATH_MAX], name[NAME_MAX + 1];
     size_t top_size = strlen(top), size = top_size;
@@ -71,7 +71,7 @@ bool tree_remove(int at, const char *top)
 bool tree_make_fresh(int at, const char *path)
 {
     if (mkdirat(at, path, 0755) == 0) return true;
-    return errno == EEXIST && tree_remove(at, path) && mkdirat(at, path, 0755) == 0;
+    return errno == EEXIST && cgroup_tree_remove(at, path) && mkdirat(at, path, 0755) == 0;
 }
 
 bool kernel_file_read(int at, const char *path, char *text, size_t size)

@@ -110,7 +110,7 @@ static int ask_and_await(struct api *api, const struct command_line *line,
     if (option_timeout == NULL) wait.patience_ms = timeout_ms;
     for (int i = 0; i < line->count && !option_no_wait; i++) {
         if (asked[i] != EXIT_DONE) continue;
-        wait.first_token = 0;
+        wait.first_fencing_token = 0;
         int exit_code = await_child(api, line->arguments[i], action, &wait);
         if (exit_code == EXIT_DONE) exit_code = judge_stop(api, line->arguments[i], since[i]);
         if (worst == EXIT_DONE) worst = exit_code;

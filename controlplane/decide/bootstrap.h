@@ -29,9 +29,9 @@ enum bootstrap_decision {
 
 /* Decides the next step. `self` is this server's document; `written` says that it is on disk, with
  * its members. A server joins instead of bootstrapping if `expect` is 0, or if its document has a
- * token from an earlier attempt to join. `others` are the latest answers, in any order; duplicates,
- * our own answer and incomplete documents are ignored. BOOTSTRAP_AGREE fills self->members, which
- * the message then owns. */
+ * directory token from an earlier attempt to join. `others` are the latest answers, in any order;
+ * duplicates, our own answer and incomplete documents are ignored. BOOTSTRAP_AGREE fills
+ * self->members, which the message then owns. */
 enum bootstrap_decision bootstrap_decide(Brood__ServerSelf *self, bool written, unsigned expect,
                                          Brood__ServerSelf *const *others, size_t count,
                                          char *reason, size_t reason_size);

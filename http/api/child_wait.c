@@ -36,7 +36,7 @@ struct waiting {
     uint64_t fencing_token; /* of the process that was seen running last … */
     uint64_t running_ms;    /* … and since when */
     bool looked;
-    uint64_t first_token; /* the process that was given time to become ready */
+    uint64_t first_fencing_token; /* the process that was given time to become ready */
     uint64_t began_ms, deadline_ms;
     uint64_t limit_ms;    /* the deadline, or later while the child is getting ready */
     uint64_t unplaced_ms; /* since when no node fits; 0: it does not apply */
@@ -185,10 +185,10 @@ static void extend_timeout(const struct request *request, struct waiting *waitin
     bool starts = child->state == BROOD__CHILD_STATE__STARTING && child->pid > 0;
     bool stops = child->state == BROOD__CHILD_STATE__STOPPING && !child->unkillable;
 
-    if (starts && waiting->first_token == 0) waiting->first_token = fencing_token;
-    if (waiting->patient && stops && waiting->first_token == 0)
+    if (starts && waiting->first_fencing_token == 0) waiting->first_fencing_token = fencing_token;
+    if (waiting->patient && stops && waiting->first_fencing_token == 0)
         waiting->deadline_ms = MIN(until_ms, last_ms);
-    bool is_own = waiting->patient && starts && fencing_token == waiting->first_token;
+    bool is_own = waiting->patient && starts && fencing_token == waiting->first_fencing_token;
     waiting->limit_ms = is_own ? last_ms : waiting->deadline_ms;
 }
 

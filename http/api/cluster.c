@@ -205,7 +205,7 @@ static void add_done(struct request *request, struct apply_result *result)
     else server_answer(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, request->number);
 }
 
-/* A joining server sends its token and may run a later release, so its request is decoded
+/* A joining server sends its directory token and may run a later release, so its request is decoded
  * tolerantly; an operator's is decoded strictly. */
 static Brood__ServerRequest *decode_server_request(struct request *request)
 {

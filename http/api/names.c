@@ -49,7 +49,7 @@ void names_get(struct request *request)
 
 /* ------------------------------------------------------------------ fencing tokens */
 
-static void compare_token(struct request *request, struct operation *operation)
+static void compare_fencing_token(struct request *request, struct operation *operation)
 {
     if (operation->result.fault.code != FAULT_NONE) {
         response_fault(request, &operation->result.fault);
@@ -82,7 +82,7 @@ void names_check(struct request *request)
         response_problem(request, FAULT_INVALID, "/fence", "'fence' is missing");
     } else {
         request->number = body->fence;
-        request_barrier(request, compare_token);
+        request_barrier(request, compare_fencing_token);
     }
 }
 

@@ -1,6 +1,6 @@
 /* tokens.c — tokens: make, list, revoke; the first one; those of nodes; the table of routes. */
 #include "base/message.h"
-#include "base/random_token.h"
+#include "base/random.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"

@@ -261,12 +261,12 @@ static const struct child_record *fetched_child(const struct state *state, const
     return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
 }
 
-/* A download takes time, in which a peer may have gone down. So the gate is asked again. */
-static void stop_if_fetched(struct state *state, struct gate *gate, const struct step *step)
+/* A download takes time, in which a peer may have gone down. So the pacer is asked again. */
+static void stop_if_fetched(struct state *state, struct pacer *pacer, const struct step *step)
 {
     if (step->state != STEP(STARTING) || step->stand_in == STAND_IN_STARTS) return;
     const struct child_record *child = fetched_child(state, step);
-    if (child == NULL || gate_ask_to_stop(gate, step, child) != GATE_GO) return;
+    if (child == NULL || pacer_ask_to_stop(pacer, step, child) != PACER_GO) return;
     struct child_record *next = child_copy(child);
     string_set(&next->reason, REASON_UPDATED);
     child_want_down(state, next, -1);
@@ -286,23 +286,23 @@ static void note_block(struct state *state, struct deployment *deployment, const
  * do those that are up between two crashes. */
 static void begin_steps(struct state *state, struct deployment *deployment)
 {
-    struct gate gate;
-    gate_open(&gate, state, deployment);
+    struct pacer pacer;
+    pacer_open(&pacer, state, deployment);
     for (size_t i = 0; i < deployment->step_count; i++)
-        stop_if_fetched(state, &gate, &deployment->steps[i]);
+        stop_if_fetched(state, &pacer, &deployment->steps[i]);
     for (int sound = 0; sound <= 1; sound++) {
         for (size_t i = 0; i < deployment->step_count; i++) {
             struct step *step = &deployment->steps[i];
             if (step->state != STEP(WAITING)) continue;
             bool is_sound = step->failures == 0 && child_is_up(state_child(state, step->name));
             if (is_sound != sound) continue;
-            enum gate_answer answer = gate_ask(&gate, step);
-            if (answer == GATE_GO) step_begin(state, step);
-            else if (answer == GATE_NEVER) step_skip(state, step);
+            enum pacer_answer answer = pacer_ask(&pacer, step);
+            if (answer == PACER_GO) step_begin(state, step);
+            else if (answer == PACER_NEVER) step_skip(state, step);
         }
     }
-    note_block(state, deployment, gate.reason);
-    gate_close(&gate);
+    note_block(state, deployment, pacer.reason);
+    pacer_close(&pacer);
 }
 
 /* ------------------------------------------------------- ending, turning back */

@@ -58,8 +58,8 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
 /* A job is there to complete. It is never rolled back, which would run the former one again. */
 bool step_is_job(const struct step *step);
 
-/* ---- rollout_gate.c: whether a waiting step may begin */
-struct gate {
+/* ---- rollout_pacer.c: whether a waiting step may begin */
+struct pacer {
     const struct state *state;
     const struct deployment *deployment;
     size_t busy;        /* steps that count for max_parallel */
@@ -69,15 +69,16 @@ struct gate {
     GHashTable *missed; /* group or stem → its members that are missed; a cache */
     char *reason;       /* why the first blocked step waits; NULL: none is blocked */
 };
-enum gate_answer { GATE_GO, GATE_WAIT, GATE_NEVER };
-void gate_open(struct gate *gate, const struct state *state, const struct deployment *deployment);
-/* After GATE_GO the caller must begin the step. */
-enum gate_answer gate_ask(struct gate *gate, const struct step *step);
+enum pacer_answer { PACER_GO, PACER_WAIT, PACER_NEVER };
+void pacer_open(struct pacer *pacer, const struct state *state,
+                const struct deployment *deployment);
+/* After PACER_GO the caller must begin the step. */
+enum pacer_answer pacer_ask(struct pacer *pacer, const struct step *step);
 /* The part of that which protects the service, for a step that has begun and not stopped its child
  * yet. */
-enum gate_answer gate_ask_to_stop(struct gate *gate, const struct step *step,
-                                  const struct child_record *child);
-void gate_close(struct gate *gate);
+enum pacer_answer pacer_ask_to_stop(struct pacer *pacer, const struct step *step,
+                                    const struct child_record *child);
+void pacer_close(struct pacer *pacer);
 /* Must a stand-in pass before this step may touch its child? */
 bool step_needs_stand_in(const struct step *step, const struct child_record *child);
 

@@ -60,27 +60,27 @@ START_TEST(removed_is_when_there_is_none)
 }
 END_TEST
 
-static enum wait_own own_time(const char *state, unsigned fence, uint64_t *first_token)
+static enum wait_own own_time(const char *state, unsigned fence, uint64_t *first_fencing_token)
 {
     g_autofree char *text =
         g_strdup_printf("{\"state\":\"%s\",\"fence\":%u,\"pid\":9}", state, fence);
     cJSON *child = cJSON_Parse(text);
-    enum wait_own own = wait_own_time(child, first_token);
+    enum wait_own own = wait_own_time(child, first_fencing_token);
     cJSON_Delete(child);
     return own;
 }
 
 START_TEST(a_stop_and_the_first_start_after_it_are_on_the_child_s_own_time)
 {
-    uint64_t first_token = 0;
-    ck_assert_int_eq(own_time("running", 1, &first_token), WAIT_OWN_NONE);
-    ck_assert_int_eq(own_time("stopping", 1, &first_token), WAIT_OWN_STOP);
-    ck_assert_int_eq(own_time("pending", 1, &first_token), WAIT_OWN_NONE);
-    ck_assert_int_eq(own_time("starting", 2, &first_token), WAIT_OWN_START);
+    uint64_t first_fencing_token = 0;
+    ck_assert_int_eq(own_time("running", 1, &first_fencing_token), WAIT_OWN_NONE);
+    ck_assert_int_eq(own_time("stopping", 1, &first_fencing_token), WAIT_OWN_STOP);
+    ck_assert_int_eq(own_time("pending", 1, &first_fencing_token), WAIT_OWN_NONE);
+    ck_assert_int_eq(own_time("starting", 2, &first_fencing_token), WAIT_OWN_START);
     /* It was not ready in time. */
-    ck_assert_int_eq(own_time("stopping", 2, &first_token), WAIT_OWN_NONE);
-    ck_assert_int_eq(own_time("starting", 3, &first_token), WAIT_OWN_NONE);
-    ck_assert_int_eq(own_time("stopping", 3, &first_token), WAIT_OWN_NONE);
+    ck_assert_int_eq(own_time("stopping", 2, &first_fencing_token), WAIT_OWN_NONE);
+    ck_assert_int_eq(own_time("starting", 3, &first_fencing_token), WAIT_OWN_NONE);
+    ck_assert_int_eq(own_time("stopping", 3, &first_fencing_token), WAIT_OWN_NONE);
 }
 END_TEST
 

@@ -1,8 +1,8 @@
-#include "base/random_token.h"
+#include "base/random.h"
 
 #include <sys/random.h>
 
-char *random_token_new(GError **error)
+char *random_id_new(GError **error)
 {
     guint8 bytes[16];
     if (getrandom(bytes, sizeof bytes, 0) != sizeof bytes) {
@@ -17,7 +17,7 @@ char *random_token_new(GError **error)
 
 char *random_secret_new(GError **error)
 {
-    g_autofree char *first = random_token_new(error);
-    g_autofree char *second = first != NULL ? random_token_new(error) : NULL;
+    g_autofree char *first = random_id_new(error);
+    g_autofree char *second = first != NULL ? random_id_new(error) : NULL;
     return second != NULL ? g_strconcat("brood_", first, second, NULL) : NULL;
 }
