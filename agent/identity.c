@@ -1,52 +1,26 @@
 #include "agent/identity.h"
 #include "agent/store.h"
+#include "base/fail_errno.h"
+#include "base/random.h"
+#include "base/small_file.h"
 #include "model/limits.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #define BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
 #define MACHINE_ID_FILE "/etc/machine-id"
 #define ID_SIZE 32
-
-static bool fail(GError **error, const char *what, const char *path)
-{
-    int saved = errno;
-    g_set_error(error, G_FILE_ERROR, (gint)g_file_error_from_errno(saved), "%s '%s': %s", what,
-                path, g_strerror(saved));
-    return false;
-}
-
-static char *random_id(GError **error)
-{
-    uint8_t random[ID_SIZE / 2];
-    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        fail(error, "read", "random bytes");
-        return NULL;
-    }
-    char *id = g_malloc0(ID_SIZE + 1);
-    for (size_t i = 0; i < sizeof random; i++)
-        g_snprintf(id + 2 * i, 3, "%02x", random[i]);
-    return id;
-}
-
-/* The trimmed text of a small file, or NULL. */
-static char *read_text(const char *path)
-{
-    char *text = NULL;
-    if (!g_file_get_contents(path, &text, NULL, NULL)) return NULL;
-    return g_strstrip(text);
-}
+G_STATIC_ASSERT(ID_SIZE == 2 * RANDOM_ID_BYTES);
 
 /* A machine's id is not to be shown to others as it is: see machine-id(5). */
 static char *machine_digest(void)
 {
-    g_autofree char *machine = read_text(MACHINE_ID_FILE);
+    g_autofree char *machine = small_file_read(MACHINE_ID_FILE, NULL);
     if (machine == NULL || machine[0] == '\0') return g_strdup("none");
     g_autofree char *salted = g_strconcat("brood agent ", machine, NULL);
     char *digest = g_compute_checksum_for_string(G_CHECKSUM_SHA256, salted, -1);
@@ -75,23 +49,23 @@ static bool write_place(const struct identity *identity, const char *path, GErro
 {
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);
     int file = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (file < 0) return fail(error, "create", new_path);
+    if (file < 0) return fail_errno(error, "create", new_path);
     struct stat status;
     bool written =
         fstat(file, &status) == 0 &&
         dprintf(file, "%s %s %ju %s %ju\n", identity->id, identity->machine,
                 (uintmax_t)status.st_ino, identity->boot_id, (uintmax_t)status.st_dev) > 0 &&
         fsync(file) == 0;
-    if (!written) fail(error, "write", new_path);
+    if (!written) fail_errno(error, "write", new_path);
     close(file);
     if (!written) return false;
-    return rename(new_path, path) == 0 || fail(error, "rename to", path);
+    return rename(new_path, path) == 0 || fail_errno(error, "rename to", path);
 }
 
 static bool read_place(struct identity *identity, const char *path, struct place *place)
 {
     struct stat status;
-    g_autofree char *text = read_text(path);
+    g_autofree char *text = small_file_read(path, NULL);
     if (text == NULL || stat(path, &status) != 0) return false;
     bool whole = sscanf(text, "%32s %32s %ju %63s %ju", place->id, place->machine, &place->inode,
                         place->boot_id, &place->device) == 5;
@@ -109,7 +83,7 @@ static bool open_id(struct identity *identity, const char *directory, GError **e
         return identity->same_boot || write_place(identity, path, error);
     }
     identity->is_new = true;
-    identity->id = random_id(error);
+    identity->id = random_id_new(error);
     return identity->id != NULL;
 }
 
@@ -118,10 +92,10 @@ static bool open_id(struct identity *identity, const char *directory, GError **e
 static bool open_instance(struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "instances", NULL);
-    g_autofree char *text = identity->is_new ? NULL : read_text(path);
+    g_autofree char *text = identity->is_new ? NULL : small_file_read(path, NULL);
     g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", LIMIT_AGENT_STARTS + 1);
     identity->former = g_ptr_array_new_with_free_func(g_free);
-    identity->instance = random_id(error);
+    identity->instance = random_id_new(error);
     if (identity->instance == NULL) return false;
     g_autoptr(GString) kept = g_string_new(identity->instance);
     for (size_t i = 0; lines[i] != NULL && i < LIMIT_AGENT_STARTS; i++) {
@@ -135,8 +109,9 @@ static bool open_instance(struct identity *identity, const char *directory, GErr
 
 bool identity_open(struct identity *identity, const char *directory, GError **error)
 {
-    *identity = (struct identity){.machine = machine_digest(), .boot_id = read_text(BOOT_ID_FILE)};
-    if (identity->boot_id == NULL) return fail(error, "read", BOOT_ID_FILE);
+    *identity = (struct identity){.machine = machine_digest(),
+                                  .boot_id = small_file_read(BOOT_ID_FILE, NULL)};
+    if (identity->boot_id == NULL) return fail_errno(error, "read", BOOT_ID_FILE);
     return open_id(identity, directory, error) && open_instance(identity, directory, error);
 }
 

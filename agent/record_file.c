@@ -1,6 +1,7 @@
 #include "agent/record_file.h"
 #include "agent/store.h"
 #include "base/compare.h"
+#include "base/fail_errno.h"
 #include "base/hash.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -36,14 +37,6 @@ struct header {
     uint64_t hash; /* of name and bytes */
 };
 
-static bool fail(GError **error, const char *what, const char *path)
-{
-    int saved = errno;
-    g_set_error(error, G_FILE_ERROR, (gint)g_file_error_from_errno(saved), "%s '%s': %s", what,
-                path, g_strerror(saved));
-    return false;
-}
-
 static size_t size_in_file(const struct header *header)
 {
     return (sizeof *header + header->name_size + header->size + ALIGNMENT - 1) / ALIGNMENT *
@@ -53,7 +46,7 @@ static size_t size_in_file(const struct header *header)
 static bool ensure_open(struct record_file *file, GError **error)
 {
     if (file->fd < 0) file->fd = open(file->path, O_RDWR | O_CLOEXEC);
-    return file->fd >= 0 || fail(error, "open", file->path);
+    return file->fd >= 0 || fail_errno(error, "open", file->path);
 }
 
 /* Notes where the newest record of `name` is. `size` 0: there is none. */
@@ -103,7 +96,7 @@ static bool read_place(struct record_file *file, const char *name, const struct 
 {
     if (!ensure_open(file, error)) return false;
     ssize_t size = pread(file->fd, text, place->size, (off_t)place->at);
-    if (size < 0) return fail(error, "read", file->path);
+    if (size < 0) return fail_errno(error, "read", file->path);
     if (parse(text, (size_t)size, record) == place->size && strcmp(record->name, name) == 0)
         return true;
     g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_IO, "read '%s': others have changed it",
@@ -172,7 +165,7 @@ static bool write_at(struct record_file *file, size_t at, const void *bytes, siz
     ssize_t written = pwrite(file->fd, bytes, size, (off_t)at);
     if (written == (ssize_t)size) return true;
     if (written >= 0) errno = ENOSPC;
-    fail(error, "write", file->path);
+    fail_errno(error, "write", file->path);
     /* If this fails too, the next record overwrites the torn one. */
     if (written > 0 && ftruncate(file->fd, (off_t)file->size) != 0)
         g_prefix_error(error, "and cannot be cut either: ");
@@ -184,7 +177,7 @@ bool record_file_append(struct record_file *file, const char *name, const uint8_
 {
     if (size == 0 || size > RECORD_BYTES_MAX || strlen(name) >= NAME_SIZE_MAX) {
         errno = EINVAL; /* parse would stop at it, and lose all that follows */
-        return fail(error, "write a record of that size to", file->path);
+        return fail_errno(error, "write a record of that size to", file->path);
     }
     struct header header = {
         .magic = MAGIC, .name_size = (uint32_t)strlen(name) + 1, .size = (uint32_t)size};
@@ -216,13 +209,13 @@ bool record_file_mark(struct record_file *file, const char *name, uint32_t mark,
 static bool load(struct record_file *file, GError **error)
 {
     file->fd = open(file->path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (file->fd < 0) return fail(error, "open", file->path);
+    if (file->fd < 0) return fail_errno(error, "open", file->path);
     g_autofree char *text = NULL;
     gsize size = 0;
     if (!g_file_get_contents(file->path, &text, &size, error)) return false;
     scan(file, (const uint8_t *)text, size);
     return file->size == size || ftruncate(file->fd, (off_t)file->size) == 0 ||
-           fail(error, "cut", file->path);
+           fail_errno(error, "cut", file->path);
 }
 
 struct record_file *record_file_open(const char *path, GError **error)

@@ -4,7 +4,9 @@
 #include "agent/record_file.h"
 #include "agent/secret_files.h"
 #include "agent/waits.h"
+#include "base/fail_errno.h"
 #include "base/message.h"
+#include "base/small_file.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -38,33 +40,17 @@ struct store {
     GError *error;
 };
 
-static bool fail(GError **error, const char *what, const char *path)
-{
-    int saved = errno;
-    g_set_error(error, G_FILE_ERROR, (gint)g_file_error_from_errno(saved), "%s '%s': %s", what,
-                path, g_strerror(saved));
-    return false;
-}
-
 bool store_write_file(const char *path, const void *bytes, size_t size, GError **error)
 {
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0) return fail(error, "create", new_path);
+    if (fd < 0) return fail_errno(error, "create", new_path);
     errno = ENOSPC; /* what a short write means */
-    bool written = write(fd, bytes, size) == (ssize_t)size || fail(error, "write", new_path);
-    if (close(fd) != 0 && written) written = fail(error, "write", new_path);
-    if (written && rename(new_path, path) != 0) written = fail(error, "rename to", path);
+    bool written = write(fd, bytes, size) == (ssize_t)size || fail_errno(error, "write", new_path);
+    if (close(fd) != 0 && written) written = fail_errno(error, "write", new_path);
+    if (written && rename(new_path, path) != 0) written = fail_errno(error, "rename to", path);
     if (!written) unlink(new_path); /* on a full disk each byte counts */
     return written;
-}
-
-/* The trimmed text of a small file, or NULL. */
-static char *read_text(const char *path)
-{
-    char *text = NULL;
-    if (!g_file_get_contents(path, &text, NULL, NULL)) return NULL;
-    return g_strstrip(text);
 }
 
 /* The children and the lease of another agent must not be adopted. */
@@ -73,7 +59,7 @@ static bool remove_foreign(const char *directory, GError **error)
     static const char *const names[] = {"children.records", "lease"};
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
         g_autofree char *path = g_build_filename(directory, names[i], NULL);
-        if (unlink(path) != 0 && errno != ENOENT) return fail(error, "remove", path);
+        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
     }
     return true;
 }
@@ -89,7 +75,7 @@ static bool open_identity(struct store *store, GError **error)
 struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error)
 {
     if (g_mkdir_with_parents(directory, 0711) != 0) {
-        fail(error, "make directory", directory);
+        fail_errno(error, "make directory", directory);
         return NULL;
     }
     struct store *store = g_new0(struct store, 1);
@@ -273,7 +259,7 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
 char *store_read_servers(const struct store *store, const char *given)
 {
     g_autofree char *path = g_build_filename(store->directory, "servers", NULL);
-    g_autofree char *text = read_text(path);
+    g_autofree char *text = small_file_read(path, NULL);
     char *end = text != NULL ? strchr(text, '\n') : NULL;
     if (end == NULL) return NULL;
     *end = '\0';
@@ -283,7 +269,7 @@ char *store_read_servers(const struct store *store, const char *given)
 bool store_read_lease(struct store *store, struct store_lease *lease)
 {
     g_autofree char *path = g_build_filename(store->directory, "lease", NULL);
-    g_autofree char *text = read_text(path);
+    g_autofree char *text = small_file_read(path, NULL);
     char boot_id[64];
     struct store_lease read;
     if (text == NULL || sscanf(text, "%63s %" SCNu64 " %" SCNu64 " %" SCNu64, boot_id, &read.end_ms,

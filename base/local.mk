@@ -8,11 +8,13 @@ base_libbase_a_SOURCES = \
 	base/delta.c base/delta.h \
 	base/fail_errno.c base/fail_errno.h \
 	base/hash.h \
+	base/hex.h \
 	base/little_endian.h \
 	base/message.c base/message.h \
 	base/new_file.c base/new_file.h \
 	base/origin.c base/origin.h \
 	base/precompiled.h \
 	base/random.c base/random.h \
+	base/small_file.c base/small_file.h \
 	base/trace.c base/trace.h
 BASE_LIBS = base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

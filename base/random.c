@@ -1,23 +1,27 @@
 #include "base/random.h"
 
+#include "base/fail_errno.h"
+#include "base/hex.h"
 #include <sys/random.h>
+
+char *random_hex_new(size_t size, GError **error)
+{
+    uint8_t bytes[RANDOM_SECRET_BYTES];
+    g_assert(size <= sizeof bytes);
+    if (getrandom(bytes, size, 0) != (ssize_t)size) {
+        fail_errno(error, "read", "random bytes");
+        return NULL;
+    }
+    return hex_encode(g_malloc(2 * size + 1), bytes, size);
+}
 
 char *random_id_new(GError **error)
 {
-    guint8 bytes[16];
-    if (getrandom(bytes, sizeof bytes, 0) != sizeof bytes) {
-        g_set_error_literal(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "cannot read random bytes");
-        return NULL;
-    }
-    GString *token = g_string_new(NULL);
-    for (size_t i = 0; i < sizeof bytes; i++)
-        g_string_append_printf(token, "%02x", bytes[i]);
-    return g_string_free(token, FALSE);
+    return random_hex_new(RANDOM_ID_BYTES, error);
 }
 
 char *random_secret_new(GError **error)
 {
-    g_autofree char *first = random_id_new(error);
-    g_autofree char *second = first != NULL ? random_id_new(error) : NULL;
-    return second != NULL ? g_strconcat("brood_", first, second, NULL) : NULL;
+    g_autofree char *digits = random_hex_new(RANDOM_SECRET_BYTES, error);
+    return digits != NULL ? g_strconcat("brood_", digits, NULL) : NULL;
 }

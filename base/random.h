@@ -1,12 +1,18 @@
-/* random.h — a name that nobody else has or can guess. Any thread. */
+/* random.h — text that nobody else has or can guess, from the kernel's random bytes. Any thread.
+ * The caller frees it; NULL with an error. */
 #ifndef BROOD_BASE_RANDOM_H
 #define BROOD_BASE_RANDOM_H
 
 #include <glib.h>
 
-/* 128 random bits from the kernel, in hexadecimal; the caller frees them. NULL with an error. */
+#define RANDOM_ID_BYTES 16
+#define RANDOM_SECRET_BYTES 32
+
+/* `size` bytes, at most RANDOM_SECRET_BYTES, in hexadecimal. */
+char *random_hex_new(size_t size, GError **error);
+/* RANDOM_ID_BYTES of them. */
 char *random_id_new(GError **error);
-/* The secret of an API token: "brood_", by which a scanner finds a leaked one, and 256 bits. */
+/* The secret of a token: "brood_", by which a scanner finds a leaked one, and 256 bits. */
 char *random_secret_new(GError **error);
 
 #endif

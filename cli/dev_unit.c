@@ -1,4 +1,5 @@
 #include "cli/dev_unit.h"
+#include "base/random.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -10,7 +11,6 @@
 #include <string.h>
 #include <sys/pidfd.h>
 #include <sys/prctl.h>
-#include <sys/random.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -246,18 +246,10 @@ bool dev_secret_write(const struct dev_settings *settings, GError **error)
 {
     g_autofree char *path = dev_secret_path(settings);
     if (g_file_test(path, G_FILE_TEST_EXISTS)) return true;
-    uint8_t random[32];
-    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "random bytes: %s",
-                    g_strerror(errno));
-        return false;
-    }
-    g_autoptr(GString) text = g_string_new(NULL);
-    for (size_t i = 0; i < sizeof random; i++)
-        g_string_append_printf(text, "%02x", random[i]);
-    g_string_append_c(text, '\n');
-    return g_file_set_contents_full(path, text->str, (gssize)text->len,
-                                    G_FILE_SET_CONTENTS_CONSISTENT, 0600, error);
+    g_autofree char *secret = random_hex_new(RANDOM_SECRET_BYTES, error);
+    if (secret == NULL) return false;
+    g_autofree char *line = g_strconcat(secret, "\n", NULL);
+    return g_file_set_contents_full(path, line, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, error);
 }
 
 static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *place)

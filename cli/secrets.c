@@ -1,11 +1,11 @@
 #include "cli/secrets.h"
 #include "base/fail_errno.h"
+#include "base/small_file.h"
 #include "cli/api.h"
 #include "cli/command.h"
 #include "model/limits.h"
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 
 /* An empty one is nearly always a pipeline's variable that nobody has set. */
 static char *checked_copy(const char *text, size_t size, const char *source, GError **error)
@@ -45,10 +45,9 @@ bool option_secret_keys(const char *path, struct secret_keys **keys)
     if (path == NULL) return true;
     g_autoptr(GError) error = NULL;
     struct fault fault = {.code = FAULT_NONE};
-    struct stat status;
     g_autofree char *text = secret_read_file(path, &error);
     if (text == NULL) command_fail(EXIT_USAGE, "--secrets-key-file: %s", error->message);
-    else if (stat(path, &status) == 0 && (status.st_mode & S_IRWXO) != 0)
+    else if (small_file_is_public(path))
         command_fail(EXIT_USAGE, "--secrets-key-file: '%s' is open to all users: chmod o= it",
                      path);
     else if ((*keys = secret_keys_new(text, &fault)) == NULL)

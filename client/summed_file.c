@@ -1,6 +1,7 @@
 #include "client/summed_file.h"
 #include "base/clock.h"
 #include "base/fail_errno.h"
+#include "base/hex.h"
 #include "base/new_file.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -104,9 +105,7 @@ const char *summed_file_sum(struct summed_file *file)
     gnutls_hash_hd_t copy = gnutls_hash_copy(file->hash);
     if (copy == NULL) g_error("GnuTLS cannot copy a hash");
     gnutls_hash_deinit(copy, digest);
-    for (size_t i = 0; i < DIGEST_BYTES; i++)
-        g_snprintf(file->sum + 2 * i, 3, "%02x", digest[i]);
-    return file->sum;
+    return hex_encode(file->sum, digest, DIGEST_BYTES);
 }
 
 int summed_file_descriptor(const struct summed_file *file)

@@ -1,4 +1,5 @@
 #include "model/artifact.h"
+#include "base/hex.h"
 #include "model/limits.h"
 #include <glib.h>
 #include <string.h>
@@ -9,7 +10,7 @@
 
 bool sha256_is_valid(const char *text)
 {
-    return strspn(text, "0123456789abcdef") == SHA256_DIGITS && text[SHA256_DIGITS] == '\0';
+    return strspn(text, HEX_DIGITS) == SHA256_DIGITS && text[SHA256_DIGITS] == '\0';
 }
 
 static bool check_sum(const char *text, struct json_path at, struct fault *fault)

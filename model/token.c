@@ -1,5 +1,6 @@
 #include "model/token.h"
 
+#include "model/artifact.h"
 #include "model/json.h"
 #include "model/limits.h"
 #include "model/spec.h"
@@ -38,8 +39,7 @@ bool token_hash_header(const char *header, char hash[TOKEN_HASH_SIZE], struct fa
 
 bool token_hash_is_valid(const char *hash)
 {
-    return hash != NULL && strspn(hash, "0123456789abcdef") == TOKEN_HASH_SIZE - 1 &&
-           hash[TOKEN_HASH_SIZE - 1] == '\0';
+    return hash != NULL && sha256_is_valid(hash);
 }
 
 bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *fault)

@@ -1,5 +1,6 @@
 #include "raft_fsm/snapshot_file.h"
 
+#include "base/hex.h"
 #include <gnutls/crypto.h>
 #include <string.h>
 
@@ -128,10 +129,7 @@ static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
     gnutls_hash_hd_t checksum = checksum_new();
     gnutls_hash(checksum, bytes, size);
     gnutls_hash_deinit(checksum, computed);
-    GString *text = g_string_new(NULL);
-    for (size_t i = 0; i < DIGEST_BYTES; i++)
-        g_string_append_printf(text, "%02x", computed[i]);
-    *digest = g_string_free(text, FALSE);
+    *digest = hex_encode(g_malloc(2 * DIGEST_BYTES + 1), computed, DIGEST_BYTES);
     return memcmp(computed, bytes + size, DIGEST_BYTES) == 0;
 }
 

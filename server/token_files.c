@@ -2,22 +2,21 @@
 
 #include "base/new_file.h"
 #include "base/random.h"
+#include "base/small_file.h"
 #include <string.h>
-#include <sys/stat.h>
 
 #define LOCAL_TOKEN_FILE "local-token"
 
 static bool read_admin_token(const char *path, char hash[TOKEN_HASH_SIZE], GError **error)
 {
     g_autofree char *text = NULL;
-    struct stat status;
     struct fault fault;
-    if (stat(path, &status) == 0 && (status.st_mode & S_IRWXO) != 0) {
+    if (small_file_is_public(path)) {
         fault_set(&fault, FAULT_INVALID, "", "every user has access to it; chmod 600");
-    } else if (!g_file_get_contents(path, &text, NULL, error)) {
+    } else if ((text = small_file_read(path, error)) == NULL) {
         g_prefix_error(error, "--admin-token-file: ");
         return false;
-    } else if (token_hash(g_strstrip(text), hash, &fault)) {
+    } else if (token_hash(text, hash, &fault)) {
         return true;
     }
     g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "--admin-token-file '%s': %s", path,

@@ -1,6 +1,7 @@
 #include "agent/artifacts/cache.h"
 #include "agent/artifacts/tree.h"
 #include "agent/log.h"
+#include "base/hex.h"
 #include "base/message.h"
 #include "model/artifact.h"
 #include <string.h>
@@ -68,7 +69,7 @@ static void measure(struct artifact_cache *cache)
     for (const char *name; listing != NULL && (name = g_dir_read_name(listing)) != NULL;) {
         g_autofree char *path = g_build_filename(cache->path, name, NULL);
         const struct entry *known = g_hash_table_lookup(before, name);
-        size_t size = strspn(name, "0123456789abcdef");
+        size_t size = strspn(name, HEX_DIGITS);
         struct stat status;
         if (size == 0 || lstat(path, &status) != 0) continue;
         struct entry *entry = g_new(struct entry, 1);

@@ -293,7 +293,7 @@ int cgroup_make(const struct process *process)
 {
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "");
-    if (!tree_make_fresh(base.directory, entry)) return -1;
+    if (!cgroup_tree_make_fresh(base.directory, entry)) return -1;
     int directory = openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) {
         int saved = errno;

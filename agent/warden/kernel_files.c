@@ -10,7 +10,8 @@
 
 #define TREE_STEPS_MAX 200000 /* directories that one removal visits at most */
 
-void tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data), void *data)
+void cgroup_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
+                                void *data)
 {
     char buffer[4096] __attribute__((aligned(8)));
     bool more = true;
@@ -41,7 +42,7 @@ static bool first_directory(int at, const char *path, char name[static NAME_MAX 
     int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     name[0] = '\0';
-    tree_each_directory(directory, take_name, name);
+    cgroup_tree_each_directory(directory, take_name, name);
     close(directory);
     return name[0] != '\0';
 }
@@ -68,7 +69,7 @@ bool cgroup_tree_remove(int at, const char *top)
     return false;
 }
 
-bool tree_make_fresh(int at, const char *path)
+bool cgroup_tree_make_fresh(int at, const char *path)
 {
     if (mkdirat(at, path, 0755) == 0) return true;
     return errno == EEXIST && cgroup_tree_remove(at, path) && mkdirat(at, path, 0755) == 0;

@@ -9,9 +9,10 @@
  * processes. */
 bool cgroup_tree_remove(int at, const char *top);
 /* Visits each directory in the open directory `at`, until `visit` says false. */
-void tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data), void *data);
+void cgroup_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
+                                void *data);
 /* mkdir, after removing what is left over at that path. False with errno. */
-bool tree_make_fresh(int at, const char *path);
+bool cgroup_tree_make_fresh(int at, const char *path);
 /* One read, cut to `size` with its NUL. False if nothing was read. */
 bool kernel_file_read(int at, const char *path, char *text, size_t size);
 /* Writes `text` into an existing file in one go. False with errno. */

@@ -131,7 +131,7 @@ static bool set_cgroup1(enum warden_resource resource, uint64_t limit,
 {
     char place[PLACE_SIZE];
     place_of(place, resource, identity, "");
-    if (!tree_make_fresh(AT_FDCWD, place)) return false;
+    if (!cgroup_tree_make_fresh(AT_FDCWD, place)) return false;
     switch (resource) {
     case WARDEN_MEMORY:
         place_of(place, resource, identity, "/memory.limit_in_bytes");

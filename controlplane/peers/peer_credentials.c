@@ -1,11 +1,11 @@
 #include "controlplane/peers/peer_credentials.h"
+#include "base/small_file.h"
 #include "tls/verify.h"
 #include <glib/gstdio.h>
 #include <gnutls/gnutls.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #define PEER_CREDENTIALS_ERROR g_quark_from_static_string("brood-peer-credentials")
 
@@ -15,8 +15,7 @@
 
 static bool is_private(const char *path, GError **error)
 {
-    struct stat status;
-    if (path == NULL || g_stat(path, &status) != 0 || (status.st_mode & S_IRWXO) == 0) return true;
+    if (path == NULL || !small_file_is_public(path)) return true;
     g_set_error(error, PEER_CREDENTIALS_ERROR, 0,
                 "every user may use '%s': take their rights away (chmod o-rwx)", path);
     return false;
