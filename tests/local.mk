@@ -29,5 +29,5 @@ endif
 EXTRA_DIST += tests/patience.h tests/build_again tests/guard_removed tests/manual tests/operating tests/check_arrows tests/check_argument_order tests/examples/check tests/check_purity tests/pure_symbols tests/packages/run tests/fresh/run tests/fresh/boot
 EXTRA_DIST += tests/import tests/openapi
 EXTRA_DIST += $(wildcard $(srcdir)/tests/*/*.py)
-EXTRA_DIST += tests/daemons/packages tests/daemons/run
+EXTRA_DIST += tests/daemons/run
 EXTRA_DIST += tests/tree.py tests/check_references tests/check_sizes tests/check_words

@@ -1,4 +1,4 @@
-"""Debian 12 machines on which the daemons of the file `packages` are installed, and none runs."""
+"""Debian 12 machines on which the daemons of units.py are installed, and none runs."""
 
 import fcntl
 import os
@@ -7,9 +7,7 @@ import subprocess
 from harness import call, expect
 from machine import Machine, libc, mirror
 
-with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "packages"), encoding="utf-8") as listed:
-    PACKAGES = listed.read().split()
-# Each conflicts with another package of the list, so it is installed only on the machine that tries it.
+# Each conflicts with another of them, so it is installed only on the machine that tries it.
 RIVALS = ["exim4-base", "ntpsec", "openntpd", "proftpd-core", "syslog-ng-core"]
 # The programs of packages that hold only a unit, those of the recipes, and clients.
 BESIDES = ["nginx", "postgresql", "strongswan-charon", "gunicorn", "nodejs", "mosquitto-clients", "libfcgi-bin", "curl", "iproute2", "procps"]
@@ -48,14 +46,14 @@ class ConfinedMachine(Machine):
             self.do(f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends {' '.join(packages)}")
 
 
-def new_machine(directory):
+def new_machine(directory, packages):
     """The first one takes minutes; its disk is kept in `directory` for all later ones."""
     base = os.path.join(directory, "bookworm-daemons")
     if not os.path.exists(base):
         first = ConfinedMachine(directory, "bookworm", mirror())
         try:
             first.do(f"{NO_SERVICES} && apt-get -qq update")
-            first.add([package for package in PACKAGES if package not in RIVALS] + BESIDES)
+            first.add([package for package in packages if package not in RIVALS] + BESIDES)
             call("cp", "--archive", "--one-file-system", f"/proc/{first.first}/root/.", f"{base}.unfinished")
             os.rename(f"{base}.unfinished", base)
         finally:

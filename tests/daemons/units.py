@@ -7,7 +7,7 @@ import os
 import time
 
 from harness import expect, expect_equal
-from installed import PACKAGES, RIVALS
+from installed import RIVALS
 from probes import answers, http, shell, tcp, udp
 
 HEADINGS = ["package", "version", "lost", "unconfined", "answers", "ready", "reloads", "ends by", "remarks"]
@@ -122,7 +122,6 @@ CASES = {
     "vsftpd": Case(FTP),
     "zabbix-agent": Case(tcp(10050, "ZBXD\1\x0a\0\0\0\0\0\0\0agent.ping", "^ZBXD.{9}1")),
 }
-assert list(CASES) == PACKAGES
 
 
 def import_unit(trial, unit):
