@@ -142,7 +142,7 @@ bool cgroup_clear(const char *path, int interrupt)
     while (!interrupted && !removed && populated) {
         interrupted = !kill_and_wait(path, watch, interrupt);
         if (interrupted) break;
-        removed = cgroup_tree_remove(AT_FDCWD, path);
+        removed = kernel_tree_remove(AT_FDCWD, path);
         int reason = errno;
         populated = cgroup_is_populated(watch);
         if (!removed && !populated) log_line("remove %s: %s", path, log_why(reason));
@@ -293,7 +293,7 @@ int cgroup_make(const struct process *process)
 {
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "");
-    if (!cgroup_tree_make_fresh(base.directory, entry)) return -1;
+    if (!kernel_tree_make_fresh(base.directory, entry)) return -1;
     int directory = openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) {
         int saved = errno;
@@ -344,5 +344,5 @@ bool cgroup_remove_tree(const struct process *process)
 {
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "");
-    return cgroup_tree_remove(base.directory, entry);
+    return kernel_tree_remove(base.directory, entry);
 }

@@ -10,7 +10,7 @@
 
 #define TREE_STEPS_MAX 200000 /* directories that one removal visits at most */
 
-void cgroup_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
+void kernel_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
                                 void *data)
 {
     char buffer[4096] __attribute__((aligned(8)));
@@ -42,13 +42,13 @@ static bool first_directory(int at, const char *path, char name[static NAME_MAX 
     int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     name[0] = '\0';
-    cgroup_tree_each_directory(directory, take_name, name);
+    kernel_tree_each_directory(directory, take_name, name);
     close(directory);
     return name[0] != '\0';
 }
 
 /* Depth first, without recursion: children choose how deep their cgroups are. */
-bool cgroup_tree_remove(int at, const char *top)
+bool kernel_tree_remove(int at, const char *top)
 {
     char path[PATH_MAX], name[NAME_MAX + 1];
     size_t top_size = strlen(top), size = top_size;
@@ -69,10 +69,10 @@ bool cgroup_tree_remove(int at, const char *top)
     return false;
 }
 
-bool cgroup_tree_make_fresh(int at, const char *path)
+bool kernel_tree_make_fresh(int at, const char *path)
 {
     if (mkdirat(at, path, 0755) == 0) return true;
-    return errno == EEXIST && cgroup_tree_remove(at, path) && mkdirat(at, path, 0755) == 0;
+    return errno == EEXIST && kernel_tree_remove(at, path) && mkdirat(at, path, 0755) == 0;
 }
 
 bool kernel_file_read(int at, const char *path, char *text, size_t size)

@@ -7,12 +7,12 @@
 
 /* Removes `top`, if it exists, and all directories below it. False with errno if one has
  * processes. */
-bool cgroup_tree_remove(int at, const char *top);
+bool kernel_tree_remove(int at, const char *top);
 /* Visits each directory in the open directory `at`, until `visit` says false. */
-void cgroup_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
+void kernel_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
                                 void *data);
 /* mkdir, after removing what is left over at that path. False with errno. */
-bool cgroup_tree_make_fresh(int at, const char *path);
+bool kernel_tree_make_fresh(int at, const char *path);
 /* One read, cut to `size` with its NUL. False if nothing was read. */
 bool kernel_file_read(int at, const char *path, char *text, size_t size);
 /* Writes `text` into an existing file in one go. False with errno. */

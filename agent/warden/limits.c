@@ -34,7 +34,7 @@ static void open_cgroup1(enum warden_resource resource, const char *id)
     char proof[PLACE_SIZE];
     char *base = bases[resource];
     if (!cgroup_find_base(controllers[resource], id, base, BASE_SIZE)) return;
-    if (!cgroup_tree_remove(AT_FDCWD, base)) log_line("clear %s: %s", base, log_why(errno));
+    if (!kernel_tree_remove(AT_FDCWD, base)) log_line("clear %s: %s", base, log_why(errno));
     if (mkdir(base, 0755) != 0 && errno != EEXIST) {
         log_line("no limit of %s by cgroups: make %s: %s", controllers[resource], base,
                  log_why(errno));
@@ -53,7 +53,7 @@ static void clear_former(const char *controller)
 {
     char former[BASE_SIZE];
     files_load_path(controller, former, sizeof former);
-    if (former[0] != '\0' && !cgroup_tree_remove(AT_FDCWD, former))
+    if (former[0] != '\0' && !kernel_tree_remove(AT_FDCWD, former))
         log_line("clear %s: %s", former, log_why(errno));
 }
 
@@ -71,7 +71,7 @@ void limits_open(const char *id)
 void limits_close(void)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
-        if (bases[i][0] != '\0' && !cgroup_tree_remove(AT_FDCWD, bases[i]))
+        if (bases[i][0] != '\0' && !kernel_tree_remove(AT_FDCWD, bases[i]))
             log_line("remove %s: %s", bases[i], log_why(errno));
         bases[i][0] = '\0';
         files_store_path(controllers[i], "");
@@ -131,7 +131,7 @@ static bool set_cgroup1(enum warden_resource resource, uint64_t limit,
 {
     char place[PLACE_SIZE];
     place_of(place, resource, identity, "");
-    if (!cgroup_tree_make_fresh(AT_FDCWD, place)) return false;
+    if (!kernel_tree_make_fresh(AT_FDCWD, place)) return false;
     switch (resource) {
     case WARDEN_MEMORY:
         place_of(place, resource, identity, "/memory.limit_in_bytes");
@@ -202,7 +202,7 @@ void limits_remove(struct process *process)
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
         if (process->limits[i] != WARDEN_CGROUP1) continue;
         place_of(place, (enum warden_resource)i, &process->identity, "");
-        if (!cgroup_tree_remove(AT_FDCWD, place)) log_line("remove %s: %s", place, log_why(errno));
+        if (!kernel_tree_remove(AT_FDCWD, place)) log_line("remove %s: %s", place, log_why(errno));
     }
 }
 

@@ -41,7 +41,7 @@ static void add_cgroup(int directory, unsigned depth)
             add(atoi(line));
         lines_close(&lines);
     }
-    if (depth > 0) cgroup_tree_each_directory(directory, visit_below, &depth);
+    if (depth > 0) kernel_tree_each_directory(directory, visit_below, &depth);
     close(directory);
 }
 
@@ -64,7 +64,7 @@ static void find(const struct process *process, unsigned depth)
     int processes = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     pid_t group = process->pid;
     if (processes < 0) return;
-    cgroup_tree_each_directory(processes, visit_process, &group);
+    kernel_tree_each_directory(processes, visit_process, &group);
     close(processes);
 }
 
