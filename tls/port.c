@@ -202,10 +202,14 @@ struct tls_connection *tls_connection_open(struct tls_port *port, struct MHD_Con
     prepare_session(connection);
     /* A handshake has several small writes in a row, which must not wait for a delayed ACK. */
     setsockopt(connection->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-    int code = uv_poll_init_socket(port->loop, &connection->poll, connection->fd);
-    if (code != 0) g_error("watch a socket: %s", uv_strerror(code));
     uv_timer_init(port->loop, &connection->deadline);
-    connection->poll.data = connection->deadline.data = connection;
+    connection->deadline.data = connection;
+    connection->handles = 1;
+    if (uv_poll_init_socket(port->loop, &connection->poll, connection->fd) != 0) {
+        on_deadline(&connection->deadline); /* the kernel grants no more watches: drop it */
+        return connection;
+    }
+    connection->poll.data = connection;
     connection->handles = 2;
     uv_timer_start(&connection->deadline, on_deadline, HANDSHAKE_MS, 0);
     return connection;
@@ -224,7 +228,7 @@ void tls_connection_close(struct tls_connection *connection)
 {
     if (connection == NULL) return;
     g_assert(connection->link.data == NULL); /* a suspended one is never closed */
-    uv_close((uv_handle_t *)&connection->poll, on_closed);
+    if (connection->poll.data != NULL) uv_close((uv_handle_t *)&connection->poll, on_closed);
     uv_close((uv_handle_t *)&connection->deadline, on_closed);
 }
 
