@@ -22,6 +22,8 @@
 #include <unistd.h>
 
 #define BLOCK_BYTES 65536
+/* The agent puts its cache's path in front, and could not remove what then passes PATH_MAX. */
+#define PATH_BYTES_MAX (PATH_MAX / 2)
 #define NAME_BYTES                                                                                 \
     256 /* what each part of a path counts as: folders and empty files take room too */
 
@@ -67,7 +69,7 @@ static const char *place(struct unpacking *unpacking, const char *name, char pat
     unsigned depth = 0;
     for (const char *at = path; *at != '\0'; at++)
         depth += *at == '/';
-    if (size >= PATH_MAX || depth > LIMIT_UNPACK_DEPTH)
+    if (size > PATH_BYTES_MAX || depth > LIMIT_UNPACK_DEPTH)
         fail(1, "the path '%.100s' is too long", name);
     if (name[0] == '/' || strstr(path, "/../") != NULL)
         fail(1, "'%.100s' leads out of its folder", name);

@@ -149,6 +149,7 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
             (packed(("a/link", tarfile.SYMTYPE, "../..")), "is a link that leads out"),
             (packed(("here", tarfile.SYMTYPE, "."), ("up", tarfile.SYMTYPE, "here/..")), "'./up' is a link that leads out"),
             (packed(("link", tarfile.SYMTYPE, str(outside)), ("link/file", b"x")), "symlink"),
+            (packed(("/".join(["n" * 200] * 11), b"x")), "is too long"),
             (packed(("pipe", tarfile.FIFOTYPE, "")), "neither a file"),
             (packed(("zeros", bytes(16 * MIB))), "unpacks to more than")):
         child = cluster.put(spec_of(artifact), status=409)["child"]
