@@ -32,7 +32,7 @@ struct proposals {
     uint64_t barrier_at_ms;
     uint64_t proposer, next_sequence; /* mark the entries of this process */
     bool stopped;
-    GQueue writes, readers; /* that wait for the next batch; readers are barriers and renewals */
+    GQueue writes, readers; /* that wait for the next batch; readers are all other kinds */
 
     struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: answered */
     uint64_t batch_first;
@@ -55,12 +55,8 @@ static void enqueue(struct proposals *proposals, struct operation *operation)
     if (first) uv_async_send(&proposals->wake);
 }
 
-void proposals_submit(struct proposals *proposals, struct operation *operation,
-                      Brood__Command *command)
+static void note_command(struct operation *operation, const Brood__Command *command)
 {
-    command->has_at_ms = true;
-    command->at_ms = clock_wall_ms();
-    operation->kind = OPERATION_WRITE;
     operation->command_kind = command->kind_case;
     operation->server_id = operation->replaces_id = 0;
     if (command->kind_case == BROOD__COMMAND__KIND_ADD_SERVER) {
@@ -70,6 +66,15 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
                !command->remove_server->gone) { /* `gone` only records a finished removal */
         operation->server_id = command->remove_server->id;
     }
+}
+
+void proposals_submit(struct proposals *proposals, struct operation *operation,
+                      Brood__Command *command)
+{
+    command->has_at_ms = true;
+    command->at_ms = clock_wall_ms();
+    operation->kind = OPERATION_WRITE;
+    note_command(operation, command);
     operation->entry_size = entry_size(command);
     operation->entry = NULL;
     if (operation->entry_size <= LIMIT_MANIFEST_BYTES) {
@@ -97,6 +102,15 @@ void proposals_renew(struct proposals *proposals, struct operation *operation, c
     g_strlcpy(operation->trouble.waits_for, asked->waits_for != NULL ? asked->waits_for : "",
               sizeof operation->trouble.waits_for);
     g_strlcpy(operation->node, node, sizeof operation->node);
+    enqueue(proposals, operation);
+}
+
+void proposals_try_membership(struct proposals *proposals, struct operation *operation,
+                              const Brood__Command *command)
+{
+    operation->kind = OPERATION_TRIAL;
+    operation->entry = NULL;
+    note_command(operation, command);
     enqueue(proposals, operation);
 }
 
@@ -299,6 +313,7 @@ void proposals_batch_over(struct proposals *proposals, bool lost)
     while (proposals->batch_readers.length > 0) {
         struct operation *reader = pop(&proposals->batch_readers);
         if (reader->kind == OPERATION_RENEWAL) proposals->renew(proposals->renew_data, reader);
+        if (reader->kind == OPERATION_TRIAL) admit_server(proposals, reader);
         if (reader->result.fault.code == FAULT_NONE)
             reader->result.revision = state_revision(raft_node_state(proposals->node));
         finish(reader);

@@ -9,7 +9,7 @@
 
 struct proposals;
 
-/* A write, a barrier or a renewal. The caller keeps it until `done` is called, exactly once. */
+/* A write, barrier, renewal or trial. The caller keeps it until `done` is called, exactly once. */
 struct operation {
     void (*done)(struct operation *operation); /* in the loop's thread; must not block */
     void *data;                                /* the caller's own */
@@ -19,7 +19,7 @@ struct operation {
     uint64_t assignments_index;
 
     /* The rest is private to the control plane. */
-    enum { OPERATION_WRITE, OPERATION_BARRIER, OPERATION_RENEWAL } kind;
+    enum { OPERATION_WRITE, OPERATION_BARRIER, OPERATION_RENEWAL, OPERATION_TRIAL } kind;
     GList link; /* in the queue that holds it */
     uint64_t queued_ms;
     /* Of a write: */
@@ -45,6 +45,10 @@ void proposals_barrier(struct proposals *proposals, struct operation *operation)
  * or the node is lost, and must register again. Any thread. */
 void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
                      const Brood__LeaseRequest *asked);
+/* For a dry run of AddServer or RemoveServer: after such a barrier, says whether the quorum would
+ * allow it, which the state alone cannot. Any thread. */
+void proposals_try_membership(struct proposals *proposals, struct operation *operation,
+                              const Brood__Command *command);
 /* The length of the queue. Any thread. */
 size_t proposals_waiting(struct proposals *proposals);
 

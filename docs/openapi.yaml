@@ -2108,7 +2108,7 @@ paths:
       operationId: addServer
       tags: ["cluster"]
       summary: "Add a server to the cluster"
-      description: "`brood server --join` sends this request itself, with a `token` that identifies its data directory and gives no rights. Without that field, the server is only announced, and is added once it starts. It first receives the log, and becomes a voter when it has caught up; `role` in `GET /v1/cluster` shows the progress. Returns 409 `conflict` while another server is joining or leaving, or a voter is unreachable (`dry_run` checks neither); retry later. Returns 409 `exists` if the id has ever been used or an address is in use. A server with damaged files sends `replaces`, which removes its old id in the same log entry."
+      description: "`brood server --join` sends this request itself, with a `token` that identifies its data directory and gives no rights. Without that field, the server is only announced, and is added once it starts. It first receives the log, and becomes a voter when it has caught up; `role` in `GET /v1/cluster` shows the progress. Returns 409 `conflict` while another server is joining or leaving, or a voter is unreachable; retry later. Returns 409 `exists` if the id has ever been used or an address is in use. A server with damaged files sends `replaces`, which removes its old id in the same log entry."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2140,7 +2140,7 @@ paths:
       operationId: removeServer
       tags: ["cluster"]
       summary: "Remove a server from the cluster"
-      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until most of the others have copied its blobs. `dry_run` does not check the first two."
+      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until most of the others have copied its blobs."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "The server’s id", "schema": {"type": "string"}, "example": "4"}
         - {"$ref": "#/components/parameters/dry_run"}

@@ -569,6 +569,21 @@ static void seal_secrets(const struct request *request, Brood__Command *command)
         secret_keys_seal(request->thread->server->options.secret_keys, specs[i]);
 }
 
+static void try_write(struct request *request, const Brood__Command *command)
+{
+    struct apply_result result = {0};
+    bool of_servers = command->kind_case == BROOD__COMMAND__KIND_ADD_SERVER ||
+                      command->kind_case == BROOD__COMMAND__KIND_REMOVE_SERVER;
+    shared_state_try(request->thread->plane->state, command, &result);
+    if (of_servers && result.fault.code == FAULT_NONE) {
+        proposals_try_membership(request->thread->plane->proposals,
+                                 request_start_operation(request, on_applied), command);
+    } else {
+        finish_write(request, &result);
+    }
+    apply_result_clear(&result);
+}
+
 void request_write(struct request *request, Brood__Command *command, write_done done)
 {
     g_assert(request->route->where == ON_LEADER && request->route->right != RIGHT_READ);
@@ -587,10 +602,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     command->taken_revision = request->taken_revision;
     seal_secrets(request, command);
     if (request->dry_run) {
-        struct apply_result result = {0};
-        shared_state_try(request->thread->plane->state, command, &result);
-        finish_write(request, &result);
-        apply_result_clear(&result);
+        try_write(request, command);
     } else {
         proposals_submit(request->thread->plane->proposals,
                          request_start_operation(request, on_applied), command);

@@ -170,6 +170,8 @@ def a_dead_server_is_replaced_in_one_command(cluster):
                                for alarm in (cluster_of(living[0]) or {"alarms": []})["alarms"]),
                    20 * cluster.slow, 0.05)
         expect_equal(living[0].ask("DELETE", "/v1/cluster/servers/2")[0], 409, "removing one of two that live")
+        expect_equal([living[0].ask("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0] for number in (2, 3)], [409, 204],
+                     "dry runs of removing a live server, and the dead one")
         fourth = grown.join(4)
         command = subprocess.run([cluster.brood, "--server", f"http://{living[0].http}", "cluster", "replace", "3", "4",
                                   "--timeout", f"{int(40 * cluster.slow)}s"], capture_output=True, text=True,
