@@ -34,12 +34,23 @@ bool prefetch_is_news(const struct child_record *child, const Brood__ChildStatus
             g_strcmp0(status->fetch_trouble, prefetch->trouble) != 0);
 }
 
+/* What a rollout has left unfinished waits for the next deployment: nothing paces it meanwhile, and
+ * a source that comes back would restart all replicas at once. A deployment that is no longer kept
+ * may have been a rollout. */
+static bool waits_for_rollout(const struct state *state, const struct child_record *child)
+{
+    const struct step *step = state_step(state, child->name);
+    if (step != NULL) return step->deployment->gradual;
+    if (child->lineage.deployment == 0) return false;
+    const struct deployment *ended = state_deployment(state, child->lineage.deployment);
+    return ended == NULL || ended->gradual;
+}
+
 void prefetch_take_status(struct state *state, struct child_record *next,
                           const Brood__ChildStatus *status)
 {
     if (!prefetch_is_news(next, status)) return;
-    const struct step *step = state_step(state, next->name);
-    if (status->fetch_trouble == NULL && (step == NULL || !step->deployment->gradual)) {
+    if (status->fetch_trouble == NULL && !waits_for_rollout(state, next)) {
         string_set(&next->reason, REASON_UPDATED);
         child_want_down(state, next, -1);
         return;
@@ -71,7 +82,7 @@ char *prefetch_reason(const struct child_record *child)
     return g_strdup_printf("generation %" G_GUINT64_FORMAT " runs on %s%s",
                            child->assigned_generation,
                            trouble != NULL         ? "because the new artifacts cannot be fetched: "
-                           : child->prefetch->done ? "until its rollout may stop it"
+                           : child->prefetch->done ? "until a rollout may stop it"
                                                    : "while the new artifacts are fetched",
                            trouble != NULL ? trouble : "");
 }

@@ -162,6 +162,8 @@ static void judge(struct state *state, struct step *step)
         step_fail(state, step, child, reason);
     } else if (reload_has_failed(step, child)) {
         step_fail(state, step, child, child->reload_trouble);
+    } else if (!step->deployment->gradual && child->prefetch != NULL && child->prefetch->done) {
+        prefetch_again(state, child); /* a rollout has left it; its node's answer now stops it */
     } else if (step->state == STEP(STARTING) && child->reloaded_index >= child->reload_index) {
         judge_starting(state, step, child);
     }
@@ -325,7 +327,7 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
         remove_stand_in(state, step);
-        /* Its node says so again: to the next deployment, or to none, and then it is stopped. */
+        /* Its node says so again: prefetch_take_status decides anew who may stop it. */
         if (fetched_child(state, step) != NULL) prefetch_again(state, fetched_child(state, step));
         if (step->state == STEP(WAITING)) step->state = STEP(SKIPPED);
         /* A release is good as a whole, or a later rollback would leave a mix of two. */

@@ -149,13 +149,18 @@ START_TEST(nothing_is_replaced_while_a_member_of_its_group_is_down)
 }
 END_TEST
 
-/* Until the peer is back, or the rollout is aborted. */
+static Brood__Command *release_with_artifact(const char *fields)
+{
+    return apply_manifest(
+        "{'supervisor':'shop',%s'children':[{'name':'web','count':3,'command':['2'],"
+        "'artifacts':[{'url':'http://files/app','sha256':'%064d'}]}]}",
+        fields, 0);
+}
+
+/* Until the peer is back, or a manifest without `update` is applied. An abort is not enough. */
 START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
 {
-    DO(apply_manifest(
-        "{'supervisor':'shop','update':{},'children':[{'name':'web','count':3,'command':['2'],"
-        "'artifacts':[{'url':'http://files/app','sha256':'%064d'}]}]}",
-        0));
+    DO(release_with_artifact("'update':{},"));
     DO(child_request("web-2", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
     DO(report_fetched(state, "web-0", NULL));
     ck_assert(!state_child(state, "web-0")->want_down);
@@ -164,8 +169,30 @@ START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
     } else {
         DO(deployment_request(current, REQUEST(ABORT)));
         DO(report_fetched(state, "web-0", NULL));
+        ck_assert(!state_child(state, "web-0")->want_down);
+        DO(release_with_artifact(""));
+        DO(report_fetched(state, "web-0", NULL));
     }
     ck_assert(state_child(state, "web-0")->want_down);
+}
+END_TEST
+
+START_TEST(files_that_come_after_a_rollout_has_failed_wait_for_the_next)
+{
+    static const char *const names[] = {"web-0", "web-1", "web-2"};
+    DO(release_with_artifact("'update':{'on_failure':'continue'},"));
+    for (size_t i = 0; i < 3; i++)
+        DO(report_fetched(state, names[i], "HTTP status 503"));
+    EXPECT("failed: 2/failed 2/failed 2/failed");
+    for (size_t i = 0; i < 3; i++)
+        DO(report_fetched(state, names[i], NULL));
+    DO(release_with_artifact("'update':{'on_failure':'continue'},"));
+    for (size_t turn = 0; turn < 3; turn++) {
+        for (size_t i = 0; i < 3; i++)
+            ck_assert_int_eq(state_child(state, names[i])->want_down, i == turn);
+        pass(names[turn]);
+    }
+    EXPECT("succeeded: 2/done 2/done 2/done");
 }
 END_TEST
 
@@ -500,6 +527,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_crash_of_the_old_generation_does_not_count_and_that_child_is_next);
     tcase_add_test(tests, nothing_is_replaced_while_a_member_of_its_group_is_down);
     tcase_add_loop_test(tests, a_peer_that_goes_down_during_a_download_holds_the_stop_back, 0, 2);
+    tcase_add_test(tests, files_that_come_after_a_rollout_has_failed_wait_for_the_next);
     tcase_add_test(tests, a_child_that_has_passed_and_then_dies_turns_the_rollout_back);
     tcase_add_test(tests, the_child_that_crashed_returns_first_although_it_is_up_again);
     tcase_add_test(tests, a_restart_begins_the_stable_time_again);
