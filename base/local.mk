@@ -6,6 +6,7 @@ base_libbase_a_SOURCES = \
 	base/compare.h \
 	base/deadline.c base/deadline.h \
 	base/delta.c base/delta.h \
+	base/disk_room.h \
 	base/fail_errno.c base/fail_errno.h \
 	base/hash.h \
 	base/hex.h \

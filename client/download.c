@@ -1,5 +1,6 @@
 #include "client/download.h"
 #include "base/clock.h"
+#include "base/disk_room.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"
 #include "client/summed_file.h"
@@ -19,10 +20,9 @@ struct transfer {
     const struct download *download;
     struct summed_file *file;
     uint64_t deadline_ms;
-    uint64_t fitting_size; /* up to which the file may grow on this disk */
-    uint64_t furthest;     /* that any attempt came */
-    bool hopeful;          /* this round came further, or a server only asks for patience */
-    GError *error;         /* of the attempt under way */
+    uint64_t furthest; /* that any attempt came */
+    bool hopeful;      /* this round came further, or a server only asks for patience */
+    GError *error;     /* of the attempt under way */
 };
 
 static size_t on_bytes(char *bytes, size_t one, size_t count, void *data)
@@ -32,7 +32,8 @@ static size_t on_bytes(char *bytes, size_t one, size_t count, void *data)
     if (size > transfer->download->size_max) {
         g_set_error(&transfer->error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
                     "it has more than %" G_GUINT64_FORMAT " bytes", transfer->download->size_max);
-    } else if (size > transfer->fitting_size) {
+    } else if (!disk_has_room(summed_file_descriptor(transfer->file),
+                              one * count + transfer->download->reserve_bytes)) {
         g_set_error_literal(&transfer->error, G_FILE_ERROR, G_FILE_ERROR_NOSPC, g_strerror(ENOSPC));
     } else if (summed_file_append(transfer->file, bytes, one * count, &transfer->error)) {
         transfer->hopeful |= size > transfer->furthest;
@@ -163,10 +164,8 @@ bool download_run(const struct download *download, GError **error)
 {
     struct summed_file *file = summed_file_open(download->path, O_RDWR | O_CREAT, error);
     if (file == NULL) return false;
-    struct transfer transfer = {.download = download,
-                                .file = file,
-                                .deadline_ms = clock_boot_ms() + download->limit_ms,
-                                .fitting_size = summed_file_size(file) + download->room_bytes};
+    struct transfer transfer = {
+        .download = download, .file = file, .deadline_ms = clock_boot_ms() + download->limit_ms};
     bool done =
         (is_whole(&transfer) || complete(&transfer, error)) && summed_file_sync(file, error);
     summed_file_close(file);

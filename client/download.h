@@ -23,7 +23,7 @@ struct download {
     const char *sum;
     const char *path;             /* what it holds already is taken for the file's beginning */
     uint64_t size_max;            /* of the file, in bytes */
-    uint64_t room_bytes;          /* that may be added to the disk */
+    uint64_t reserve_bytes;       /* that must stay free on the disk */
     uint64_t limit_ms;            /* of all attempts together */
     const atomic_bool *cancelled; /* ends it within a second */
 };

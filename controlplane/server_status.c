@@ -38,6 +38,16 @@ size_t server_status_peers(struct status_board *board, struct server_peer *peers
     return count;
 }
 
+bool server_status_reaches(struct status_board *board, uint64_t id)
+{
+    bool reachable = false;
+    pthread_mutex_lock(&board->mutex);
+    for (size_t i = 0; i < board->peer_count; i++)
+        if (board->peers[i].id == id) reachable = board->peers[i].reachable;
+    pthread_mutex_unlock(&board->mutex);
+    return reachable;
+}
+
 void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size)
 {
     g_snprintf(text, text_size,

@@ -48,6 +48,8 @@ struct status_board;
 void server_status_get(struct status_board *board, struct server_status *status);
 /* Returns the number written. Any thread. */
 size_t server_status_peers(struct status_board *board, struct server_peer *peers, size_t size_max);
+/* Whether that peer is `reachable`. Any thread. */
+bool server_status_reaches(struct status_board *board, uint64_t id);
 /* Why writes are refused on a full disk, as a sentence. */
 void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size);
 /* When this server's certificate expires, as a sentence. False: in more than 30 days, or there is

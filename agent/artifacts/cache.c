@@ -8,15 +8,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define THREADS 8 /* its own: those of libuv's pool are few, and starts wait for them */
+/* Its own pools: the threads of libuv's are few, and starts wait for them. Three, so that slow URLs
+ * hold up neither blobs nor the work on the disk. */
+enum pool { POOL_DISK, POOL_BLOBS, POOL_URLS, POOLS };
+#define THREADS 8 /* of each, at most */
 
-enum job_kind { JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
+enum job_kind { JOB_LOOK, JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
 
 struct job {
     enum job_kind kind;
     char *folder;                 /* "" for JOB_MEASURE */
     struct artifact_order *order; /* of JOB_FETCH */
     atomic_bool cancelled;
+    bool present; /* the folder, afterwards */
     GError *error;
     GQueue waits; /* for the folder; the loop's alone */
 };
@@ -38,10 +42,11 @@ struct entry {
 struct artifact_cache {
     struct artifact_cache_options options;
     char *path;
-    GThreadPool *threads;
+    GThreadPool *pools[POOLS];
     GAsyncQueue *finished; /* struct job */
     uv_async_t wake;
     GHashTable *jobs;    /* folder → the one job that works on it */
+    GHashTable *present; /* the folders that their last job has found or made */
     GHashTable *entries; /* file name → struct entry; JOB_MEASURE's while there is one */
     bool trim_again;     /* the disk has changed since that job began */
     bool disk_full;      /* the next trim removes all that it may */
@@ -95,8 +100,10 @@ static void run(void *item, void *data)
     struct artifact_cache *cache = data;
     g_autofree char *path = g_build_filename(cache->path, job->folder, NULL);
     switch (job->kind) {
+    case JOB_LOOK: job->present = access(path, F_OK) == 0; break;
     case JOB_FETCH:
-        artifacts_install(job->order, path, cache->options.unpacker, &job->cancelled, &job->error);
+        job->present = artifacts_install(job->order, path, cache->options.unpacker, &job->cancelled,
+                                         &job->error);
         break;
     case JOB_REMOVE: artifacts_uninstall(path, &job->error); break;
     case JOB_MEASURE: measure(cache); break;
@@ -125,6 +132,16 @@ static void job_free(void *data)
     g_free(job);
 }
 
+static enum pool pool_of(const struct job *job)
+{
+    if (job->kind != JOB_FETCH) return POOL_DISK;
+    for (guint i = 0; i < job->order->artifacts->len; i++) {
+        const Brood__Artifact *artifact = job->order->artifacts->pdata[i];
+        if (artifact->blob == NULL) return POOL_URLS;
+    }
+    return POOL_BLOBS;
+}
+
 static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, const char *folder,
                              struct artifact_order *order)
 {
@@ -133,7 +150,8 @@ static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, c
     job->folder = g_strdup(folder);
     job->order = order;
     g_hash_table_insert(cache->jobs, job->folder, job);
-    g_thread_pool_push(cache->threads, job, NULL);
+    if (kind == JOB_REMOVE) g_hash_table_remove(cache->present, folder);
+    g_thread_pool_push(cache->pools[pool_of(job)], job, NULL);
     return job;
 }
 
@@ -155,6 +173,11 @@ static void enqueue(struct artifact_cache *cache, const char *folder, struct art
     g_queue_push_tail(&wait->job->waits, wait);
 }
 
+static void look(struct artifact_cache *cache, const char *folder)
+{
+    if (!g_hash_table_contains(cache->jobs, folder)) job_begin(cache, JOB_LOOK, folder, NULL);
+}
+
 struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
                                            struct artifact_order *order, artifact_fetched *done,
                                            void *data)
@@ -163,6 +186,7 @@ struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
         artifacts_folder((Brood__Artifact **)order->artifacts->pdata, order->artifacts->len);
     struct artifact_wait *wait = g_new(struct artifact_wait, 1);
     *wait = (struct artifact_wait){.order = order, .done = done, .data = data};
+    look(cache, folder); /* what is there must not wait behind downloads */
     enqueue(cache, folder, wait);
     return wait;
 }
@@ -177,11 +201,10 @@ void artifact_wait_cancel(struct artifact_wait *wait)
     job->cancelled = true;
 }
 
-bool artifact_cache_has(const struct artifact_cache *cache, const char *folder)
+bool artifact_cache_has(struct artifact_cache *cache, const char *folder)
 {
-    const struct job *job = g_hash_table_lookup(cache->jobs, folder);
-    g_autofree char *path = g_build_filename(cache->path, folder, NULL);
-    return (job == NULL || job->kind != JOB_REMOVE) && access(path, F_OK) == 0;
+    look(cache, folder);
+    return g_hash_table_contains(cache->present, folder);
 }
 
 /* ---------------------------------------------------------------- the bound */
@@ -223,14 +246,16 @@ static void remove_oldest(struct artifact_cache *cache)
 static void job_finish(struct artifact_cache *cache, struct job *job)
 {
     g_hash_table_steal(cache->jobs, job->folder);
+    if (job->present) g_hash_table_add(cache->present, g_strdup(job->folder));
+    else g_hash_table_remove(cache->present, job->folder);
     if (job->kind == JOB_MEASURE) remove_oldest(cache);
-    else if (job->error == NULL)
+    else if (job->error == NULL && job->kind != JOB_LOOK)
         log_info("artifacts %s folder=%s", job->kind == JOB_FETCH ? "fetched" : "removed",
                  job->folder);
-    else if (!job->cancelled)
+    else if (job->error != NULL && !job->cancelled)
         log_warning("artifacts folder=%s: %s", job->folder, job->error->message);
     for (struct artifact_wait *wait; (wait = g_queue_pop_head(&job->waits)) != NULL;) {
-        if (job_serves(job, wait)) {
+        if (job->present || job_serves(job, wait)) {
             wait->done(job->error, wait->data);
             wait_free(wait);
         } else {
@@ -255,9 +280,11 @@ struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
     struct artifact_cache *cache = g_new0(struct artifact_cache, 1);
     cache->options = *options;
     cache->path = g_build_filename(options->data_dir, ARTIFACTS_DIRECTORY, NULL);
-    cache->threads = g_thread_pool_new(run, cache, THREADS, FALSE, NULL);
+    for (int i = 0; i < POOLS; i++)
+        cache->pools[i] = g_thread_pool_new(run, cache, THREADS, FALSE, NULL);
     cache->finished = g_async_queue_new();
     cache->jobs = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, job_free);
+    cache->present = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     cache->entries = entries_new();
     uv_async_init(loop, &cache->wake, on_wake);
     cache->wake.data = cache;
@@ -278,9 +305,11 @@ static void on_closed(uv_handle_t *wake)
 void artifact_cache_close(struct artifact_cache *cache)
 {
     g_hash_table_foreach(cache->jobs, cancel_job, NULL);
-    g_thread_pool_free(cache->threads, TRUE, TRUE);
+    for (int i = 0; i < POOLS; i++)
+        g_thread_pool_free(cache->pools[i], TRUE, TRUE);
     g_async_queue_unref(cache->finished);
     g_hash_table_unref(cache->jobs);
+    g_hash_table_unref(cache->present);
     g_hash_table_unref(cache->entries);
     g_free(cache->path);
     uv_close((uv_handle_t *)&cache->wake, on_closed);

@@ -35,13 +35,11 @@ void artifact_order_free(struct artifact_order *order)
 }
 
 /* The agent needs this disk for its records, without which it restarts no child. */
-static uint64_t room_bytes(const struct install *install)
+static uint64_t reserve_bytes(const struct install *install)
 {
     struct statvfs disk;
-    if (statvfs(install->part, &disk) != 0 || disk.f_blocks == 0) return LIMIT_UNPACK_BYTES;
-    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    uint64_t reserve_bytes = MIN(RESERVE_BYTES, (uint64_t)disk.f_blocks * disk.f_frsize / 4);
-    return free_bytes - MIN(free_bytes, reserve_bytes);
+    if (statvfs(install->part, &disk) != 0) return RESERVE_BYTES;
+    return MIN(RESERVE_BYTES, (uint64_t)disk.f_blocks * disk.f_frsize / 4);
 }
 
 static bool fetch(const struct install *install, const Brood__Artifact *artifact, const char *file,
@@ -52,7 +50,7 @@ static bool fetch(const struct install *install, const Brood__Artifact *artifact
                                 .sum = artifact_sum(artifact),
                                 .path = file,
                                 .size_max = LIMIT_ARTIFACT_BYTES,
-                                .room_bytes = room_bytes(install),
+                                .reserve_bytes = reserve_bytes(install),
                                 .limit_ms = LIMIT_FETCH_MS,
                                 .cancelled = install->cancelled};
     if (artifact->blob == NULL) return download_run(&download, error);
@@ -89,8 +87,8 @@ static bool unpack(const struct install *install, const Brood__Artifact *artifac
 {
     if (!artifact->unpack) return true;
     g_autofree char *target = artifact_target(artifact);
-    g_autofree char *room = g_strdup_printf("%" G_GUINT64_FORMAT, room_bytes(install));
-    const char *arguments[] = {install->unpacker, target, room, NULL}, *environment[] = {NULL};
+    g_autofree char *reserve = g_strdup_printf("%" G_GUINT64_FORMAT, reserve_bytes(install));
+    const char *arguments[] = {install->unpacker, target, reserve, NULL}, *environment[] = {NULL};
     int archive = open(file, O_RDONLY | O_CLOEXEC), output;
     if (archive < 0) return fail_errno(error, "open", file);
     GPid pid;

@@ -1,11 +1,12 @@
 /* brood-unpack — unpacks the archive on standard input below the working directory.
  *
- *     brood-unpack FOLDER ROOM_BYTES < ARCHIVE
+ *     brood-unpack FOLDER RESERVE_BYTES < ARCHIVE
  *
  * A program of its own, because libarchive is large and its input may be hostile. It says on stderr
  * why it fails, and exits with ENOSPC if that is for lack of room. The agent does not trust the
  * result: see agent/artifacts/tree.h. */
 #include "agent/unpack/confine.h"
+#include "base/disk_room.h"
 #include "model/limits.h"
 #include <archive.h>
 #include <archive_entry.h>
@@ -30,7 +31,7 @@
 struct unpacking {
     struct archive *in, *out;
     const char *folder;
-    uint64_t bytes, bytes_max, room_bytes;
+    uint64_t bytes, bytes_max, reserve_bytes;
 };
 
 /* _exit, here and in main: the handlers of exit may look for files that are out of reach now. */
@@ -58,7 +59,13 @@ static void count_bytes(struct unpacking *unpacking, uint64_t more)
         fail(1, "it unpacks to more than the %" PRIu64 " bytes that an archive of its size may",
              unpacking->bytes_max);
     unpacking->bytes += more;
-    if (unpacking->bytes > unpacking->room_bytes) fail(ENOSPC, "%s", strerror(ENOSPC));
+}
+
+/* Before each write, because others write too. The archive lies on the same disk. */
+static void expect_room(const struct unpacking *unpacking, uint64_t bytes)
+{
+    if (!disk_has_room(STDIN_FILENO, bytes + unpacking->reserve_bytes))
+        fail(ENOSPC, "%s", strerror(ENOSPC));
 }
 
 /* Where a name of the archive goes. */
@@ -90,6 +97,7 @@ static void copy_data(struct unpacking *unpacking, uint64_t counted)
         uint64_t end = MAX(counted, (uint64_t)offset + size);
         count_bytes(unpacking, end - counted);
         counted = end;
+        expect_room(unpacking, size);
         if (size > 0)
             expect_ok(unpacking->out,
                       archive_write_data_block(unpacking->out, block, size, offset));
@@ -109,6 +117,7 @@ static void unpack_entry(struct unpacking *unpacking, struct archive_entry *entr
         entry, type == AE_IFDIR || (archive_entry_perm(entry) & 0111) != 0 ? 0755 : 0644);
     uint64_t size = (uint64_t)archive_entry_size(entry);
     count_bytes(unpacking, size);
+    expect_room(unpacking, size);
     expect_ok(unpacking->out, archive_write_header(unpacking->out, entry));
     copy_data(unpacking, size);
     expect_ok(unpacking->out, archive_write_finish_entry(unpacking->out));
@@ -130,7 +139,7 @@ int main(int argc, char **argv)
 {
     struct stat archive;
     if (argc != 3 || fstat(STDIN_FILENO, &archive) != 0 || !S_ISREG(archive.st_mode))
-        fail(2, "usage: brood-unpack FOLDER ROOM_BYTES < ARCHIVE\n");
+        fail(2, "usage: brood-unpack FOLDER RESERVE_BYTES < ARCHIVE\n");
     setlocale(LC_CTYPE, "C.UTF-8"); /* of names */
     tzset();                        /* zip has local times */
     umask(022);
@@ -140,7 +149,7 @@ int main(int argc, char **argv)
         .in = open_archive(),
         .out = archive_write_disk_new(),
         .folder = argv[1],
-        .room_bytes = strtoull(argv[2], NULL, 10),
+        .reserve_bytes = strtoull(argv[2], NULL, 10),
         .bytes_max = MIN((uint64_t)archive.st_size * LIMIT_UNPACK_RATIO + LIMIT_UNPACK_SLACK_BYTES,
                          LIMIT_UNPACK_BYTES),
     };

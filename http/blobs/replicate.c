@@ -140,15 +140,6 @@ static void on_peer_copy(const struct client_answer *answer, void *data)
     count_outcome(peer->request, &fault);
 }
 
-static bool is_heard(struct request *request, uint64_t id)
-{
-    struct server_peer heard[2 * LIMIT_SERVERS];
-    size_t count = server_status_peers(request->thread->plane->status, heard, G_N_ELEMENTS(heard));
-    for (size_t i = 0; i < count; i++)
-        if (heard[i].id == id) return heard[i].reachable;
-    return false;
-}
-
 /* A copy may rightly take minutes, so a time limit cannot tell a frozen server. Raft can. */
 static void watch_peers(struct request *request, enum wake_reason reason)
 {
@@ -159,7 +150,9 @@ static void watch_peers(struct request *request, enum wake_reason reason)
     request_wait(request, watch_peers);
     for (size_t i = 0; i < replication->peer_count; i++) {
         struct peer *peer = &replication->peers[i];
-        peer->silent_looks = is_heard(request, peer->id) ? 0 : peer->silent_looks + 1;
+        peer->silent_looks = server_status_reaches(request->thread->plane->status, peer->id)
+                                 ? 0
+                                 : peer->silent_looks + 1;
         if (peer->call != NULL && peer->silent_looks > SILENT_LOOKS) client_cancel(peer->call);
     }
 }

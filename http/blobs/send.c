@@ -105,6 +105,11 @@ static void open_file(void *data)
     struct transfer *transfer = data;
     g_autofree char *path = blob_store_path(transfer->store, transfer->sum);
     struct stat status;
+    if (blob_store_is_damaged(transfer->store, transfer->sum)) {
+        fault_set(&transfer->fault, FAULT_NOT_FOUND, "",
+                  "this server's file of the blob %s is damaged", transfer->sum);
+        return;
+    }
     transfer->clear = stream_clear;
     stream->file = open(path, O_RDONLY | O_CLOEXEC);
     if (stream->file >= 0 && fstat(stream->file, &status) == 0)

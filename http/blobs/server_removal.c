@@ -40,9 +40,10 @@ static void cancel_calls(struct request *request)
 static gboolean is_not_among(void *sum, void *value, void *sums)
 {
     (void)value;
-    return !g_hash_table_contains(sums, sum);
+    return sums == NULL || !g_hash_table_contains(sums, sum);
 }
 
+/* If `other` has not answered, it may have every blob. */
 static bool has_all_of(const struct holder *holder, const struct holder *other)
 {
     return holder->missing != NULL && !holder->lacks_more &&
@@ -54,7 +55,6 @@ static const struct holder *find_obstacle(const struct removal *removal)
 {
     const struct holder *behind = NULL;
     size_t complete = 0;
-    if (removal->leaving->missing == NULL) return NULL;
     for (size_t i = 0; i < removal->count; i++) {
         const struct holder *holder = &removal->holders[i];
         if (holder == removal->leaving) continue;
@@ -67,7 +67,10 @@ static const struct holder *find_obstacle(const struct removal *removal)
 static void conclude(struct request *request)
 {
     const struct removal *removal = request->data;
-    const struct holder *behind = find_obstacle(removal);
+    bool is_silent = removal->leaving->missing == NULL;
+    bool is_down =
+        is_silent && !server_status_reaches(request->thread->plane->status, removal->leaving->id);
+    const struct holder *behind = is_down ? NULL : find_obstacle(removal);
     struct fault fault;
     request_stop_waiting(request);
     if (behind == NULL) {
@@ -79,7 +82,7 @@ static void conclude(struct request *request)
               ": server %" G_GUINT64_FORMAT " %s",
               removal->leaving->id, behind->id,
               behind->missing != NULL ? "has not copied them yet" : "does not answer");
-    fault.retryable = behind->missing != NULL;
+    fault.retryable = is_silent || behind->missing != NULL;
     response_fault(request, &fault);
 }
 

@@ -6,7 +6,8 @@
 #include "http/request.h"
 
 /* On the leader. Calls `go_on` if a majority of the other servers have every blob that server `id`
- * has, or if that one does not answer. Otherwise answers 409, retryable. Uses request->data. */
+ * has, or if that one answers neither HTTP nor Raft. Otherwise answers 409, retryable.
+ * Uses request->data. */
 void blobs_check_server_removal(struct request *request, uint64_t id,
                                 void (*go_on)(struct request *request));
 

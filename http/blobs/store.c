@@ -7,6 +7,7 @@
 #include "model/artifact.h"
 #include "model/limits.h"
 #include "raft_fsm/blobs.h"
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,6 +16,8 @@
 
 #define ORPHAN_MS (2 * LIMIT_FETCH_MS) /* no push is under way for so long */
 #define SCRUB_MS (UINT64_C(24) * 3600 * 1000)
+#define SCRUB_AGAIN_MS 60000 /* after a check that failed */
+#define CALLER_TRANSFERS (LIMIT_BLOB_TRANSFERS / 4)
 /* The log is busy from so many commands in a window on. A rollout alone makes fewer. */
 #define BUSY_COMMANDS 10
 #define BUSY_WINDOW_MS 250
@@ -25,7 +28,8 @@ struct file {
     /* The newest revision at which a push came to rely on it, or the state had the blob; 0: none
      * is known. And when it was last asked for. */
     uint64_t asked_index, asked_ms;
-    uint64_t scrub_ms; /* when to check it next */
+    uint64_t scrub_ms;   /* when to check it next */
+    atomic_bool damaged; /* at its last check. It stays until a good copy replaces it */
 };
 
 struct blob_store {
@@ -40,7 +44,7 @@ struct blob_store {
     GHashTable *files;  /* sum → struct file */
     GHashTable *claims; /* sums whose file a thread is working on */
     uint64_t stored_bytes, reserved_bytes;
-    unsigned transfers[BLOB_TRANSFERS];
+    GQueue transfers[BLOB_TRANSFERS];    /* the caller of each, borrowed */
     uint64_t window_ms, window_revision; /* at which the current window began */
     bool log_is_busy;
 };
@@ -80,6 +84,7 @@ static struct file *note_file(struct blob_store *store, const char *sum, uint64_
     store->stored_bytes += size - file->size;
     g_mutex_unlock(&store->mutex);
     file->size = size;
+    file->damaged = false;
     file->asked_ms = clock_boot_ms();
     return file;
 }
@@ -97,9 +102,19 @@ static void delete_file(struct blob_store *store, const char *sum, const struct 
 bool blob_store_has(struct blob_store *store, const char *sum)
 {
     g_mutex_lock(&store->mutex);
-    bool has = g_hash_table_contains(store->files, sum);
+    const struct file *file = g_hash_table_lookup(store->files, sum);
+    bool has = file != NULL && !file->damaged;
     g_mutex_unlock(&store->mutex);
     return has;
+}
+
+bool blob_store_is_damaged(struct blob_store *store, const char *sum)
+{
+    g_mutex_lock(&store->mutex);
+    const struct file *file = g_hash_table_lookup(store->files, sum);
+    bool damaged = file != NULL && file->damaged;
+    g_mutex_unlock(&store->mutex);
+    return damaged;
 }
 
 char *blob_store_path(const struct blob_store *store, const char *sum)
@@ -117,27 +132,34 @@ static bool is_on_disk(const struct blob_store *store, const char *sum, uint64_t
 
 /* ------------------------------------------------------------------ bounds */
 
-bool blob_store_enter(struct blob_store *store, enum blob_transfer kind, struct fault *fault)
+bool blob_store_enter(struct blob_store *store, enum blob_transfer kind, const char *caller,
+                      struct fault *fault)
 {
+    GQueue *transfers = &store->transfers[kind];
+    unsigned own = 0;
     g_mutex_lock(&store->mutex);
-    bool entered = store->transfers[kind] < LIMIT_BLOB_TRANSFERS;
-    store->transfers[kind] += entered;
+    for (const GList *at = transfers->head; at != NULL; at = at->next)
+        own += strcmp(at->data, caller) == 0;
+    bool full = transfers->length >= LIMIT_BLOB_TRANSFERS;
+    bool entered = !full && (kind == BLOB_COPY || own < CALLER_TRANSFERS);
+    if (entered) g_queue_push_tail(transfers, (char *)caller);
     g_mutex_unlock(&store->mutex);
-    return entered || fault_set(fault, FAULT_THROTTLED, "", "%d blobs are on their way already",
-                                LIMIT_BLOB_TRANSFERS);
+    return entered ||
+           fault_set(fault, FAULT_THROTTLED, "", "%d blobs%s are on their way already",
+                     full ? LIMIT_BLOB_TRANSFERS : CALLER_TRANSFERS, full ? "" : " of this caller");
 }
 
-void blob_store_leave(struct blob_store *store, enum blob_transfer kind)
+void blob_store_leave(struct blob_store *store, enum blob_transfer kind, const char *caller)
 {
     g_mutex_lock(&store->mutex);
-    store->transfers[kind] -= 1;
+    g_queue_remove(&store->transfers[kind], caller);
     g_mutex_unlock(&store->mutex);
 }
 
 bool blob_store_is_busy(struct blob_store *store, enum blob_transfer kind)
 {
     g_mutex_lock(&store->mutex);
-    bool busy = store->transfers[kind] > 0;
+    bool busy = store->transfers[kind].length > 0;
     g_mutex_unlock(&store->mutex);
     return busy;
 }
@@ -255,7 +277,6 @@ static struct file *copy_claimed(struct blob_store *store, const struct blob_cop
                                 .sum = copy->sum,
                                 .path = part,
                                 .size_max = copy->size,
-                                .room_bytes = copy->size,
                                 .limit_ms = LIMIT_FETCH_MS,
                                 .cancelled = &store->closed};
     struct file *file = NULL;
@@ -276,9 +297,10 @@ static struct file *copy_claimed(struct blob_store *store, const struct blob_cop
 bool blob_store_obtain(struct blob_store *store, const struct blob_copy *copy, struct fault *fault)
 {
     claim(store, copy->sum);
-    struct file *file = is_on_disk(store, copy->sum, copy->size)
-                            ? note_file(store, copy->sum, copy->size)
-                            : copy_claimed(store, copy, fault);
+    struct file *file =
+        !blob_store_is_damaged(store, copy->sum) && is_on_disk(store, copy->sum, copy->size)
+            ? note_file(store, copy->sum, copy->size)
+            : copy_claimed(store, copy, fault);
     if (file != NULL) file->asked_index = MAX(file->asked_index, copy->asked_index);
     bool good = file != NULL && (file->size == copy->size ||
                                  fault_set(fault, FAULT_INVALID, "", "the blob has another size"));
@@ -288,17 +310,30 @@ bool blob_store_obtain(struct blob_store *store, const struct blob_copy *copy, s
 
 /* ------------------------------------------------------------------ sweeping */
 
-/* A file that cannot be opened just now is not damaged. */
-static bool is_damaged(const struct blob_store *store, const char *sum)
+/* Deletes nothing: the disk's error may pass, and this may be the only copy. */
+static void scrub(struct blob_store *store, const char *sum, struct file *file)
 {
     g_autofree char *path = blob_store_path(store, sum);
     g_autoptr(GError) error = NULL;
-    struct summed_file *file = summed_file_open(path, O_RDONLY, &error);
-    bool damaged =
-        file != NULL ? strcmp(summed_file_sum(file), sum) != 0 : error->code == G_FILE_ERROR_IO;
-    summed_file_close(file);
-    if (damaged) g_warning("the file of the blob %s is damaged, and is copied again", sum);
-    return damaged;
+    struct summed_file *found = summed_file_open(path, O_RDONLY, &error);
+    bool good = found != NULL && strcmp(summed_file_sum(found), sum) == 0;
+    bool untried =
+        found == NULL && (error->code == G_FILE_ERROR_MFILE || error->code == G_FILE_ERROR_NFILE);
+    file->scrub_ms = clock_boot_ms() + (good ? SCRUB_MS : SCRUB_AGAIN_MS);
+    if (good) {
+        note_file(store, sum, summed_file_size(found));
+    } else if (!untried && !file->damaged) {
+        file->damaged = true;
+        g_warning("the file of the blob %s is damaged, and is copied again: %s", sum,
+                  found != NULL ? "it has another sum" : error->message);
+    }
+    summed_file_close(found);
+}
+
+static bool is_gone(const struct blob_store *store, const char *sum)
+{
+    g_autofree char *path = blob_store_path(store, sum);
+    return access(path, F_OK) != 0 && errno == ENOENT;
 }
 
 /* After a removal the state refuses every push of a new blob that began before it (check_put_blob),
@@ -314,11 +349,15 @@ static bool is_to_go(struct blob_store *store, const char *sum, struct file *fil
     if (!known)
         return (file->asked_index != 0 && removed_index > file->asked_index) ||
                now_ms > file->asked_ms + ORPHAN_MS;
-    if (!is_on_disk(store, sum, file->size)) return true;
-    if (!*may_scrub || now_ms < file->scrub_ms) return false;
-    *may_scrub = false;
-    file->scrub_ms = now_ms + SCRUB_MS;
-    return is_damaged(store, sum);
+    if (!is_on_disk(store, sum, file->size)) {
+        if (is_gone(store, sum)) return true;
+        if (!file->damaged) file->scrub_ms = now_ms;
+    }
+    if (*may_scrub && now_ms >= file->scrub_ms) {
+        *may_scrub = false;
+        scrub(store, sum, file);
+    }
+    return false;
 }
 
 static void add_sum(void *sum, void *file, void *sums)

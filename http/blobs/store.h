@@ -27,9 +27,11 @@ void blob_store_run(struct blob_store *store, void (*task)(void *data), void *da
 
 /* Each kind has LIMIT_BLOB_TRANSFERS of its own, because a copy here needs a send elsewhere. */
 enum blob_transfer { BLOB_RECEIVE, BLOB_SEND, BLOB_COPY, BLOB_TRANSFERS };
-/* False with FAULT_THROTTLED; otherwise blob_store_leave must follow. */
-bool blob_store_enter(struct blob_store *store, enum blob_transfer kind, struct fault *fault);
-void blob_store_leave(struct blob_store *store, enum blob_transfer kind);
+/* False with FAULT_THROTTLED; otherwise blob_store_leave must follow, until which `caller` is
+ * borrowed. One caller gets a quarter of the receives and of the sends, whose pace it sets. */
+bool blob_store_enter(struct blob_store *store, enum blob_transfer kind, const char *caller,
+                      struct fault *fault);
+void blob_store_leave(struct blob_store *store, enum blob_transfer kind, const char *caller);
 /* Whether any of this kind is under way. */
 bool blob_store_is_busy(struct blob_store *store, enum blob_transfer kind);
 
@@ -66,7 +68,8 @@ bool blob_store_obtain(struct blob_store *store, const struct blob_copy *copy, s
 /* Deletes the files of blobs that the state no longer has, or never came to have; and checks one
  * file against its sum if that is due. Only while the state is current. Blocks. */
 void blob_store_sweep(struct blob_store *store);
-/* As of the last sweep. */
+/* As of the last sweep: whether it has a good file; whether it has one that failed its check. */
 bool blob_store_has(struct blob_store *store, const char *sum);
+bool blob_store_is_damaged(struct blob_store *store, const char *sum);
 
 #endif

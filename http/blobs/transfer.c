@@ -5,7 +5,8 @@ static void transfer_free(void *data)
 {
     struct transfer *transfer = data;
     if (transfer->clear != NULL) transfer->clear(transfer);
-    blob_store_leave(transfer->store, transfer->kind);
+    blob_store_leave(transfer->store, transfer->kind, transfer->caller);
+    g_free(transfer->caller);
     g_free(transfer);
 }
 
@@ -20,10 +21,14 @@ void *transfer_begin(struct request *request, enum blob_transfer kind, const cha
                      struct fault *fault)
 {
     struct blob_store *store = request->thread->server->blobs;
-    if (!sha256_check(sum, "/sha256", fault) || !blob_store_enter(store, kind, fault)) return NULL;
+    bool named = request->caller.record != NULL || request->certificate.role != TLS_NOBODY;
+    g_autofree char *caller = g_strdup(named ? request->caller.name : request->caller.from);
+    if (!sha256_check(sum, "/sha256", fault) || !blob_store_enter(store, kind, caller, fault))
+        return NULL;
     struct transfer *transfer = g_malloc0(size);
     transfer->store = store;
     transfer->kind = kind;
+    transfer->caller = g_steal_pointer(&caller);
     transfer->references = 1;
     g_strlcpy(transfer->sum, sum, sizeof transfer->sum);
     request_set_data(request, transfer, transfer_unref);

@@ -17,6 +17,7 @@ struct transfer {
     /* Private. */
     int references;
     enum blob_transfer kind;
+    char *caller;
     void (*step)(void *transfer);
     struct operation *operation;
 };

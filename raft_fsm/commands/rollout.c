@@ -327,7 +327,7 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
         remove_stand_in(state, step);
-        /* Its node says so again: prefetch_take_status decides anew who may stop it. */
+        /* Its node says so again, and prefetch_take_status decides who may stop it. */
         if (fetched_child(state, step) != NULL) prefetch_again(state, fetched_child(state, step));
         if (step->state == STEP(WAITING)) step->state = STEP(SKIPPED);
         /* A release is good as a whole, or a later rollback would leave a mix of two. */

@@ -362,6 +362,34 @@ def blobs_outlive_the_replacement_of_their_server(cluster):
     expect_equal(cluster.programs.pop("server-1").process.wait(30 * cluster.slow), 78, "the exit code of the removed server")
 
 
+@scenario(closed=True, servers=1, agents=1)
+def blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster):
+    content, slow = program(1, MIB), holder(cluster, "slow", "deploy supervisor:shop")
+    path, file = f"/v1/blobs/{sum_of(content)}", blob_file(cluster, 1, sum_of(content))
+    connections = [connect(cluster.address(1)) for _ in range(16)]
+    for connection in connections:
+        connection.request("PUT", path, content[:MIB // 2], {**connection.usual_headers, **slow, "Content-Length": str(len(content))})
+    wait_until("all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16, 10 * cluster.slow)
+    cluster.ask("PUT", path, b"more", status=429, headers=slow)
+    push(cluster, content)
+    for connection in connections:
+        connection.close()
+
+    origin = Origin()
+    for number in range(8):
+        cluster.put(spec_of(origin.offer(program(number), "held"), name=f"held-{number}"), wait=None)
+    wait_until("eight downloads hang", lambda: len(origin.asked("held")) >= 8, 10 * cluster.slow)
+    cluster.put(spec_of({"blob": sum_of(content), "to": "run"}))
+    origin.released.set()
+
+    loop = file.with_name("loop")
+    loop.symlink_to(file.name)
+    loop.rename(file)  # stat and open fail, also for root
+    wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow)
+    expect(file.is_symlink(), "what cannot be read is not deleted")
+    expect("pushed" in push(cluster, content) and cluster.get(path + "/content").body == content, "a push replaces it")
+
+
 @scenario(servers=1, agents=0, alone=True)
 def blobs_give_way_to_a_busy_log(cluster):
     content = program(1, 16 * MIB)

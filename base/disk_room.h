@@ -1,0 +1,19 @@
+/* disk_room.h — for writers that share a disk, and must leave some of it free. Header only, for
+ * brood-unpack. */
+#ifndef BROOD_BASE_DISK_ROOM_H
+#define BROOD_BASE_DISK_ROOM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/statvfs.h>
+
+/* Whether so many bytes are free now on the disk of the open `file`; true if it does not say.
+ * Blocks; any thread. */
+static inline bool disk_has_room(int file, uint64_t bytes)
+{
+    struct statvfs disk;
+    return fstatvfs(file, &disk) != 0 || disk.f_blocks == 0 ||
+           (uint64_t)disk.f_bavail * disk.f_frsize >= bytes;
+}
+
+#endif
