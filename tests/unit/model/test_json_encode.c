@@ -153,7 +153,7 @@ START_TEST(maps_are_objects_with_sorted_keys)
     Brood__NodePatch patch = BROOD__NODE_PATCH__INIT;
     patch.n_labels = 3;
     patch.labels = pointers;
-    expect_text(&patch.base, "{'labels':{'a':'2','b':'3'},'eligible':null}");
+    expect_text(&patch.base, "{'labels':{'a':'2','b':'3'},'eligible':null,'weight':null}");
     ck_assert_str_eq(pointers[0]->key, "b"); /* the message itself is as it was */
 }
 END_TEST
