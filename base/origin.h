@@ -5,6 +5,10 @@
 
 #include <stdbool.h>
 
+/* Sent by brood's own programs, which may therefore call a server by any name. No page can set a
+ * header that begins with "Sec-" (Fetch Standard, "forbidden request-header"). */
+#define ORIGIN_PROGRAM_HEADER "Sec-Brood-Program"
+
 /* Against DNS rebinding, where a page's own name comes to point at this machine. Known are
  * addresses, localhost, and `names` (NULL at the end, or NULL), which may have a port and begin
  * with "*.". No public name lacks a dot, so such a name is known too, unless a page is asking. */

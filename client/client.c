@@ -1,4 +1,5 @@
 #include "client/client.h"
+#include "base/origin.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"
 #include "client/kept_sockets.h"
@@ -477,6 +478,7 @@ static void call_set_headers(struct client_call *call, const struct client_reque
     if (call->client->authorization != NULL)
         list = curl_slist_append(list, call->client->authorization);
     list = curl_slist_append(list, request->file != NULL ? "Expect: 100-continue" : "Expect:");
+    list = curl_slist_append(list, ORIGIN_PROGRAM_HEADER ": 1");
     g_assert(list != NULL);
     call->headers = list;
     curl_easy_setopt(call->easy, CURLOPT_HTTPHEADER, list);

@@ -1,6 +1,7 @@
 #include "client/download.h"
 #include "base/clock.h"
 #include "base/disk_room.h"
+#include "base/origin.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"
 #include "client/summed_file.h"
@@ -81,8 +82,10 @@ static CURLcode perform(struct transfer *transfer, const char *url, long *status
     const struct download_credentials *cluster = transfer->download->cluster;
     struct tls_credentials *tls = cluster != NULL ? tls_watch_current(cluster->tls) : NULL;
     CURL *easy = easy_for(transfer, url);
+    struct curl_slist own = {.data = (char[]){ORIGIN_PROGRAM_HEADER ": 1"}};
     if (cluster != NULL) {
         curl_tls_set(easy, tls, NULL);
+        curl_easy_setopt(easy, CURLOPT_HTTPHEADER, &own);
         curl_easy_setopt(easy, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
         curl_easy_setopt(easy, CURLOPT_XOAUTH2_BEARER, cluster->token);
         curl_easy_setopt(easy, CURLOPT_PROXY, "");

@@ -17,7 +17,8 @@ static bool check_page(const struct request *request, const struct tls_connectio
                        struct fault *fault)
 {
     const char *host = request_header(request, "Host"), *origin = request_header(request, "Origin");
-    if (!origin_host_is_known(host, origin, request->thread->server->options.hosts) &&
+    if (request_header(request, ORIGIN_PROGRAM_HEADER) == NULL &&
+        !origin_host_is_known(host, origin, request->thread->server->options.hosts) &&
         (tls == NULL || !origin_host_is_known(host, origin, tls_connection_own_names(tls)))) {
         return fault_set(
             fault, FAULT_FORBIDDEN, "",

@@ -53,7 +53,9 @@ def foreign_page(cluster):
         return sum(map(int, re.findall(r'^brood_http_requests_total{.*"(?:403|4xx)".*} (\d+)$', cluster.get("/metrics").text, re.M)))
 
     def status(method, path):
-        return browser.run("return fetch(arguments[1], {method: arguments[0]}).then((answer) => answer.status);", method, path)
+        """Of a request that claims to come from brood itself."""
+        return browser.run("return fetch(arguments[1], {method: arguments[0], headers: {'Sec-Brood-Program': '1'}})"
+                           ".then((answer) => answer.status);", method, path)
 
     pid, stop = cluster.put(cluster.witness_spec("victim"))["pid"], "/v1/children/victim/stop"
     with Browser(flags=["--host-resolver-rules=MAP other.example 127.0.0.1"]) as browser:
