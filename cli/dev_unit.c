@@ -66,6 +66,8 @@ static void add_server(GPtrArray *arguments, const struct dev_settings *settings
     add(arguments, "--bootstrap-expect", g_strdup_printf("%u", settings->servers));
     if (settings->servers > 1) add(arguments, "--join", server_addresses(settings));
     add(arguments, "--lease-ms", g_strdup_printf("%" G_GINT64_FORMAT, settings->lease_ms));
+    if (settings->election_ms != NULL)
+        add(arguments, "--election-ms", g_strdup(settings->election_ms));
     /* No network lies between them. When all servers are killed and started again after a second, a
      * leader must be there before the children of a lease of 3 s have to be stopped. */
     add(arguments, "--election-ms", g_strdup("200"));

@@ -10,7 +10,8 @@ struct dev_settings {
     unsigned servers, agents;
     unsigned http_port; /* of the first server */
     gint64 lease_ms;
-    char *directory; /* absolute */
+    const char *election_ms; /* for the servers to check; NULL: their default */
+    char *directory;         /* absolute */
     bool restarts;
 };
 

@@ -366,6 +366,7 @@ static int dev_run(const struct dev_settings *settings, const char *program)
 
 static int option_servers = 1, option_agents = 1, option_http_port = HTTP_PORT_DEFAULT;
 static gint64 option_lease_ms = LEASE_DEFAULT_MS;
+static char *option_election_ms;
 static char *option_data_dir;
 static gboolean option_no_restart;
 
@@ -379,6 +380,8 @@ static const GOptionEntry options[] = {
      "HTTP port of the first server; each further one adds 10 (default: 4700)", "PORT"},
     {"lease-ms", 0, 0, G_OPTION_ARG_INT64, &option_lease_ms, "Node lease duration (default: 3000)",
      "MS"},
+    {"election-ms", 0, 0, G_OPTION_ARG_STRING, &option_election_ms,
+     "Election timeout of the servers; raise it on a slow machine", "MS"},
     {"no-restart", 0, 0, G_OPTION_ARG_NONE, &option_no_restart,
      "Do not restart servers and agents that die, to try out failures", NULL},
     {NULL, 0, 0, 0, NULL, NULL, NULL},
@@ -426,6 +429,7 @@ int dev_command(int argc, char **argv)
                                     .agents = (unsigned)option_agents,
                                     .http_port = (unsigned)option_http_port,
                                     .lease_ms = option_lease_ms,
+                                    .election_ms = option_election_ms,
                                     .directory = directory,
                                     .restarts = !option_no_restart};
     exit_code = dev_run(&settings, program);

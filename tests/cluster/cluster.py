@@ -272,18 +272,20 @@ class Cluster:
 
 class DevCluster(Cluster):
     """A cluster run by `brood dev`, which restarts a server or an agent that ends, unless `restart` is off.
-    `installed`: it runs copies of the programs that `install` can replace; at first those of the build in $BROOD_FORMER, if set."""
+    `installed`: it runs copies of the programs that `install` can replace; at first those of the build in $BROOD_FORMER, if set.
+    `election_ms` is multiplied by --slow."""
 
-    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None, restart=True, installed=False):
+    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None, restart=True, installed=False, election_ms=None):
         super().__init__(tools, directory, port, servers, agents)
         self.lease_ms, self.restart = lease_ms or int(3000 * self.slow), restart
+        self.timers = ["--election-ms", str(int(election_ms * self.slow))] if election_ms else []
         if installed:
             self.install(os.environ.get("BROOD_FORMER", self.build))
 
     def new_programs(self):
         return [Program(self, "dev", [
             self.brood, "dev", "--servers", str(self.server_count), "--agents", str(self.agent_count), "--data-dir", self.data,
-            "--http-port", str(self.port), "--lease-ms", str(self.lease_ms), *([] if self.restart else ["--no-restart"])])]
+            "--http-port", str(self.port), "--lease-ms", str(self.lease_ms), *self.timers, *([] if self.restart else ["--no-restart"])])]
 
     def ready(self):
         """Also waits until each server has written its version, so that no scenario finds that write among its events.

@@ -355,7 +355,7 @@ def a_hundred_checked_children_write_nothing_while_nothing_changes(cluster):
                          "health": {"type": "exec", "command": ["/bin/true"], "interval_ms": 1000, "timeout_ms": 5000}})
     children.append({"name": "slow", "command": ["/bin/sleep", "600"], "shutdown_ms": 1000,
                      "health": {"type": "exec", "command": ["/bin/sleep", "600"], "interval_ms": 500, "timeout_ms": 60000}})
-    cluster.apply(children)
+    cluster.ask("POST", "/v1/apply?wait=running", {"children": children}, timeout=60)  # its deployment writes until it has ended
     cluster.wait_all_running(101, seconds=60)
     before = {child["spec"]["name"]: child["pid"] for child in cluster.children()}
 

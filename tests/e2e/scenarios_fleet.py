@@ -23,7 +23,7 @@ def loop_turn_ms(cluster, server):
     return -1
 
 
-@scenario(agents=0, lease_ms=10000, seconds=160 + CHILDREN / 500, heavy=True)
+@scenario(agents=0, lease_ms=10000, election_ms=300, seconds=160 + CHILDREN / 500, heavy=True)
 def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full size: BROOD_CHILDREN=100000."""
     nodes = int(NODES / cluster.slow)
