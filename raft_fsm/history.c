@@ -27,13 +27,19 @@ static bool has_plain_secrets(const struct history *history)
     return found;
 }
 
-struct history *history_new(const uint8_t *packed, size_t size)
+static struct history *history_alloc(size_t size)
 {
-    if (size == 0) return NULL;
     struct history *history = g_malloc(sizeof *history + size);
     g_atomic_ref_count_init(&history->references);
     history->size = (uint32_t)size;
     history->blobs = NULL;
+    return history;
+}
+
+struct history *history_new(const uint8_t *packed, size_t size)
+{
+    if (size == 0) return NULL;
+    struct history *history = history_alloc(size);
     memcpy(history->packed, packed, size);
     history->has_plain_secrets = has_plain_secrets(history);
     return history;
@@ -90,30 +96,48 @@ void history_find_blobs(const struct child_record *child)
     }
 }
 
+/* Where the packed item that begins at `at` ends: it has a tag of one byte, its size as a varint,
+ * and that many bytes. Beyond the history if there is none. */
+static size_t item_end(const struct history *history, size_t at)
+{
+    size_t size = 0;
+    for (unsigned shift = 0; shift < 28 && ++at < history->size; shift += 7) {
+        size |= (size_t)(history->packed[at] & 0x7f) << shift;
+        if (history->packed[at] < 0x80) return at + 1 + size;
+    }
+    return SIZE_MAX;
+}
+
 struct history *history_extend(const struct child_record *child, const struct spec *next)
 {
     g_autoptr(GByteArray) delta =
         delta_make(next->packed, next->size, child->spec->packed, child->spec->size);
-    Brood__History__Item newest = BROOD__HISTORY__ITEM__INIT, *items[LIMIT_GENERATIONS] = {&newest};
+    Brood__History__Item newest = BROOD__HISTORY__ITEM__INIT;
     newest.delta = (ProtobufCBinaryData){.len = delta->len, .data = delta->data};
     MESSAGE_SET(&newest, at_ms, child->lineage.at_ms);
     if (child->lineage.deployment != 0) MESSAGE_SET(&newest, deployment, child->lineage.deployment);
     if (child->spec->has_plain_secrets) MESSAGE_SET(&newest, has_plain_secrets, true);
 
-    struct arena arena;
-    arena_begin(&arena);
-    Brood__History older = unpack(child->lineage.history, &arena), all = BROOD__HISTORY__INIT;
-    all.items = items;
-    all.n_items = MIN(older.n_items + 1, LIMIT_GENERATIONS);
-    for (size_t i = 1; i < all.n_items; i++)
-        items[i] = older.items[i - 1];
-    while (brood__history__get_packed_size(&all) > LIMIT_HISTORY_BYTES)
-        all.n_items -= 1;
-    size_t size;
-    g_autofree uint8_t *packed = message_pack(&all.base, &size);
-    arena_end(&arena);
-    struct history *history = history_new(packed, size);
-    if (history != NULL) inherit_blobs(history, child, all.n_items);
+    Brood__History head = BROOD__HISTORY__INIT;
+    head.items = (Brood__History__Item *[]){&newest};
+    head.n_items = 1;
+    size_t size = brood__history__get_packed_size(&head), kept = 0, count = 1;
+    if (size > LIMIT_HISTORY_BYTES) return NULL;
+
+    /* Packed messages can be concatenated, so the older items are copied as they are. */
+    const struct history *older = child->lineage.history;
+    for (; older != NULL && count < LIMIT_GENERATIONS; count++) {
+        size_t end = item_end(older, kept);
+        if (end > MIN(older->size, LIMIT_HISTORY_BYTES - size)) break;
+        kept = end;
+    }
+    struct history *history = history_alloc(size + kept);
+    brood__history__pack(&head, history->packed);
+    if (kept > 0) memcpy(history->packed + size, older->packed, kept);
+    history->has_plain_secrets =
+        newest.has_plain_secrets ||
+        (kept > 0 && older->has_plain_secrets && has_plain_secrets(history));
+    inherit_blobs(history, child, count);
     return history;
 }
 
