@@ -12,6 +12,7 @@
 #include "server/removal_watch.h"
 #include "server/server.h"
 #include <config.h> /* configure's */
+#include <malloc.h>
 #include <sys/resource.h>
 
 /* Instead of an exit code: the server starts again, under a new id. */
@@ -203,6 +204,9 @@ int server_main(const struct config *config, GError **error)
     g_assert(error != NULL);
     trace_install("server", NULL);
     raise_descriptor_limit();
+    /* glibc would raise both to the size of a snapshot, and keep that much in each thread. */
+    mallopt(M_MMAP_THRESHOLD, 512 * 1024);
+    mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
     if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {
         fail_errno(error, "cannot make the data directory", config->data_dir);
         return EXIT_FAILURE;
