@@ -257,7 +257,7 @@ def nothing_in_the_clear(cluster, words):
 
 
 class SteadyWriter(threading.Thread):
-    """Never repeats a write. Every 200th has a new connection."""
+    """Never repeats a write. Every 10th has a new connection."""
 
     def __init__(self, address, name, rate):
         super().__init__(daemon=True, name=name)
@@ -268,13 +268,34 @@ class SteadyWriter(threading.Thread):
         connection, begun = connect(self.address, 60), time.monotonic()
         while not self.ending.wait(begun + self.count / self.rate - time.monotonic()):
             self.count += 1
-            if self.count % 200 == 0:
+            if self.count % 10 == 0:
                 connection.close()
             try:
                 answer = exchange(connection, "PUT", f"/v1/children/{self.name}", {"command": ["/bin/true", str(self.count)], **NOWHERE})
                 expect(answer.status in (200, 201), repr(answer))
             except Exception as error:
                 self.failures.append(repr(error))
+
+
+@contextlib.contextmanager
+def many_writes(cluster):
+    """Up to 2,000 a second at the leader, by wrk: Python's threads manage half of the thousand that are wanted."""
+    script = pathlib.Path(cluster.directory, "writes.lua")
+    body = json.dumps({"command": ["/bin/true", "%d"], **NOWHERE})
+    script.write_text(f"""n = 0
+        function delay() return {int(32 * cluster.slow ** 2)} end
+        function request() n = n + 1; return wrk.format("PUT", "/v1/children/private-many-" .. n % 100, nil, ([=[{body}]=]):format(n)) end""")
+    with subprocess.Popen(["wrk", "-t1", "-c64", "-d1h", "--timeout", "30s", "-s", script, "-H", "Content-Type: application/json",
+                           "-H", f"Authorization: Bearer {cluster.token}", cluster.url(cluster.wait_leader())],
+                          stdout=subprocess.PIPE, text=True) as wrk:
+        try:
+            wait_until("wrk writes", lambda: cluster.get("/v1/children/private-many-0").status == 200, 10 * cluster.slow)
+            yield
+        finally:
+            wrk.send_signal(signal.SIGINT)
+        said = wrk.stdout.read()
+    expect("Non-2xx" not in said and "Socket errors" not in said, f"writes have failed: {said}")
+    remark(re.search(r"Requests/sec:\s+(\d+)", said).group(1) + " writes a second at the leader")
 
 
 def replace_all_certificates(cluster, new):
@@ -311,14 +332,15 @@ def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
         cluster.put({"name": "talker", "channel": True, "command": ["/bin/sh", "-c", "echo private-output; exec cat <&$BROOD_CHANNEL_FD"]})
         expect_answer(stolen, "/livez", 200)
         begun = time.monotonic()
-        writers = [SteadyWriter(cluster.address(1 + i % 3), f"private-load-{i}", 1000 / 24 / cluster.slow) for i in range(24)]
-        replace_all_certificates(cluster, new)
+        writers = [SteadyWriter(cluster.address(1 + i % 3), f"private-load-{i}", 10 / cluster.slow) for i in range(6)]
+        with many_writes(cluster):
+            replace_all_certificates(cluster, new)
         for writer in writers:
             writer.ending.set()
         for writer in writers:
             writer.join()
         count = sum(writer.count for writer in writers)
-        remark(f"{count} writes, {count / (time.monotonic() - begun):.0f} a second")
+        remark(f"{count / (time.monotonic() - begun):.0f} through all servers")
         expect_equal([failure for writer in writers for failure in writer.failures][:3], [], "failed writes")
         expect_answer(stolen, "/livez", 401, "no authority")
 
