@@ -86,7 +86,7 @@ static bool check_raft(struct config *config, GError **error)
 
 bool config_is_closed(const struct config *config)
 {
-    return config->tls_cert != NULL && !config->insecure;
+    return config->tls_cert != NULL && !config->insecure && !config->tls_for_raft_only;
 }
 
 static bool check_exposure(const struct config *config, GError **error)

@@ -35,6 +35,7 @@ struct config {
     char *peer_secret_file;            /* authenticates the servers to each other */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */
     bool insecure;                     /* the API has no TLS and no tokens, wherever it listens */
+    bool tls_for_raft_only;            /* see server_certificate_is_for_raft_only */
     char **allow_hosts;                /* further DNS names of the API */
 };
 

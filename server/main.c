@@ -1,5 +1,6 @@
 #include "server/main.h"
 
+#include "base/address.h"
 #include "base/fail_errno.h"
 #include "base/trace.h"
 #include "controlplane/consensus/raft_directory.h"
@@ -62,6 +63,19 @@ static struct server_options options_of(const struct config *config)
         .pid_file = config->pid_file};
 }
 
+bool server_certificate_is_for_raft_only(const struct config *config)
+{
+    const struct tls_files files = {
+        .authority = config->tls_ca, .certificate = config->tls_cert, .key = config->tls_key};
+    if (files.authority == NULL || files.certificate == NULL || files.key == NULL) return false;
+    if (config->tokens || config->admin_token_file != NULL || config->advertise_http != NULL ||
+        config->http == NULL || !address_is_loopback(config->http))
+        return false;
+    g_autoptr(GError) error = NULL; /* open_server reports it */
+    g_autoptr(tls_credentials) read = tls_credentials_read(&files, NULL, &error);
+    return read != NULL && read->identity.role == TLS_SERVER && g_strv_length(read->names) == 1;
+}
+
 static bool open_server(struct run *run, GError **error)
 {
     /* Before it talks to anybody: bad credentials would show only in the others' logs. */
@@ -72,6 +86,9 @@ static bool open_server(struct run *run, GError **error)
     if (config_is_closed(run->config)) {
         run->https = peer_credentials_watch_for_http(&run->options.peers, error);
         if (run->https == NULL) return false;
+    } else if (run->config->tls_for_raft_only) {
+        g_warning("the certificate names no host, so it protects Raft alone: the API is open to "
+                  "every user of this machine");
     }
     run->server = server_open(&run->options, error);
     return run->server != NULL;

@@ -100,6 +100,7 @@ int server_command(int argc, char **argv)
         return command_fail(EXIT_USAGE, "%s", error->message);
     if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     config.insecure = option_insecure;
+    config.tls_for_raft_only = server_certificate_is_for_raft_only(&config);
     if (!config_check(&config, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     if (config.pid_file == NULL)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);

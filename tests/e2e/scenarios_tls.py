@@ -14,7 +14,7 @@ import threading
 import time
 
 from closed import Authority
-from harness import call, expect, expect_equal, remark, scenario, wait_until
+from harness import call, expect, expect_equal, free_port, remark, scenario, wait_until
 from programs import Program, Server, connect, exchange
 from writer import NOWHERE
 
@@ -361,3 +361,20 @@ def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
     expect_equal([len(cluster.starts(name)) for name in names], [1, 1, 1], "starts of each child")
     wait_until("brood status finds all well with the servers", lambda: not alarms(cluster), 10 * cluster.slow)
     expect("did not report" not in cluster.run("status").stdout, "brood status does not reach every server")
+
+
+@scenario(servers=1, agents=0)
+def a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(cluster):
+    authority = Authority(cluster.brood, os.path.join(cluster.directory, "tls"))
+    certificate, key = authority.files("server", 1)
+    call("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=older", "-keyout", key, "-out", certificate,
+         "-CA", authority.ca, "-CAkey", f"{authority.directory}/ca.key", "-addext", "subjectAltName=DNS:server-1.brood",
+         "-addext", "basicConstraints=CA:FALSE", "-addext", "extendedKeyUsage=serverAuth,clientAuth")
+    address = f"127.0.0.1:{free_port()}"
+    server = cluster.programs["older"] = Server(cluster, 1, address, [address], name="older")
+    server.flags = ["--tls-ca", authority.ca, "--tls-cert", certificate, "--tls-key", key]
+    for more in (["--tokens"], ["--http", "192.0.2.1:1"]):
+        expect_refused(cluster, "not for its address", *server.arguments[1:], *server.flags, *more)
+    server.start()
+    wait_until("it takes a plain write", lambda: server.put("web"), 10 * cluster.slow)
+    expect("protects Raft alone" in server.said(), "it gives no warning")
