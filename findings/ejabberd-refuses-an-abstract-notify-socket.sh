@@ -6,7 +6,7 @@
 set -eu
 cd "$(mktemp -d)"
 trap 'rm -rf "$PWD"' EXIT
-apt-get download ejabberd erlang-base >/dev/null 2>&1
+apt-get download ejabberd=23.01-1 erlang-base=1:25.2.3+dfsg-1+deb12u4 >/dev/null 2>&1
 for package in *.deb; do dpkg -x "$package" installed; done
 ROOTDIR=$PWD/installed/usr/lib/erlang
 BINDIR=$(echo "$ROOTDIR"/erts-*/bin)

@@ -6,7 +6,7 @@
 set -eu
 cd "$(mktemp -d)"
 trap 'rm -rf "$PWD"' EXIT
-apt-get download python3-gunicorn python3-pkg-resources >/dev/null 2>&1
+apt-get download python3-gunicorn=20.1.0-6+deb12u1 python3-pkg-resources=66.1.1-1+deb12u2 >/dev/null 2>&1
 for package in *.deb; do dpkg -x "$package" installed; done
 
 PYTHONPATH=installed/usr/lib/python3/dist-packages NOTIFY_SOCKET=$PWD/notify python3 - <<'END'

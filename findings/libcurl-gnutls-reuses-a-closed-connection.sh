@@ -7,6 +7,10 @@
 set -eu
 cd "$(mktemp -d)"
 trap 'rm -r "$PWD"' EXIT
+apt-get download libcurl3-gnutls=7.88.1-10+deb12u15 >/dev/null 2>&1
+dpkg -x libcurl3-gnutls_*.deb installed
+LD_LIBRARY_PATH=$(echo "$PWD"/installed/usr/lib/*-linux-*)
+export LD_LIBRARY_PATH
 openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=localhost -keyout key -out certificate 2>/dev/null
 cat >client.c <<'END'
 #include <curl/curl.h>

@@ -6,7 +6,7 @@
 set -eu
 cd "$(mktemp -d)"
 trap 'rm -rf "$PWD"' EXIT
-apt-get download prometheus-node-exporter >/dev/null 2>&1
+apt-get download prometheus-node-exporter=1.5.0-1+b6 >/dev/null 2>&1
 dpkg -x prometheus-node-exporter_*.deb installed
 unit=installed/lib/systemd/system/prometheus-node-exporter.service
 grep -qxF 'ExecReload=/bin/kill -HUP $MAINPID' $unit

@@ -6,7 +6,7 @@
 set -eu
 cd "$(mktemp -d)"
 trap 'rm -rf "$PWD"' EXIT
-apt-get download varnish libjemalloc2 >/dev/null 2>&1
+apt-get download varnish=7.1.1-2+deb12u1 libjemalloc2=5.3.0-1 >/dev/null 2>&1
 for package in *.deb; do dpkg -x "$package" installed; done
 if grep -E '^(KillMode|SuccessExitStatus)=' installed/lib/systemd/system/varnish.service; then exit 1; fi
 
