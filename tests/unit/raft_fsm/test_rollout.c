@@ -149,6 +149,17 @@ START_TEST(nothing_is_replaced_while_a_member_of_its_group_is_down)
 }
 END_TEST
 
+START_TEST(a_member_that_is_down_takes_one_place_of_max_parallel)
+{
+    DO(put_child("other", "x"));
+    DO(put_member("front", "other", false));
+    DO(put_member("front", "web-0", false));
+    DO(put_member("front", "web-1", false));
+    DO(release(2, "'max_parallel':2"));
+    EXPECT("running: 2/starting 1/waiting 2/starting");
+}
+END_TEST
+
 static Brood__Command *release_with_artifact(const char *fields)
 {
     return apply_manifest(
@@ -525,6 +536,7 @@ Suite *suite_rollout(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, max_parallel_are_replaced_and_the_next_when_one_is_stable);
     tcase_add_test(tests, a_crash_of_the_old_generation_does_not_count_and_that_child_is_next);
+    tcase_add_test(tests, a_member_that_is_down_takes_one_place_of_max_parallel);
     tcase_add_test(tests, nothing_is_replaced_while_a_member_of_its_group_is_down);
     tcase_add_loop_test(tests, a_peer_that_goes_down_during_a_download_holds_the_stop_back, 0, 2);
     tcase_add_test(tests, files_that_come_after_a_rollout_has_failed_wait_for_the_next);
