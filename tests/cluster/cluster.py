@@ -38,6 +38,8 @@ class Cluster:
         place = os.path.dirname(self.brood)
         os.makedirs(place, exist_ok=True)
         for name in ("brood", "brood-warden", "brood-runner", "brood-unpack"):
+            if not os.path.exists(os.path.join(build, name)):
+                continue  # an older build has fewer
             shutil.copy2(os.path.join(build, name), os.path.join(place, name + ".new"))
             os.rename(os.path.join(place, name + ".new"), os.path.join(place, name))
 
