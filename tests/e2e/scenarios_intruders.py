@@ -10,7 +10,7 @@ from scenarios_secrets import all_answers
 from scenarios_tls import https
 from scenarios_tokens import output
 
-BARE = {"id": "x", "boot_id": "x"}  # the least that an agent must say
+BARE = {"id": "x", "boot_id": "x", "spec_level": 1}  # the least that an agent must say to get secrets
 
 
 def certified(cluster, role, name, server=1):
