@@ -142,16 +142,6 @@ void api_cleanup(struct api **api)
     api_close(*api);
 }
 
-struct tls_watch *api_tls(const struct api *api)
-{
-    return api->tls;
-}
-
-const char *api_token(const struct api *api)
-{
-    return api->token;
-}
-
 char *api_url_of(const struct api *api, const char *address)
 {
     return g_strconcat(endpoints_use_tls(api->endpoints) ? "https://" : "http://", address, NULL);

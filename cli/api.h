@@ -73,10 +73,6 @@ bool reply_decode_cluster(struct reply *reply);
 /* api_get and reply_decode_cluster. `stale`: what one server knows, without a leader. */
 bool api_get_cluster(struct api *api, bool stale, struct reply *reply);
 
-/* The credentials of --cacert, --cert and --key; borrowed. NULL: there are none. */
-struct tls_watch *api_tls(const struct api *api);
-/* Borrowed; NULL: there is none. */
-const char *api_token(const struct api *api);
 /* The URL of another server of the same cluster, at host:port; for g_free. */
 char *api_url_of(const struct api *api, const char *address);
 /* Asks each of `servers` ("http://host:port") itself, all at the same time and once: `replies[i]`,
