@@ -1,11 +1,13 @@
 """What the groups of figures share: registration, output, clusters and load generators."""
 
+import collections
 import os
 import re
 import subprocess
 import tempfile
 import time
 
+import verdict
 from cluster import DevCluster
 from harness import free_port
 from programs import fetch
@@ -13,8 +15,9 @@ from programs import fetch
 HERE = os.path.dirname(os.path.abspath(__file__))
 NOWHERE = {"placement": {"require": ["planet == mars"]}}  # specs without processes
 GROUPS = {}
-FIGURES = {}  # name → (value, unit), of this run
+FIGURES = {"now": {}, "former": {}}  # of each build: name → verdict.Figure
 NAMED_ONLY = set()  # groups that take long: measured when they are named
+measured = "now"  # the build whose turn it is
 
 
 def group(function):
@@ -28,15 +31,15 @@ def named_only(function):
 
 
 def say(name, value, unit):
-    FIGURES[name] = (value, unit)
-    print(f"{name} {value:.6g} {unit}", flush=True)
+    FIGURES[measured].setdefault(name, verdict.Figure(unit, [])).values.append(value)
+    print(f"{'former_' if measured == 'former' else ''}{name} {value:.6g} {unit}", flush=True)
 
 
 def note(text):
     print(f"# {text}", flush=True)
 
 
-def busy_share(seconds=1.0):
+def busy_share(seconds=0.3):
     """The share of all processors that is busy during `seconds`."""
     def look():
         with open("/proc/stat", encoding="ascii") as file:
@@ -88,23 +91,21 @@ def note_table(lines):
         note("| " + " | ".join(cell.ljust(widths[i]) if i == 0 else cell.rjust(widths[i]) for i, cell in enumerate(line)) + " |")
 
 
+def note_verdicts(title, rows):
+    """Prints a table of verdict.py, and returns how often each verdict stands in it."""
+    counts = collections.Counter(row[-1] for row in rows[1:])
+    if counts:
+        note_table(rows)
+        note(f"{title}: " + ", ".join(f"{count} {word}" for word, count in counts.most_common()))
+    return counts
+
+
 def judge_figures():
-    """Prints this run's figures beside their lines in the file `targets`. Returns how many are missed."""
+    """Prints the last tables. Returns how many targets are missed."""
     with open(os.path.join(HERE, "targets"), encoding="utf-8") as file:
-        targets = [line.split() for line in file if not line.startswith("#")]
-    lines = []
-    for name, relation, limit, *bound in targets:
-        if not FIGURES.keys() >= {name, *bound}:
-            continue
-        value, unit = FIGURES[name]
-        if bound:
-            value, unit = value / FIGURES[bound[0]][0], f"× {bound[0]}"
-        reached = {"<=": value <= float(limit), ">=": value >= float(limit)}[relation]
-        lines.append([name, f"{value:.2f}", f"{relation} {limit}", unit, "ok" if reached else "MISSED"])
-    missed = sum(line[-1] != "ok" for line in lines)
-    note_table([["figure", "now", "target", "unit", ""], *lines])
-    note(f"targets: {len(lines) - missed} reached, {missed} missed, {len(targets) - len(lines)} not measured")
-    return missed
+        targets = [line for line in file if line.strip() and not line.startswith("#")]
+    note_verdicts("beside the former build", verdict.beside_former(**FIGURES))
+    return note_verdicts("targets", verdict.beside_targets(**FIGURES, targets=targets))["MISSED"]
 
 
 def percentile(values, share):
@@ -118,8 +119,11 @@ def cluster_ask(address, method, path, body=None, timeout=10):
 
 
 class Bench:
-    def __init__(self, options):
-        self.options = options
+    """What a group gets. `options.build` is measured with the programs of `options.tools`. Peers and bounds are left out
+    while the `former` build has its turn."""
+
+    def __init__(self, options, former=False):
+        self.options, self.former = options, former
         self.seconds = options.seconds
         self.directories = []
 

@@ -67,10 +67,10 @@ def measure_times(cluster, path):
 def measure_p99(bench, cluster, path):
     """Of 1,000 writes a second: from the push until the children run, and for as long without."""
     build(path)
-    writers = Load(bench.options.build, cluster.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 600)
+    writers = Load(bench.options.tools, cluster.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 600)
     took_ms = timed(lambda: run_on_each_node(cluster, push(cluster, path)))[0]
     beside = writers.finish(end=True)["p99"]
-    writers = Load(bench.options.build, cluster.addresses(), "--clients", 64, "--rate", 1000, "--seconds", max(1, round(took_ms / 1000)))
+    writers = Load(bench.options.tools, cluster.addresses(), "--clients", 64, "--rate", 1000, "--seconds", max(1, round(took_ms / 1000)))
     return {"put_p99_without_blobs": writers.finish()["p99"], "put_p99_beside_blobs": beside}
 
 

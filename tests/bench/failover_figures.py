@@ -32,7 +32,7 @@ def kill_leader(bench, members, dice, signal_number):
     others = [members.address(number) for number in members.numbers() if number != leader]
     began = time.monotonic()
     members.server(leader).process.send_signal(signal_number)
-    found = Load(bench.options.build, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
+    found = Load(bench.options.tools, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
                  *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
     members.server(leader).end()
     members.start()

@@ -10,4 +10,4 @@ EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/benc
 
 .PHONY: bench
 bench: all
-	$(top_srcdir)/tests/bench/run --build .
+	$(top_srcdir)/tests/bench/run --build . $(BENCH_FLAGS)

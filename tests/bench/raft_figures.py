@@ -15,7 +15,7 @@ STREAM = {"rate": ("1/s", median), "p50": ("ms", median), "p99": ("ms", median),
 def stream(bench, servers, clients, rate=None, seconds=None):
     """One run of the writers; fails when a write was refused, or never answered."""
     arguments = ["--clients", clients, "--seconds", seconds or bench.seconds] + (["--rate", rate] if rate else [])
-    found = Load(bench.options.build, servers.addresses(), *arguments).finish()
+    found = Load(bench.options.tools, servers.addresses(), *arguments).finish()
     found["retried"] = found["retried_503"] + found["retried_504"] + found["retried_broken"]
     found["failed"] += found["unanswered"]
     return found
@@ -117,7 +117,7 @@ def membership_figures(bench):
             servers.start()
             servers.fill()
             every = [servers.address(number) for number in range(1, 6)]
-            writers = Load(bench.options.build, every, "--clients", 512, "--rate", bench.options.rate, "--seconds", 600, "--gaps", 20)
+            writers = Load(bench.options.tools, every, "--clients", 512, "--rate", bench.options.rate, "--seconds", 600, "--gaps", 20)
             steps = {"no change": lambda: time.sleep(bench.seconds),
                      "join a fourth": lambda: join(servers, 4),
                      "replace a follower": lambda: replace_follower(bench, servers, 5),

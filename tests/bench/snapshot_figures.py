@@ -59,7 +59,7 @@ def snapshot_figures(bench):
         quiet, beside, saves = [], [], []
         for _ in range(bench.options.repeats):
             for figures in (quiet, beside):
-                writers = Load(bench.options.build, servers.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 3 * bench.seconds)
+                writers = Load(bench.options.tools, servers.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 3 * bench.seconds)
                 while figures is beside and writers.process.poll() is None:
                     saves.append(timed([bench.options.brood, "-s", f"http://{address}", "snapshot", "save", file]))
                     time.sleep(1)
