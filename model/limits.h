@@ -57,7 +57,7 @@
 #define LIMIT_FAILING 10   /* children that a deployment names: each costs a request to a node */
 #define LIMIT_AFTER 32     /* entries of a manifest that one of them waits for */
 #define LIMIT_DEADLINE_MS 86400000
-#define LIMIT_NODES 1000
+#define LIMIT_NODES 4000 /* each has up to three connections to the leader */
 #define LIMIT_SUPERVISORS 1000
 #define LIMIT_CHILDREN 200000    /* on the whole cluster: memory of a server */
 #define LIMIT_NODE_CHILDREN 4000 /* the warden's table */

@@ -73,7 +73,7 @@ static clock_t time_of_choices(const char *name)
 /* A thousand such children once held the leader until its nodes' leases had run out. */
 START_TEST(what_fits_on_none_of_a_thousand_nodes_costs_no_more_than_what_fits)
 {
-    for (unsigned i = 0; i < LIMIT_NODES; i++) {
+    for (unsigned i = 0; i < 1000; i++) {
         g_autofree char *name = g_strdup_printf("n%u", i);
         add_node(name, "a");
     }
