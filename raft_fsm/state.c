@@ -48,6 +48,7 @@ struct state *state_new(void)
     state->children = child_map_new();
     state->names = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
     state->nodes = g_tree_new_full(compare_keys, NULL, NULL, node_slot_free);
+    state->node_names = g_hash_table_new(g_str_hash, g_str_equal);
     state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
     state->events = events_new(LIMIT_EVENTS);
     state->cluster_id = g_strdup("");
@@ -80,6 +81,7 @@ void state_free(struct state *state)
 {
     if (state == NULL) return;
     /* The slots hold borrowed children, so they go first. */
+    g_hash_table_unref(state->node_names);
     g_tree_unref(state->nodes);
     g_tree_unref(state->supervisors);
     groups_free(state->groups);
@@ -130,7 +132,7 @@ const struct child_record *state_child(const struct state *state, const char *na
 
 struct node_slot *state_node_slot(const struct state *state, const char *name)
 {
-    return g_tree_lookup(state->nodes, name);
+    return g_hash_table_lookup(state->node_names, name);
 }
 
 struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name)
@@ -220,7 +222,10 @@ bool state_next_node(const struct state *state, struct node_cursor *cursor)
     cursor->position =
         cursor->node == NULL ? g_tree_node_first(state->nodes) : g_tree_node_next(cursor->position);
     if (cursor->position == NULL) return false;
-    cursor->node = ((const struct node_slot *)g_tree_node_value(cursor->position))->record;
+    const struct node_slot *slot = g_tree_node_value(cursor->position);
+    cursor->node = slot->record;
+    cursor->children = (size_t)g_tree_nnodes(slot->assigned);
+    cursor->has_penalties = slot->penalties->len > 0;
     return true;
 }
 
@@ -242,6 +247,11 @@ void state_each_supervisor(const struct state *state, const char *after, supervi
 size_t state_child_count(const struct state *state)
 {
     return child_map_count(state->children);
+}
+
+size_t state_node_count(const struct state *state)
+{
+    return (size_t)g_tree_nnodes(state->nodes);
 }
 
 size_t state_node_child_count(const struct state *state, const char *node)

@@ -290,6 +290,8 @@ void state_each_supervisor(const struct state *state, const char *after, supervi
  *     for (struct node_cursor at = {0}; state_next_node(state, &at);) … */
 struct node_cursor {
     const struct node_record *node;
+    size_t children;    /* that are assigned to it */
+    bool has_penalties; /* they may have decayed */
     GTreeNode *position;
 };
 bool state_next_node(const struct state *state, struct node_cursor *cursor);
@@ -325,6 +327,7 @@ void state_each_group(const struct state *state, const char *after, group_visito
 size_t state_member_count(const struct state *state, const char *group);
 
 size_t state_child_count(const struct state *state);
+size_t state_node_count(const struct state *state);
 /* How many children are in each state, by its number, of the first `size` states. Cost:
  * O(supervisors). */
 void state_child_counts(const struct state *state, size_t *counts, size_t size);

@@ -101,6 +101,7 @@ struct state {
     struct child_map *children; /* in the order of names; shared with snapshots */
     GHashTable *names;          /* name → child_slot; its iteration order is never used */
     GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */
+    GHashTable *node_names;     /* name → node_slot, for look-ups */
     size_t overlapping;         /* children that may live twice */
     struct groups *groups;
     struct deployments *deployments;

@@ -257,10 +257,12 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
         slot->penalties = g_ptr_array_new_with_free_func(message_free);
     } else {
         g_tree_steal(state->nodes, node->name); /* the key belongs to the old record */
+        g_hash_table_remove(state->node_names, node->name);
         node_unref(slot->record);
     }
     slot->record = node;
     g_tree_insert(state->nodes, node->name, slot);
+    g_hash_table_insert(state->node_names, node->name, slot);
     slot->wanted_index = MAX(slot->wanted_index, wanted_index);
 }
 
@@ -304,6 +306,7 @@ void state_remove_node(struct state *state, const char *name)
     const struct node_record *old = state_node(state, name);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
                     NULL);
+    g_hash_table_remove(state->node_names, name);
     g_tree_remove(state->nodes, name);
 }
 

@@ -120,6 +120,7 @@ static void lease_done(struct request *request, struct operation *operation)
     answer.lease_ms = operation->lease_ms;
     answer.kill_budget_ms = operation->kill_budget_ms;
     answer.assignments_index = operation->assignments_index;
+    answer.leader = (char *)http_thread_status(request->thread)->leader_http;
     answer.servers = servers;
     answer.n_servers = g_strv_length(servers);
     response_message(request, MHD_HTTP_OK, &answer.base);

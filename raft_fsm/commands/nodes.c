@@ -76,7 +76,7 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
 {
     const struct node_record *node = state_node(state, command->name);
     if (node == NULL) {
-        if (g_tree_nnodes(state->nodes) >= LIMIT_NODES) {
+        if (state_node_count(state) >= LIMIT_NODES) {
             return fault_set(&result->fault, FAULT_LIMIT, "",
                              "there are %d nodes, and no more are allowed", LIMIT_NODES);
         }

@@ -1,6 +1,5 @@
 /* Children that fit nowhere are placed once somebody has made room, and no node has changed. */
 #include "controlplane/decide/scheduler.h"
-#include "model/limits.h"
 #include "raft_fsm/era.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <time.h>
