@@ -2,6 +2,7 @@
  * with its fence, its pid and CLOCK_MONOTONIC in nanoseconds. It holds DIRECTORY/NAME.lock while
  * any process of it lives; a second live process of the name finds it held, and writes `overlap`.
  *   witness DIRECTORY [beat=MS] [exit-after=MS] [code=N] [stop-ms=MS] [stubborn] [fork]
+ *   witness DIRECTORY -- PROGRAM [ARGUMENT…]    records its start, and becomes that program
  * beat         between two lines that say that it lives (0: none)
  * exit-after   ends by itself, with exit code `code`
  * stop-ms      takes so long to end after SIGTERM
@@ -101,6 +102,12 @@ int main(int argc, char **argv)
     int lock = open_in(argv[1], name, ".lock");
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) say("overlap");
     say("start");
+    if (argc > 3 && strcmp(argv[2], "--") == 0) {
+        sigprocmask(SIG_UNBLOCK, &stop_signals, NULL);
+        execv(argv[3], argv + 3);
+        perror(argv[3]);
+        return 97;
+    }
 
     if (option(argc, argv, "fork", 0)) leave_grandchild();
 
