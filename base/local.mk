@@ -16,6 +16,7 @@ base_libbase_a_SOURCES = \
 	base/origin.c base/origin.h \
 	base/precompiled.h \
 	base/random.c base/random.h \
+	base/shared_string.c base/shared_string.h \
 	base/small_file.c base/small_file.h \
 	base/trace.c base/trace.h
 BASE_LIBS = base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

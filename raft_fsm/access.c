@@ -23,7 +23,7 @@ bool access_child(const Brood__Token *token, Brood__Rule__Right right,
                   const struct child_record *child, struct fault *fault)
 {
     if (token == NULL) return true;
-    struct subject subject = subject_of(child->name, child->spec, child->joined);
+    struct subject subject = subject_of(child->name, child->spec, child->rare->joined);
     return token_allows(token, right, &subject) ||
            token_lacks(token, right, "the child", child->name, fault);
 }
@@ -95,7 +95,7 @@ static bool access_step(const struct state *state, const Brood__Token *token,
         return access_head(token, right, step->deployment->head, fault);
     const struct child_record *child = state_child(state, step->name);
     bool same = child != NULL && child->create_index <= step->deployment->head->modify_index;
-    struct subject subject = subject_of(step->name, spec, same ? child->joined : NULL);
+    struct subject subject = subject_of(step->name, spec, same ? child->rare->joined : NULL);
     return token_allows(token, right, &subject) ||
            token_lacks(token, right, "the deployment", step->deployment->head->id, fault);
 }
@@ -214,12 +214,12 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
     if (!access_name(trial->state, trial->token, DEPLOY, spec->name, trial->fault)) return false;
     const struct child_record *old = state_child(trial->state, spec->name);
     struct subject subject = {spec->name, spec->supervisor, spec->groups, spec->n_groups,
-                              old != NULL ? old->joined : NULL};
+                              old != NULL ? old->rare->joined : NULL};
     /* It would end the rollout, and inherit the secrets that this was to give the child. */
     const struct step *pending = state_step(trial->state, spec->name);
     if (pending != NULL && pending->target != NULL &&
         (!access_step(trial->state, trial->token, DEPLOY, pending, trial->fault) ||
-         !may_replace(trial, spec->name, pending->target, old != NULL ? old->joined : NULL)))
+         !may_replace(trial, spec->name, pending->target, old != NULL ? old->rare->joined : NULL)))
         return false;
     /* A child that crashes can have its siblings restarted or stopped. */
     bool enters = old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0;
@@ -235,7 +235,7 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
         if (!member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
     }
     return may_run(trial, spec, &subject) &&
-           (old == NULL || may_replace(trial, old->name, old->spec, old->joined));
+           (old == NULL || may_replace(trial, old->name, old->spec, old->rare->joined));
 }
 
 static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)

@@ -17,6 +17,7 @@ struct deployment *deployment_new(Brood__Deployment *head, Brood__RolloutRule *c
     g_atomic_ref_count_init(&deployment->references);
     deployment->head = head;
     deployment->steps = g_new(struct step, step_max);
+    deployment->names = g_string_chunk_new(256);
     deployment->rule_count = rule_count;
     deployment->rules = g_new(Brood__RolloutRule *, rule_count);
     for (size_t i = 0; i < rule_count; i++)
@@ -29,7 +30,7 @@ struct step *deployment_add_step(struct deployment *deployment, const struct ste
     struct step *copy = &deployment->steps[deployment->step_count++];
     *copy = *step;
     copy->deployment = deployment;
-    copy->name = g_strdup(step->name);
+    copy->name = g_string_chunk_insert(deployment->names, step->name);
     if (step->target != NULL) spec_ref(step->target);
     if (step->before != NULL) spec_ref(step->before);
     return copy;
@@ -61,13 +62,13 @@ void deployment_unref(struct deployment *deployment)
 {
     if (!g_atomic_int_dec_and_test(&deployment->references)) return;
     for (size_t i = 0; i < deployment->step_count; i++) {
-        g_free(deployment->steps[i].name);
         spec_unref(deployment->steps[i].target);
         spec_unref(deployment->steps[i].before);
     }
     for (size_t i = 0; i < deployment->rule_count; i++)
         message_free(deployment->rules[i]);
     g_free(deployment->steps);
+    g_string_chunk_free(deployment->names);
     g_free(deployment->rules);
     message_free(deployment->supervisor_before);
     message_free(deployment->head);
@@ -245,13 +246,14 @@ struct step *step_edit(struct state *state, const struct step *step)
 void deployment_announce(struct state *state, struct deployment *deployment, const char *type)
 {
     Brood__Deployment *head = deployment->head;
-    struct event *event =
-        event_new(state->revision, state->at_ms, BROOD__EVENT__TOPIC__DEPLOYMENT, type, head->id);
-    event->supervisor = g_strdup(head->supervisor);
-    event->reason = head->reason[0] != '\0' ? g_strdup(head->reason) : NULL;
-    event->state = (int)head->state;
-    event->previous_state = -1;
-    state_emit(state, event);
+    struct event event = {.topic = BROOD__EVENT__TOPIC__DEPLOYMENT,
+                          .type = type,
+                          .name = head->id,
+                          .supervisor = head->supervisor,
+                          .reason = head->reason[0] != '\0' ? head->reason : NULL,
+                          .state = (int)head->state,
+                          .previous_state = -1};
+    state_emit(state, &event);
     head->modify_index = state->revision;
     deployment->changed = false;
 }
@@ -335,7 +337,7 @@ const struct step *state_step(const struct state *state, const char *name)
 bool child_serves(const struct child_record *child)
 {
     return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
-           child->handoff_index == 0 && child->turn != TURN_WAITS;
+           child->rare->handoff_index == 0 && child->rare->turn != TURN_WAITS;
 }
 
 bool child_is_up(const struct child_record *child)
@@ -354,7 +356,7 @@ bool child_has_quit(const struct child_record *child)
 {
     if (child->state != BROOD__CHILD_STATE__COMPLETED || child->lineage.unproven == 0 ||
         child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
-        child->ended_at_ms < child->lineage.at_ms)
+        child->rare->ended_at_ms < child->lineage.at_ms)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     return spec->n_ports > 0 ||
@@ -365,8 +367,8 @@ bool child_has_quit(const struct child_record *child)
 static bool may_unblock(const struct child_record *old, const struct child_record *next)
 {
     if (old == NULL) return false;
-    if (next == NULL || old->ended_at_ms != next->ended_at_ms) return true;
-    bool may_leave_group = old->spec != next->spec || old->joined != NULL;
+    if (next == NULL || old->rare->ended_at_ms != next->rare->ended_at_ms) return true;
+    bool may_leave_group = old->spec != next->spec || old->rare->joined != NULL;
     return !child_is_up(old) && (!child_is_missed(next) || may_leave_group);
 }
 
@@ -382,7 +384,7 @@ static void touch_blocked(struct state *state)
 static bool is_write(const struct child_record *old, const struct child_record *next)
 {
     if (old == NULL) return true;
-    bool expires = old->ended_at_ms != 0 && !child_is_missed(old);
+    bool expires = old->rare->ended_at_ms != 0 && !child_is_missed(old);
     if (next == NULL) return !old->removing && !expires;
     return old->generation != next->generation || old->removing != next->removing;
 }
@@ -392,7 +394,8 @@ static bool is_write(const struct child_record *old, const struct child_record *
 static uint32_t new_failures(const struct child_record *old, const struct child_record *next)
 {
     if (old->want_down || old->epoch != next->epoch) return 0;
-    return next->ends > old->ends ? next->ends - old->ends : next->streak > old->streak;
+    return next->rare->ends > old->rare->ends ? next->rare->ends - old->rare->ends
+                                              : next->rare->streak > old->rare->streak;
 }
 
 /* Whoever stops a child that is on trial does not want the next one to get the same release. */

@@ -41,6 +41,7 @@ struct deployment {
     Brood__Deployment *head; /* without done, total and children */
     size_t step_count, rule_count;
     struct step *steps;
+    GStringChunk *names; /* of the steps */
     Brood__RolloutRule **rules;
     Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
     uint64_t digest;                          /* of its manifest */

@@ -11,13 +11,24 @@ struct events {
 
 static const char *const node_states[] = {"ready", "silent", "lost", "draining", "drained", "left"};
 
-struct event *event_new(uint64_t index, uint64_t at_ms, Brood__Event__Topic topic, const char *type,
-                        const char *name)
+struct event *event_new(const struct event *draft, struct string_cache *strings)
 {
-    struct event *event = g_new(struct event, 1);
-    *event = (struct event){
-        .index = index, .at_ms = at_ms, .topic = topic, .type = type, .name = g_strdup(name)};
+    size_t name_size = draft->name != NULL ? strlen(draft->name) + 1 : 0;
+    struct event *event =
+        g_malloc(MAX(offsetof(struct event, name_bytes) + name_size, sizeof *event));
+    *event = *draft;
     g_atomic_ref_count_init(&event->references);
+    if (draft->name != NULL) event->name = memcpy(event->name_bytes, draft->name, name_size);
+    if (draft->by == NULL || draft->from == NULL || draft->request_id == NULL)
+        event->by = event->from = event->request_id = NULL;
+    event->supervisor = string_cache_get(strings, event->supervisor);
+    event->previous_supervisor = string_cache_get(strings, event->previous_supervisor);
+    event->node = string_cache_get(strings, event->node);
+    event->previous_node = string_cache_get(strings, event->previous_node);
+    event->reason = string_cache_get(strings, event->reason);
+    event->by = string_cache_get(strings, event->by);
+    event->from = string_cache_get(strings, event->from);
+    event->request_id = string_cache_get(strings, event->request_id);
     return event;
 }
 
@@ -31,23 +42,15 @@ struct event *event_ref(const struct event *event)
 void event_unref(struct event *event)
 {
     if (event == NULL || !g_atomic_int_dec_and_test(&event->references)) return;
-    g_free(event->name);
-    g_free(event->supervisor);
-    g_free(event->previous_supervisor);
-    g_free(event->node);
-    g_free(event->previous_node);
-    g_free(event->reason);
-    g_free(event->by);
+    shared_string_unref(event->supervisor);
+    shared_string_unref(event->previous_supervisor);
+    shared_string_unref(event->node);
+    shared_string_unref(event->previous_node);
+    shared_string_unref(event->reason);
+    shared_string_unref(event->by);
+    shared_string_unref(event->from);
+    shared_string_unref(event->request_id);
     g_free(event);
-}
-
-void event_set_caller(struct event *event, const char *by, const char *from, const char *request_id)
-{
-    if (by == NULL || from == NULL || request_id == NULL) return;
-    event->by = g_malloc(strlen(by) + strlen(from) + strlen(request_id) + 3);
-    event->from = g_stpcpy(event->by, by) + 1;
-    event->request_id = g_stpcpy(event->from, from) + 1;
-    g_stpcpy(event->request_id, request_id);
 }
 
 static const char *state_name(const struct event *event, int state)
@@ -67,15 +70,15 @@ void event_to_message(const struct event *event, Brood__Event *message)
     MESSAGE_SET(message, at, event->at_ms);
     MESSAGE_SET(message, topic, event->topic);
     message->type = (char *)event->type;
-    message->name = event->name;
-    message->supervisor = event->supervisor;
-    message->previous_supervisor = event->previous_supervisor;
-    message->node = event->node;
-    message->previous_node = event->previous_node;
-    message->reason = event->reason;
-    message->by = event->by;
-    message->from = event->from;
-    message->request_id = event->request_id;
+    message->name = (char *)event->name;
+    message->supervisor = (char *)event->supervisor;
+    message->previous_supervisor = (char *)event->previous_supervisor;
+    message->node = (char *)event->node;
+    message->previous_node = (char *)event->previous_node;
+    message->reason = (char *)event->reason;
+    message->by = (char *)event->by;
+    message->from = (char *)event->from;
+    message->request_id = (char *)event->request_id;
     message->state = (char *)state_name(event, event->state);
     message->previous_state = (char *)state_name(event, event->previous_state);
     if (event->epoch != 0) MESSAGE_SET(message, epoch, event->epoch);
@@ -93,22 +96,27 @@ static int state_number(const struct event *event, const char *name)
     return -1;
 }
 
-struct event *event_from_message(const Brood__Event *message)
+struct event *event_from_message(const Brood__Event *message, struct string_cache *strings)
 {
-    struct event *event = event_new(message->index, message->at, message->topic,
-                                    g_intern_string(message->type), message->name);
-    event->supervisor = g_strdup(message->supervisor);
-    event->previous_supervisor = g_strdup(message->previous_supervisor);
-    event->node = g_strdup(message->node);
-    event->previous_node = g_strdup(message->previous_node);
-    event->reason = g_strdup(message->reason);
-    event_set_caller(event, message->by, message->from, message->request_id);
-    event->state = state_number(event, message->state);
-    event->previous_state = state_number(event, message->previous_state);
-    event->epoch = message->epoch;
-    event->incarnation = message->incarnation;
-    event->pid = message->pid;
-    return event;
+    struct event draft = {.topic = message->topic,
+                          .index = message->index,
+                          .at_ms = message->at,
+                          .type = g_intern_string(message->type),
+                          .name = message->name,
+                          .supervisor = message->supervisor,
+                          .previous_supervisor = message->previous_supervisor,
+                          .node = message->node,
+                          .previous_node = message->previous_node,
+                          .reason = message->reason,
+                          .by = message->by,
+                          .from = message->from,
+                          .request_id = message->request_id,
+                          .epoch = message->epoch,
+                          .incarnation = message->incarnation,
+                          .pid = message->pid};
+    draft.state = state_number(&draft, message->state);
+    draft.previous_state = state_number(&draft, message->previous_state);
+    return event_new(&draft, strings);
 }
 
 struct events *events_new(size_t size_max)

@@ -4,6 +4,7 @@
 #ifndef BROOD_RAFT_FSM_EVENTS_H
 #define BROOD_RAFT_FSM_EVENTS_H
 
+#include "base/shared_string.h"
 #include "model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -13,31 +14,29 @@
 /* Immutable once added. Reference-counted, so a reader can keep one without the state's lock. */
 struct event {
     gatomicrefcount references;
+    Brood__Event__Topic topic;
     uint64_t index;
     uint64_t at_ms;
-    Brood__Event__Topic topic;
-    const char *type;          /* a static string, such as "created" */
-    char *name;                /* of the child, node or supervisor */
-    char *supervisor;          /* a child's; NULL for others */
-    char *previous_supervisor; /* the one that the child has just left, or NULL */
-    char *node, *previous_node;
-    char *reason;
-    char *by, *from, *request_id; /* who asked, or NULL; one allocation, which `by` owns */
-    int state, previous_state;    /* Brood__ChildState, or Brood__NodeState for a node; -1: none */
+    const char *type;                /* a static string, such as "created" */
+    const char *name;                /* of the child, node or supervisor */
+    const char *supervisor;          /* a child's; NULL for others */
+    const char *previous_supervisor; /* the one that the child has just left, or NULL */
+    const char *node, *previous_node;
+    const char *reason;
+    const char *by, *from, *request_id; /* who asked, or NULL */
+    int state, previous_state; /* Brood__ChildState, or Brood__NodeState for a node; -1: none */
     uint64_t epoch;
     uint32_t incarnation;
     int32_t pid;
     bool assignment; /* the node's assignments have changed: agents that wait for them are woken */
+    char name_bytes[];
 };
-/* Both return one reference. `type` must be a static string; `name` is copied. */
-struct event *event_new(uint64_t index, uint64_t at_ms, Brood__Event__Topic topic, const char *type,
-                        const char *name);
-struct event *event_from_message(const Brood__Event *message);
+/* Both return one reference, and copy the strings or take them from the cache. The caller counts
+ * only if all its three strings are there. */
+struct event *event_new(const struct event *draft, struct string_cache *strings);
+struct event *event_from_message(const Brood__Event *message, struct string_cache *strings);
 struct event *event_ref(const struct event *event);
 void event_unref(struct event *event);
-/* Copies the strings, unless one is NULL. Before the event is added. */
-void event_set_caller(struct event *event, const char *by, const char *from,
-                      const char *request_id);
 /* Fills a message whose strings belong to `event`. */
 void event_to_message(const struct event *event, Brood__Event *message);
 

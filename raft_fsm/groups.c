@@ -51,7 +51,7 @@ static void each_group_of(struct groups *groups, const struct child_record *chil
 {
     for (size_t i = 0; i < child->spec->group_count; i++)
         change(groups, child->spec->groups[i], child);
-    for (char **at = child->joined; at != NULL && *at != NULL; at++)
+    for (char **at = child->rare->joined; at != NULL && *at != NULL; at++)
         change(groups, *at, child);
 }
 
@@ -108,7 +108,7 @@ static bool keep_apart(const struct child_record *child, void *data)
     const struct apart *apart = data;
     if (child->node != NULL && strcmp(child->name, apart->name) != 0 &&
         !g_hash_table_contains(apart->nodes, child->node)) {
-        g_hash_table_insert(apart->nodes, child->node, (void *)apart->entry);
+        g_hash_table_insert(apart->nodes, (char *)child->node, (void *)apart->entry);
     }
     return true;
 }

@@ -82,7 +82,7 @@ void penalties_note(struct state *state, const struct child_record *child,
         status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
         return;
     }
-    bool leaves = g_strcmp0(next->avoid_node, child->node) == 0;
+    bool leaves = g_strcmp0(next->rare->avoid_node, child->node) == 0;
     bool could_not = (status->state == BROOD__CHILD_STATE__FAILED ||
                       next->state == BROOD__CHILD_STATE__FAILED) &&
                      status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;

@@ -24,22 +24,28 @@ void strings_set(char ***strings, char *const *values, size_t count)
     *strings = copies;
 }
 
-/* Copies the bytes from `first` up to `end` into a zeroed record of `size` bytes. That leaves out
- * the reference count and the caches, which other threads may be changing. */
-static void *record_copy_part(const void *record, size_t first, size_t end, size_t size)
+/* Copies the bytes from `first` up to `end`, and returns `copy`. That leaves out the reference
+ * count and the caches, which other threads may be changing. */
+static void *record_copy_part(void *copy, const void *record, size_t first, size_t end)
 {
-    char *copy = g_malloc0(size);
-    memcpy(copy + first, (const char *)record + first, end - first);
+    memcpy((char *)copy + first, (const char *)record + first, end - first);
     return copy;
 }
 
 /* ------------------------------------------------------------------ specs */
 
-static struct spec *spec_alloc(size_t size)
+/* With room for `size` packed bytes. */
+static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
 {
-    struct spec *spec = g_malloc0(sizeof *spec + size);
+    size_t supervisor_size = strlen(message->supervisor) + 1;
+    size_t owner_size = message->owner != NULL ? strlen(message->owner) + 1 : 0;
+    size_t total = offsetof(struct spec, packed) + size + supervisor_size + owner_size;
+    struct spec *spec = g_malloc(MAX(total, sizeof *spec));
+    *spec = (struct spec){.size = (uint32_t)size};
     g_atomic_ref_count_init(&spec->references);
-    spec->size = size;
+    spec->supervisor = memcpy(spec->packed + size, message->supervisor, supervisor_size);
+    if (message->owner != NULL)
+        spec->owner = memcpy(spec->supervisor + supervisor_size, message->owner, owner_size);
     return spec;
 }
 
@@ -54,8 +60,6 @@ static void spec_take_blobs(struct spec *spec, const Brood__ChildSpec *message)
 
 static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
 {
-    spec->supervisor = g_strdup(message->supervisor);
-    spec->owner = g_strdup(message->owner);
     spec->restart = message->restart;
     spec->partition = message->partition;
     spec->retain_ms = message->retain_ms;
@@ -74,7 +78,7 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
         placement != NULL && (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
                               placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
     spec_take_blobs(spec, message);
-    spec->group_count = message->n_groups;
+    spec->group_count = (uint32_t)message->n_groups;
     if (message->n_groups == 0) return;
     spec->groups = g_new0(char *, message->n_groups);
     for (size_t i = 0; i < message->n_groups; i++)
@@ -83,7 +87,7 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
 
 struct spec *spec_new(const Brood__ChildSpec *message)
 {
-    struct spec *spec = spec_alloc(brood__child_spec__get_packed_size(message));
+    struct spec *spec = spec_alloc(message, brood__child_spec__get_packed_size(message));
     brood__child_spec__pack(message, spec->packed);
     spec_take_facts(spec, message);
     return spec;
@@ -96,7 +100,7 @@ struct spec *spec_from_packed(const uint8_t *packed, size_t size)
     arena_begin(&arena);
     Brood__ChildSpec *message = brood__child_spec__unpack(&arena.allocator, size, packed);
     if (message != NULL) {
-        spec = spec_alloc(size);
+        spec = spec_alloc(message, size);
         if (size > 0) memcpy(spec->packed, packed, size);
         spec_take_facts(spec, message);
     }
@@ -123,8 +127,6 @@ void spec_unref(struct spec *spec)
     for (size_t i = 0; i < spec->group_count; i++)
         g_free(spec->groups[i]);
     g_free(spec->groups);
-    g_free(spec->supervisor);
-    g_free(spec->owner);
     g_free(spec);
 }
 
@@ -142,52 +144,103 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 /* --------------------------------------------------------------- children */
 
+static const struct child_rare rare_defaults = {.stop_within_ms = -1, .handoff_stop_ms = -1};
+
+/* Gives the child a copy of `old`. */
+static void child_copy_rare(struct child_record *child, const struct child_rare *old)
+{
+    struct child_rare *rare = child->rare = g_memdup2(old, sizeof *old);
+    if (old == &rare_defaults) return;
+    rare->signal = g_strdup(rare->signal);
+    rare->status_text = g_strdup(rare->status_text);
+    rare->reload_trouble = g_strdup(rare->reload_trouble);
+    rare->given_up = g_strdup(rare->given_up);
+    rare->handoff_trouble = g_strdup(rare->handoff_trouble);
+    rare->misplaced = g_strdup(rare->misplaced);
+    rare->move_to = g_strdup(rare->move_to);
+    rare->avoid_node = g_strdup(rare->avoid_node);
+    rare->limits_in_force = g_strdupv(rare->limits_in_force);
+    rare->joined = g_strdupv(rare->joined);
+    rare->kept_folders = g_strdupv(rare->kept_folders);
+    rare->tried_nodes = g_strdupv(rare->tried_nodes);
+    restart_window_ref(rare->window);
+    handoff_state_ref(rare->handoff_state);
+    rare->prefetch = NULL;
+    child_set_prefetch(child, old->prefetch);
+    rare->overlaps = NULL;
+    rare->overlap_count = 0;
+    for (size_t i = 0; i < old->overlap_count; i++)
+        child_add_overlap(child, old->overlaps[i].node, old->overlaps[i].epoch);
+}
+
+static void child_free_rare(struct child_record *child)
+{
+    struct child_rare *rare = child->rare;
+    if (rare == &rare_defaults) return;
+    g_free(rare->signal);
+    g_free(rare->status_text);
+    g_free(rare->reload_trouble);
+    g_free(rare->given_up);
+    g_free(rare->handoff_trouble);
+    g_free(rare->misplaced);
+    g_free(rare->move_to);
+    g_free(rare->avoid_node);
+    g_strfreev(rare->limits_in_force);
+    g_strfreev(rare->joined);
+    g_strfreev(rare->kept_folders);
+    g_strfreev(rare->tried_nodes);
+    restart_window_unref(rare->window);
+    handoff_state_unref(rare->handoff_state);
+    child_set_prefetch(child, NULL);
+    for (size_t i = 0; i < rare->overlap_count; i++)
+        g_free(rare->overlaps[i].node);
+    g_free(rare->overlaps);
+    g_free(rare);
+}
+
+static struct child_record *child_alloc(const char *name)
+{
+    size_t size = strlen(name) + 1;
+    struct child_record *child = g_malloc(sizeof *child + size);
+    *child = (struct child_record){.name = memcpy(child + 1, name, size)};
+    g_atomic_ref_count_init(&child->references);
+    return child;
+}
+
 struct child_record *child_record_new(const char *name, struct spec *spec)
 {
-    struct child_record *child = g_new0(struct child_record, 1);
-    g_atomic_ref_count_init(&child->references);
-    child->name = g_strdup(name);
+    struct child_record *child = child_alloc(name);
     child->spec = spec;
-    child->reason = g_strdup("");
-    child->reported_reason = g_strdup("");
-    child->stop_within_ms = child->handoff_stop_ms = -1;
+    child->reason = child->reported_reason = "";
+    child_copy_rare(child, &rare_defaults);
     return child;
+}
+
+void child_compact(struct child_record *child, struct string_cache *strings)
+{
+    string_cache_share(strings, &child->reason);
+    string_cache_share(strings, &child->node);
+    string_cache_share(strings, &child->previous_node);
+    string_cache_share(strings, &child->reported_reason);
+    string_cache_share(strings, &child->exit_signal);
+    if (memcmp(child->rare, &rare_defaults, sizeof rare_defaults) != 0) return;
+    g_free(child->rare);
+    child->rare = (struct child_rare *)&rare_defaults;
 }
 
 struct child_record *child_copy(const struct child_record *child)
 {
     struct child_record *copy =
-        record_copy_part(child, offsetof(struct child_record, name),
-                         offsetof(struct child_record, rendered_child), sizeof *child);
-    g_atomic_ref_count_init(&copy->references);
-    copy->name = g_strdup(child->name);
-    copy->spec = spec_ref(child->spec);
-    copy->reason = g_strdup(child->reason);
+        record_copy_part(child_alloc(child->name), child, offsetof(struct child_record, place),
+                         offsetof(struct child_record, rendered_child));
+    spec_ref(copy->spec);
     history_ref(copy->lineage.history);
-    copy->node = g_strdup(child->node);
-    copy->signal = g_strdup(child->signal);
-    copy->exit_signal = g_strdup(child->exit_signal);
-    copy->status_text = g_strdup(child->status_text);
-    copy->reload_trouble = g_strdup(child->reload_trouble);
-    copy->reported_reason = g_strdup(child->reported_reason);
-    copy->previous_node = g_strdup(child->previous_node);
-    copy->move_to = g_strdup(child->move_to);
-    copy->avoid_node = g_strdup(child->avoid_node);
-    copy->joined = g_strdupv(child->joined);
-    copy->given_up = g_strdup(child->given_up);
-    copy->misplaced = g_strdup(child->misplaced);
-    copy->window = restart_window_ref(child->window);
-    copy->limits_in_force = g_strdupv(child->limits_in_force);
-    copy->tried_nodes = g_strdupv(child->tried_nodes);
-    copy->kept_folders = g_strdupv(child->kept_folders);
-    copy->prefetch = NULL;
-    child_set_prefetch(copy, child->prefetch);
-    handoff_state_ref(copy->handoff_state);
-    copy->handoff_trouble = g_strdup(child->handoff_trouble);
-    copy->overlaps = NULL;
-    copy->overlap_count = 0;
-    for (size_t i = 0; i < child->overlap_count; i++)
-        child_add_overlap(copy, child->overlaps[i].node, child->overlaps[i].epoch);
+    shared_string_ref(copy->reason);
+    shared_string_ref(copy->node);
+    shared_string_ref(copy->previous_node);
+    shared_string_ref(copy->reported_reason);
+    shared_string_ref(copy->exit_signal);
+    child_copy_rare(copy, child->rare);
     copy->ports = NULL;
     if (child->port_count > 0) {
         copy->ports = g_memdup2(child->ports, child->port_count * sizeof *child->ports);
@@ -218,31 +271,13 @@ void child_unref(struct child_record *child)
     if (child == NULL || !g_atomic_int_dec_and_test(&child->references)) return;
     child_clear_ports(child);
     spec_unref(child->spec);
-    g_free(child->name);
-    g_free(child->reason);
     history_unref(child->lineage.history);
-    g_free(child->node);
-    g_free(child->signal);
-    g_free(child->exit_signal);
-    g_free(child->status_text);
-    g_free(child->reload_trouble);
-    g_free(child->reported_reason);
-    g_free(child->previous_node);
-    g_free(child->move_to);
-    g_free(child->avoid_node);
-    g_strfreev(child->joined);
-    g_free(child->given_up);
-    g_free(child->misplaced);
-    restart_window_unref(child->window);
-    g_strfreev(child->limits_in_force);
-    g_strfreev(child->tried_nodes);
-    g_strfreev(child->kept_folders);
-    child_set_prefetch(child, NULL);
-    handoff_state_unref(child->handoff_state);
-    g_free(child->handoff_trouble);
-    for (size_t i = 0; i < child->overlap_count; i++)
-        g_free(child->overlaps[i].node);
-    g_free(child->overlaps);
+    shared_string_unref(child->reason);
+    shared_string_unref(child->node);
+    shared_string_unref(child->previous_node);
+    shared_string_unref(child->reported_reason);
+    shared_string_unref(child->exit_signal);
+    child_free_rare(child);
     g_free(child->rendered_child);
     g_free(child->rendered_name);
     g_free(child);
@@ -250,7 +285,8 @@ void child_unref(struct child_record *child)
 
 static bool has_joined(const struct child_record *child, const char *group)
 {
-    return child->joined != NULL && g_strv_contains((const char *const *)child->joined, group);
+    return child->rare->joined != NULL &&
+           g_strv_contains((const char *const *)child->rare->joined, group);
 }
 
 bool spec_in_group(const struct spec *spec, const char *group)
@@ -270,7 +306,7 @@ GPtrArray *child_groups(const struct child_record *child)
     GPtrArray *groups = g_ptr_array_new();
     for (size_t i = 0; i < child->spec->group_count; i++)
         g_ptr_array_add(groups, child->spec->groups[i]);
-    for (char **at = child->joined; at != NULL && *at != NULL; at++)
+    for (char **at = child->rare->joined; at != NULL && *at != NULL; at++)
         g_ptr_array_add(groups, *at);
     g_ptr_array_sort(groups, compare_strings);
     for (guint i = 1; i < groups->len;)
@@ -282,23 +318,23 @@ GPtrArray *child_groups(const struct child_record *child)
 
 void child_join(struct child_record *child, const char *group)
 {
-    guint count = child->joined != NULL ? g_strv_length(child->joined) : 0;
+    guint count = child->rare->joined != NULL ? g_strv_length(child->rare->joined) : 0;
     if (has_joined(child, group)) return;
-    child->joined = g_renew(char *, child->joined, count + 2);
-    child->joined[count] = g_strdup(group);
-    child->joined[count + 1] = NULL;
-    qsort(child->joined, count + 1, sizeof *child->joined, compare_strings);
+    child->rare->joined = g_renew(char *, child->rare->joined, count + 2);
+    child->rare->joined[count] = g_strdup(group);
+    child->rare->joined[count + 1] = NULL;
+    qsort(child->rare->joined, count + 1, sizeof *child->rare->joined, compare_strings);
 }
 
 void child_leave(struct child_record *child, const char *group)
 {
-    char **kept = child->joined;
+    char **kept = child->rare->joined;
     if (!has_joined(child, group)) return;
-    for (char **at = child->joined; *at != NULL; at++)
+    for (char **at = child->rare->joined; *at != NULL; at++)
         if (strcmp(*at, group) == 0) g_free(*at);
         else *kept++ = *at;
     *kept = NULL;
-    if (child->joined[0] == NULL) g_clear_pointer(&child->joined, g_strfreev);
+    if (child->rare->joined[0] == NULL) g_clear_pointer(&child->rare->joined, g_strfreev);
 }
 
 uint64_t child_fencing_token(const struct child_record *child)
@@ -314,13 +350,13 @@ uint32_t child_restarts(const struct child_record *child)
 void child_take_status(struct child_record *child, const Brood__ChildStatus *status)
 {
     child->reported_state = status->state;
-    string_set(&child->reported_reason, status->reason != NULL ? status->reason : "");
+    shared_string_set(&child->reported_reason, status->reason != NULL ? status->reason : "");
     child->incarnation = MAX(child->incarnation, status->incarnation);
     child->pid = status->pid;
     child_clear_ports(child);
     if (status->n_ports > 0) {
         child->ports = g_malloc0_n(status->n_ports, sizeof *child->ports);
-        child->port_count = status->n_ports;
+        child->port_count = (uint32_t)status->n_ports;
         for (size_t i = 0; i < status->n_ports; i++) {
             child->ports[i].label = g_strdup(status->ports[i]->key);
             child->ports[i].number = status->ports[i]->value;
@@ -329,7 +365,7 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
     if (status->last_exit != NULL) {
         child->has_exit = true;
         child->exit_code = status->last_exit->has_code ? status->last_exit->code : -1;
-        string_set(&child->exit_signal, status->last_exit->signal);
+        shared_string_set(&child->exit_signal, status->last_exit->signal);
         child->exit_oom = status->last_exit->oom;
         child->exit_at_ms = status->last_exit->at;
     }
@@ -339,56 +375,56 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
                  status->state == BROOD__CHILD_STATE__STOPPED;
     if (status->started_at != 0 && !stops && child->assigned_generation == child->generation)
         child->has_run = true;
-    child->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
+    child->rare->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
     child->ready = status->ready;
-    string_set(&child->status_text, status->status_text);
-    child->reloaded_index = status->reloaded_index;
-    string_set(&child->reload_trouble, status->reload_trouble);
+    string_set(&child->rare->status_text, status->status_text);
+    child->rare->reloaded_index = status->reloaded_index;
+    string_set(&child->rare->reload_trouble, status->reload_trouble);
     child->unkillable = status->unkillable;
     child->failure = status->failure;
-    strings_set(&child->limits_in_force, status->limits_in_force, status->n_limits_in_force);
+    strings_set(&child->rare->limits_in_force, status->limits_in_force, status->n_limits_in_force);
     if (status->state == BROOD__CHILD_STATE__RUNNING)
-        g_clear_pointer(&child->tried_nodes, g_strfreev);
+        g_clear_pointer(&child->rare->tried_nodes, g_strfreev);
 }
 
 void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch)
 {
-    if (child->prefetch != NULL) {
-        spec_unref(child->prefetch->outgoing);
-        g_free(child->prefetch->trouble);
-        g_clear_pointer(&child->prefetch, g_free);
+    if (child->rare->prefetch != NULL) {
+        spec_unref(child->rare->prefetch->outgoing);
+        g_free(child->rare->prefetch->trouble);
+        g_clear_pointer(&child->rare->prefetch, g_free);
     }
     if (prefetch == NULL) return;
-    child->prefetch = g_new(struct prefetch, 1);
-    *child->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
-                                         g_strdup(prefetch->trouble), prefetch->done};
+    child->rare->prefetch = g_new(struct prefetch, 1);
+    *child->rare->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
+                                               g_strdup(prefetch->trouble), prefetch->done};
 }
 
 struct spec *child_assigned_spec(const struct child_record *child)
 {
-    return child->prefetch != NULL ? child->prefetch->outgoing : child->spec;
+    return child->rare->prefetch != NULL ? child->rare->prefetch->outgoing : child->spec;
 }
 
 bool child_has_tried(const struct child_record *child, const char *node)
 {
-    return child->tried_nodes != NULL &&
-           g_strv_contains((const char *const *)child->tried_nodes, node);
+    return child->rare->tried_nodes != NULL &&
+           g_strv_contains((const char *const *)child->rare->tried_nodes, node);
 }
 
 #define OVERLAPS_MAX 16 /* per child; beyond that the oldest is dropped */
 
 static void remove_overlap(struct child_record *child, size_t at)
 {
-    g_free(child->overlaps[at].node);
-    child->overlap_count -= 1;
-    memmove(child->overlaps + at, child->overlaps + at + 1,
-            (child->overlap_count - at) * sizeof *child->overlaps);
+    g_free(child->rare->overlaps[at].node);
+    child->rare->overlap_count -= 1;
+    memmove(child->rare->overlaps + at, child->rare->overlaps + at + 1,
+            (child->rare->overlap_count - at) * sizeof *child->rare->overlaps);
 }
 
 void child_end_overlap(struct child_record *child, const char *node)
 {
-    for (size_t i = 0; i < child->overlap_count; i++) {
-        if (strcmp(child->overlaps[i].node, node) == 0) {
+    for (size_t i = 0; i < child->rare->overlap_count; i++) {
+        if (strcmp(child->rare->overlaps[i].node, node) == 0) {
             remove_overlap(child, i);
             return;
         }
@@ -398,16 +434,17 @@ void child_end_overlap(struct child_record *child, const char *node)
 void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch)
 {
     child_end_overlap(child, node);
-    if (child->overlap_count == OVERLAPS_MAX) remove_overlap(child, 0);
-    child->overlaps = g_renew(struct overlap, child->overlaps, child->overlap_count + 1);
-    child->overlaps[child->overlap_count].node = g_strdup(node);
-    child->overlaps[child->overlap_count++].epoch = epoch;
+    if (child->rare->overlap_count == OVERLAPS_MAX) remove_overlap(child, 0);
+    child->rare->overlaps =
+        g_renew(struct overlap, child->rare->overlaps, child->rare->overlap_count + 1);
+    child->rare->overlaps[child->rare->overlap_count].node = g_strdup(node);
+    child->rare->overlaps[child->rare->overlap_count++].epoch = epoch;
 }
 
 uint64_t child_overlap_on(const struct child_record *child, const char *node)
 {
-    for (size_t i = 0; i < child->overlap_count; i++)
-        if (strcmp(child->overlaps[i].node, node) == 0) return child->overlaps[i].epoch;
+    for (size_t i = 0; i < child->rare->overlap_count; i++)
+        if (strcmp(child->rare->overlaps[i].node, node) == 0) return child->rare->overlaps[i].epoch;
     return 0;
 }
 
@@ -427,8 +464,8 @@ struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spe
 struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor)
 {
     struct supervisor_record *copy =
-        record_copy_part(supervisor, offsetof(struct supervisor_record, name), sizeof *supervisor,
-                         sizeof *supervisor);
+        record_copy_part(g_new(struct supervisor_record, 1), supervisor,
+                         offsetof(struct supervisor_record, name), sizeof *supervisor);
     g_atomic_ref_count_init(&copy->references);
     copy->name = g_strdup(supervisor->name);
     copy->spec = message_copy(&supervisor->spec->base);
@@ -510,8 +547,8 @@ static void take_agent_labels(struct node_record *node, Brood__StringEntry *cons
 
 struct node_record *node_copy(const struct node_record *node)
 {
-    struct node_record *copy =
-        record_copy_part(node, offsetof(struct node_record, name), sizeof *node, sizeof *node);
+    struct node_record *copy = record_copy_part(g_new(struct node_record, 1), node,
+                                                offsetof(struct node_record, name), sizeof *node);
     g_atomic_ref_count_init(&copy->references);
     copy->name = g_strdup(node->name);
     copy->registration = message_copy(&node->registration->base);
@@ -667,8 +704,8 @@ void child_set_handoff_state(struct child_record *child, const char *text, uint6
         g_atomic_ref_count_init(&next->references);
         memcpy(next->text, text, size);
     }
-    handoff_state_unref(child->handoff_state);
-    child->handoff_state = next;
-    child->handoff_state_index = text != NULL ? index : 0;
-    child->handoff_conflict = false;
+    handoff_state_unref(child->rare->handoff_state);
+    child->rare->handoff_state = next;
+    child->rare->handoff_state_index = text != NULL ? index : 0;
+    child->rare->handoff_conflict = false;
 }

@@ -3,6 +3,7 @@
 #ifndef BROOD_RAFT_FSM_RECORDS_H
 #define BROOD_RAFT_FSM_RECORDS_H
 
+#include "base/shared_string.h"
 #include "raft_fsm/state.h"
 
 /* From a canonical message, or from its packed bytes; NULL when they cannot be unpacked. */
@@ -13,6 +14,9 @@ bool spec_equal(const struct spec *a, const struct spec *b);
 
 struct child_record *child_record_new(const char *name, struct spec *spec); /* owns the reference */
 struct child_record *child_copy(const struct child_record *child); /* without the rendered caches */
+/* Ends the editing: the record gives up what it can share with others. Pointers to its shared
+ * strings and to its `rare` from before are void. */
+void child_compact(struct child_record *child, struct string_cache *strings);
 /* Copies what an agent reported: state, pid, ports, last exit and so on. */
 void child_take_status(struct child_record *child, const Brood__ChildStatus *status);
 /* Sets the state for the child's next process to a copy of `text`; NULL clears it. */

@@ -208,7 +208,7 @@ static bool find_plain_secret(const struct child_record *child, void *data)
     bool *found = data;
     const struct history *history = child->lineage.history;
     *found = has_plain_secrets(child->spec) || (history != NULL && history->has_plain_secrets) ||
-             (child->prefetch != NULL && has_plain_secrets(child->prefetch->outgoing));
+             (child->rare->prefetch != NULL && has_plain_secrets(child->rare->prefetch->outgoing));
     return !*found;
 }
 
@@ -316,25 +316,27 @@ static void fill_status(const struct child_record *child, Brood__ChildStatus *st
 {
     MESSAGE_SET(status, incarnation, child->incarnation);
     MESSAGE_SET(status, state, child->reported_state);
-    status->reason = child->reported_reason;
+    status->reason = (char *)child->reported_reason;
     MESSAGE_SET(status, pid, child->pid);
     MESSAGE_SET(status, ready, child->ready);
-    status->status_text = child->status_text;
-    if (child->reloaded_index != 0) MESSAGE_SET(status, reloaded_index, child->reloaded_index);
-    status->reload_trouble = child->reload_trouble;
+    status->status_text = child->rare->status_text;
+    if (child->rare->reloaded_index != 0)
+        MESSAGE_SET(status, reloaded_index, child->rare->reloaded_index);
+    status->reload_trouble = child->rare->reload_trouble;
     if (child->unkillable) MESSAGE_SET(status, unkillable, child->unkillable);
     MESSAGE_SET(status, failure, child->failure);
     MESSAGE_SET(status, started_at, child->started_at_ms);
-    MESSAGE_SET(status, restart_at, child->restart_at_ms);
-    status->limits_in_force = child->limits_in_force;
-    status->tried_nodes = child->tried_nodes;
+    MESSAGE_SET(status, restart_at, child->rare->restart_at_ms);
+    status->limits_in_force = child->rare->limits_in_force;
+    status->tried_nodes = child->rare->tried_nodes;
     status->n_limits_in_force =
-        child->limits_in_force != NULL ? g_strv_length(child->limits_in_force) : 0;
-    status->n_tried_nodes = child->tried_nodes != NULL ? g_strv_length(child->tried_nodes) : 0;
+        child->rare->limits_in_force != NULL ? g_strv_length(child->rare->limits_in_force) : 0;
+    status->n_tried_nodes =
+        child->rare->tried_nodes != NULL ? g_strv_length(child->rare->tried_nodes) : 0;
     if (!child->has_exit) return;
     last_exit->has_code = child->exit_code >= 0;
     last_exit->code = child->exit_code;
-    last_exit->signal = child->exit_signal;
+    last_exit->signal = (char *)child->exit_signal;
     MESSAGE_SET(last_exit, oom, child->exit_oom);
     MESSAGE_SET(last_exit, at, child->exit_at_ms);
     status->last_exit = last_exit;
@@ -342,25 +344,27 @@ static void fill_status(const struct child_record *child, Brood__ChildStatus *st
 
 static void fill_handoff(const struct child_record *child, Brood__SnapshotChild *message)
 {
-    if (child->handoff_index != 0) {
-        MESSAGE_SET(message, handoff_index, child->handoff_index);
-        MESSAGE_SET(message, handoff_leaves, child->handoff_leaves);
-        MESSAGE_SET(message, handoff_within_ms, child->handoff_within_ms);
-        MESSAGE_SET(message, handoff_stop_ms, child->handoff_stop_ms);
+    if (child->rare->handoff_index != 0) {
+        MESSAGE_SET(message, handoff_index, child->rare->handoff_index);
+        MESSAGE_SET(message, handoff_leaves, child->rare->handoff_leaves);
+        MESSAGE_SET(message, handoff_within_ms, child->rare->handoff_within_ms);
+        MESSAGE_SET(message, handoff_stop_ms, child->rare->handoff_stop_ms);
     }
-    message->has_handoff_state_index = child->handoff_state != NULL;
-    message->handoff_state_index = child->handoff_state_index;
-    message->handoff_state =
-        child->handoff_state != NULL ? (char *)handoff_state_text(child->handoff_state) : NULL;
-    message->handoff_trouble = child->handoff_trouble;
-    message->has_handoff_conflict = message->handoff_conflict = child->handoff_conflict;
+    message->has_handoff_state_index = child->rare->handoff_state != NULL;
+    message->handoff_state_index = child->rare->handoff_state_index;
+    message->handoff_state = child->rare->handoff_state != NULL
+                                 ? (char *)handoff_state_text(child->rare->handoff_state)
+                                 : NULL;
+    message->handoff_trouble = child->rare->handoff_trouble;
+    message->has_handoff_conflict = message->handoff_conflict = child->rare->handoff_conflict;
 }
 
 static void fill_artifacts(const struct child_record *child, Brood__SnapshotChild *message)
 {
-    const struct prefetch *prefetch = child->prefetch;
-    message->kept_folders = child->kept_folders;
-    message->n_kept_folders = child->kept_folders != NULL ? g_strv_length(child->kept_folders) : 0;
+    const struct prefetch *prefetch = child->rare->prefetch;
+    message->kept_folders = child->rare->kept_folders;
+    message->n_kept_folders =
+        child->rare->kept_folders != NULL ? g_strv_length(child->rare->kept_folders) : 0;
     if (prefetch == NULL) return;
     MESSAGE_SET(message, outgoing,
                 ((ProtobufCBinaryData){prefetch->outgoing->size, prefetch->outgoing->packed}));
@@ -377,44 +381,45 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     MESSAGE_SET(message, desired, child->desired);
     MESSAGE_SET(message, removing, child->removing);
     MESSAGE_SET(message, state, child->state);
-    message->reason = child->reason;
+    message->reason = (char *)child->reason;
     MESSAGE_SET(message, create_index, child->create_index);
     MESSAGE_SET(message, modify_index, child->modify_index);
-    message->node = child->node;
+    message->node = (char *)child->node;
     MESSAGE_SET(message, epoch, child->epoch);
     MESSAGE_SET(message, assigned_generation, child->assigned_generation);
     MESSAGE_SET(message, want_down, child->want_down);
     if (child->held) MESSAGE_SET(message, held, child->held);
-    message->joined = child->joined;
-    message->n_joined = child->joined != NULL ? g_strv_length(child->joined) : 0;
+    message->joined = child->rare->joined;
+    message->n_joined = child->rare->joined != NULL ? g_strv_length(child->rare->joined) : 0;
     MESSAGE_SET(message, wanted_index, child->wanted_index);
-    MESSAGE_SET(message, stop_within_ms, child->stop_within_ms);
+    MESSAGE_SET(message, stop_within_ms, child->rare->stop_within_ms);
     MESSAGE_SET(message, restarts, child->restarts);
-    message->previous_node = child->previous_node;
-    message->move_to = child->move_to;
-    message->avoid_node = child->avoid_node;
-    message->misplaced = child->misplaced;
-    if (child->order_index != 0) MESSAGE_SET(message, order_index, child->order_index);
-    MESSAGE_SET(message, exhausted, child->exhausted);
-    MESSAGE_SET(message, not_before_ms, child->not_before_ms);
-    MESSAGE_SET(message, ended_at_ms, child->ended_at_ms);
+    message->previous_node = (char *)child->previous_node;
+    message->move_to = child->rare->move_to;
+    message->avoid_node = child->rare->avoid_node;
+    message->misplaced = child->rare->misplaced;
+    if (child->rare->order_index != 0) MESSAGE_SET(message, order_index, child->rare->order_index);
+    MESSAGE_SET(message, exhausted, child->rare->exhausted);
+    MESSAGE_SET(message, not_before_ms, child->rare->not_before_ms);
+    MESSAGE_SET(message, ended_at_ms, child->rare->ended_at_ms);
     MESSAGE_SET(message, has_run, child->has_run);
-    message->signal = child->signal;
-    MESSAGE_SET(message, signal_index, child->signal_index);
-    if (child->reload_index != 0) MESSAGE_SET(message, reload_index, child->reload_index);
+    message->signal = child->rare->signal;
+    MESSAGE_SET(message, signal_index, child->rare->signal_index);
+    if (child->rare->reload_index != 0)
+        MESSAGE_SET(message, reload_index, child->rare->reload_index);
     fill_handoff(child, message);
 }
 
 static void fill_supervision(const struct child_record *child, Brood__SnapshotSupervision *message)
 {
     brood__snapshot_supervision__init(message);
-    message->n_restarts_ms = child->window != NULL ? child->window->count : 0;
-    message->restarts_ms = child->window != NULL ? child->window->at_ms : NULL;
-    message->given_up = child->given_up;
-    if (child->ends != 0) MESSAGE_SET(message, ends, child->ends);
-    if (child->streak != 0) MESSAGE_SET(message, streak, child->streak);
-    message->has_turn = child->turn != TURN_NONE;
-    message->turn = (Brood__SnapshotSupervision__Turn)child->turn;
+    message->n_restarts_ms = child->rare->window != NULL ? child->rare->window->count : 0;
+    message->restarts_ms = child->rare->window != NULL ? child->rare->window->at_ms : NULL;
+    message->given_up = child->rare->given_up;
+    if (child->rare->ends != 0) MESSAGE_SET(message, ends, child->rare->ends);
+    if (child->rare->streak != 0) MESSAGE_SET(message, streak, child->rare->streak);
+    message->has_turn = child->rare->turn != TURN_NONE;
+    message->turn = (Brood__SnapshotSupervision__Turn)child->rare->turn;
     if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
     if (child->place != 0) MESSAGE_SET(message, place, child->place);
 }
@@ -451,17 +456,17 @@ static void append_child(GByteArray *bytes, const struct child_record *child)
     }
     status.ports = pointers;
     status.n_ports = child->port_count;
-    Brood__Overlap *overlaps = g_newa(Brood__Overlap, child->overlap_count + 1);
-    Brood__Overlap **overlap_pointers = g_newa(Brood__Overlap *, child->overlap_count + 1);
-    for (size_t i = 0; i < child->overlap_count; i++) {
+    Brood__Overlap *overlaps = g_newa(Brood__Overlap, child->rare->overlap_count + 1);
+    Brood__Overlap **overlap_pointers = g_newa(Brood__Overlap *, child->rare->overlap_count + 1);
+    for (size_t i = 0; i < child->rare->overlap_count; i++) {
         brood__overlap__init(&overlaps[i]);
-        overlaps[i].node = child->overlaps[i].node;
+        overlaps[i].node = child->rare->overlaps[i].node;
         overlaps[i].has_epoch = true;
-        overlaps[i].epoch = child->overlaps[i].epoch;
+        overlaps[i].epoch = child->rare->overlaps[i].epoch;
         overlap_pointers[i] = &overlaps[i];
     }
     message.overlaps = overlap_pointers;
-    message.n_overlaps = child->overlap_count;
+    message.n_overlaps = child->rare->overlap_count;
     fill_status(child, &status, &last_exit);
     fill_child(child, &message);
     fill_artifacts(child, &message);

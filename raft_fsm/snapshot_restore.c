@@ -116,11 +116,11 @@ static void restore_supervision(struct child_record *child,
                                 const Brood__SnapshotSupervision *message)
 {
     if (message == NULL) return;
-    child->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
-    string_set(&child->given_up, message->given_up);
-    child->ends = message->ends;
-    child->streak = message->streak;
-    child->turn = (enum child_turn)message->turn;
+    child->rare->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
+    string_set(&child->rare->given_up, message->given_up);
+    child->rare->ends = message->ends;
+    child->rare->streak = message->streak;
+    child->rare->turn = (enum child_turn)message->turn;
     child->ordered = message->ordered;
     child->place = message->place;
 }
@@ -138,10 +138,10 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
     child->desired = message->desired;
     child->removing = message->removing;
     child->state = message->state;
-    string_set(&child->reason, message->reason != NULL ? message->reason : "");
+    shared_string_set(&child->reason, message->reason != NULL ? message->reason : "");
     child->create_index = message->create_index;
     child->modify_index = message->modify_index;
-    string_set(&child->node, message->node);
+    shared_string_set(&child->node, message->node);
     child->epoch = message->epoch;
     child->assigned_generation = message->assigned_generation;
     child->want_down = message->want_down;
@@ -151,35 +151,35 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
     restore_supervision(child, message->supervision);
     restore_lineage(&child->lineage, message->lineage);
     child->wanted_index = message->wanted_index;
-    child->stop_within_ms = message->stop_within_ms;
+    child->rare->stop_within_ms = message->stop_within_ms;
     child->restarts = message->restarts;
-    string_set(&child->previous_node, message->previous_node);
-    string_set(&child->move_to, message->move_to);
-    string_set(&child->avoid_node, message->avoid_node);
-    string_set(&child->misplaced, message->misplaced);
-    child->order_index = message->order_index;
-    child->exhausted = message->exhausted;
-    child->not_before_ms = message->not_before_ms;
-    child->ended_at_ms = message->ended_at_ms;
-    string_set(&child->signal, message->signal);
-    child->signal_index = message->signal_index;
-    child->reload_index = message->reload_index;
+    shared_string_set(&child->previous_node, message->previous_node);
+    string_set(&child->rare->move_to, message->move_to);
+    string_set(&child->rare->avoid_node, message->avoid_node);
+    string_set(&child->rare->misplaced, message->misplaced);
+    child->rare->order_index = message->order_index;
+    child->rare->exhausted = message->exhausted;
+    child->rare->not_before_ms = message->not_before_ms;
+    child->rare->ended_at_ms = message->ended_at_ms;
+    string_set(&child->rare->signal, message->signal);
+    child->rare->signal_index = message->signal_index;
+    child->rare->reload_index = message->reload_index;
     if (message->has_handoff_index) {
-        child->handoff_index = message->handoff_index;
-        child->handoff_leaves = message->handoff_leaves;
-        child->handoff_within_ms = message->handoff_within_ms;
-        child->handoff_stop_ms = message->handoff_stop_ms;
+        child->rare->handoff_index = message->handoff_index;
+        child->rare->handoff_leaves = message->handoff_leaves;
+        child->rare->handoff_within_ms = message->handoff_within_ms;
+        child->rare->handoff_stop_ms = message->handoff_stop_ms;
     }
     child_set_handoff_state(child, message->handoff_state, message->handoff_state_index);
-    child->handoff_conflict = child->handoff_state != NULL && message->handoff_conflict;
-    string_set(&child->handoff_trouble, message->handoff_trouble);
+    child->rare->handoff_conflict = child->rare->handoff_state != NULL && message->handoff_conflict;
+    string_set(&child->rare->handoff_trouble, message->handoff_trouble);
     for (size_t i = 0; i < message->n_overlaps; i++) {
         if (message->overlaps[i]->node == NULL) continue;
         child_add_overlap(child, message->overlaps[i]->node, message->overlaps[i]->epoch);
     }
     if (message->status != NULL) {
         child_take_status(child, message->status);
-        strings_set(&child->tried_nodes, message->status->tried_nodes,
+        strings_set(&child->rare->tried_nodes, message->status->tried_nodes,
                     message->status->n_tried_nodes);
     }
     child->has_run = message->has_has_run ? message->has_run != 0
@@ -190,7 +190,7 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
 static const char *restore_artifacts(struct child_record *child,
                                      const Brood__SnapshotChild *message)
 {
-    strings_set(&child->kept_folders, message->kept_folders, message->n_kept_folders);
+    strings_set(&child->rare->kept_folders, message->kept_folders, message->n_kept_folders);
     if (!message->has_outgoing) return NULL;
     struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
     if (outgoing == NULL) return "a child's outgoing spec cannot be read";
@@ -281,7 +281,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:
         return deployment_restore(state, record->deployment);
     case BROOD__SNAPSHOT_RECORD__KIND_EVENT:
-        events_add(state->events, event_from_message(record->event));
+        events_add(state->events, event_from_message(record->event, state->strings));
         return NULL;
     case BROOD__SNAPSHOT_RECORD__KIND_PROPOSER: return restore_proposer(state, record->proposer);
     case BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY:

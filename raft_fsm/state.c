@@ -51,6 +51,7 @@ struct state *state_new(void)
     state->node_names = g_hash_table_new(g_str_hash, g_str_equal);
     state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
     state->events = events_new(LIMIT_EVENTS);
+    state->strings = string_cache_new();
     state->cluster_id = g_strdup("");
     state->lease_ms = 10000;
     state->kill_budget_ms = 500;
@@ -93,6 +94,7 @@ void state_free(struct state *state)
     g_hash_table_unref(state->names);
     child_map_free(state->children);
     events_free(state->events);
+    string_cache_free(state->strings);
     g_free(state->cluster_id);
     g_ptr_array_unref(state->servers);
     g_array_unref(state->removed_servers);

@@ -19,22 +19,22 @@
  * records of one generation. */
 struct spec {
     gatomicrefcount references;
-    char *supervisor;
-    char *owner; /* or NULL */
+    uint32_t size;    /* of `packed` */
+    char *supervisor; /* behind `packed`, like the next */
+    char *owner;      /* or NULL */
     Brood__RestartPolicy restart;
     Brood__PartitionPolicy partition;
     int64_t retain_ms;
     int64_t handoff_timeout_ms;
-    bool constrained; /* it has placement rules */
-    bool apart;       /* placement.apart_from is not empty */
-    bool channel;
-    bool has_readiness;                  /* it is not ready as soon as it starts */
-    bool has_secrets, has_plain_secrets; /* plain: not sealed */
-    uint8_t level;                       /* see SPEC_LEVEL */
-    size_t group_count;
-    char **groups;
     char **blobs; /* that its artifacts name; NULL-terminated, or NULL */
-    size_t size;
+    char **groups;
+    uint32_t group_count;
+    uint8_t level;        /* see SPEC_LEVEL */
+    bool constrained : 1; /* it has placement rules */
+    bool apart : 1;       /* placement.apart_from is not empty */
+    bool channel : 1;
+    bool has_readiness : 1;                      /* it is not ready as soon as it starts */
+    bool has_secrets : 1, has_plain_secrets : 1; /* plain: not sealed */
     uint8_t packed[];
 };
 struct spec *spec_ref(const struct spec *spec);
@@ -80,76 +80,40 @@ struct prefetch {
     bool done;             /* it has them, and a rollout decides when the child is stopped */
 };
 
-struct child_record {
-    gatomicrefcount references;
-    char *name;
-    struct spec *spec;
-    uint64_t generation;
-    struct lineage lineage;
-    Brood__Desired desired;
-    bool removing; /* deleted; the record stays until its processes are gone */
-    Brood__ChildState state;
-    char *reason; /* "" or a sentence */
-    uint64_t create_index, modify_index;
-
-    /* The assignment. node == NULL: none. */
-    char *node;
-    uint64_t epoch;
-    uint64_t assigned_generation;
-    bool want_down;
-    bool held;              /* its process outlives the lease, even if the spec has changed since */
-    uint64_t wanted_index;  /* when the agent's view of this assignment last changed */
+/* The fields of a child that most children leave at their defaults. Stored records that do so share
+ * one read-only instance; a record that is still being edited has its own. */
+struct child_rare {
+    /* Asked of its node. */
     int64_t stop_within_ms; /* -1: the spec's shutdown_ms */
     char *signal;           /* the last one asked for; NULL: none */
     uint64_t signal_index;
     uint64_t reload_index; /* when a reload was last asked for; 0: never in this epoch */
 
-    /* The agent's last report; kept after the assignment has ended. */
-    uint32_t incarnation;
-    int32_t pid; /* 0: none */
-    size_t port_count;
-    struct {
-        char *label;
-        uint32_t number;
-    } *ports;
-    bool has_exit;
-    int32_t exit_code; /* -1: ended by a signal */
-    char *exit_signal;
-    bool exit_oom;
-    uint64_t exit_at_ms;
-    uint64_t started_at_ms, restart_at_ms;
-    bool ready;
+    /* Of the agent's last report. */
+    uint64_t restart_at_ms;
     char *status_text;       /* NULL: none */
     uint64_t reloaded_index; /* the newest reload_index that has been dealt with */
     char *reload_trouble;    /* why that reload failed, or NULL */
-    bool unkillable;
-    Brood__ChildState reported_state;
-    char *reported_reason;
-    Brood__ChildStatus__Failure failure;
-    char *misplaced;        /* why its placement forbids its node, or NULL */
-    char **limits_in_force; /* NULL-terminated; NULL: none */
-    uint32_t restarts;      /* of earlier epochs; the current one adds incarnation - 1 */
+    char **limits_in_force;  /* NULL-terminated; NULL: none */
 
     char **joined; /* groups joined at run time: sorted, NULL-terminated; or NULL */
 
     /* Supervision. */
     struct restart_window *window; /* its restarts, with on_limit = stop_child */
     char *given_up;                /* why it will be failed once stopped, or NULL */
+    uint64_t order_index;          /* replaces create_index in the order of siblings, unless 0 */
     uint32_t ends;                 /* exits in this epoch that call for a restart */
     uint32_t streak;               /* consecutive ones, across epochs; sets the back-off */
     enum child_turn turn;
-    bool ordered;         /* the state machine restarts it, not its agent */
-    uint64_t order_index; /* replaces create_index in the order of siblings, unless 0 */
-    uint32_t place;       /* among the children that were created by one command */
 
     /* The hand-off. */
-    uint64_t handoff_index;    /* when its process was asked for its state; 0: it is not asked */
     bool handoff_leaves;       /* it moves even if it asks to stay */
+    bool handoff_conflict;     /* the state comes from an overlapping older epoch */
+    uint64_t handoff_index;    /* when its process was asked for its state; 0: it is not asked */
     int64_t handoff_within_ms; /* to answer */
     int64_t handoff_stop_ms;   /* the stop_within_ms of the stop that follows */
     struct handoff_state *handoff_state; /* waits for the next process; NULL: none */
     uint64_t handoff_state_index;        /* the revision at which it was exported */
-    bool handoff_conflict;               /* the state comes from an overlapping older epoch */
     char *handoff_trouble;               /* why it stayed, or was not given the state; or NULL */
     /* Older epochs that may still run on lost nodes (partition policy `overlap`). */
     size_t overlap_count;
@@ -163,17 +127,63 @@ struct child_record {
     char **kept_folders;       /* of generations that ran well, newest first; or NULL */
 
     /* For the next placement. */
-    char *previous_node;    /* where it ran last: sticky */
+    char *misplaced;        /* why its placement forbids its node, or NULL */
     char *move_to;          /* asked for by a move */
     char *avoid_node;       /* where its local budget was spent, or where it is moved away from */
-    uint32_t exhausted;     /* times in a row that a local budget was spent */
     char **tried_nodes;     /* where it could not be started; NULL-terminated; NULL: none */
-    bool has_run;           /* with this spec, so a start failure may be transient */
     uint64_t not_before_ms; /* earliest placement, by the leader's wall clock; 0: now */
     uint64_t ended_at_ms;   /* when it completed or finally failed; else 0 */
+    uint32_t exhausted;     /* times in a row that a local budget was spent */
+};
+
+/* Its const strings are shared (base/shared_string.h). The order of the fields avoids padding. */
+struct child_record {
+    gatomicrefcount references;
+    uint32_t place; /* among the children that were created by one command */
+    struct spec *spec;
+    struct child_rare *rare; /* never NULL */
+    uint64_t generation;
+    struct lineage lineage;
+    uint64_t create_index, modify_index;
+    const char *reason; /* "" or a sentence */
+    Brood__Desired desired;
+    Brood__ChildState state;
+    bool removing; /* deleted; the record stays until its processes are gone */
+    bool ordered;  /* the state machine restarts it, not its agent */
+    bool has_run;  /* with this spec, so a start failure may be transient */
+
+    /* The assignment. node == NULL: none. */
+    bool want_down;
+    bool held; /* its process outlives the lease, even if the spec has changed since */
+    const char *node;
+    const char *previous_node; /* where it ran last: sticky */
+    uint64_t epoch;
+    uint64_t assigned_generation;
+    uint64_t wanted_index; /* when the agent's view of this assignment last changed */
+
+    /* The agent's last report; kept after the assignment has ended. */
+    uint32_t incarnation;
+    uint32_t restarts; /* of earlier epochs; the current one adds incarnation - 1 */
+    int32_t pid;       /* 0: none */
+    uint32_t port_count;
+    struct {
+        char *label;
+        uint32_t number;
+    } *ports;
+    uint64_t started_at_ms;
+    const char *reported_reason;
+    Brood__ChildState reported_state;
+    Brood__ChildStatus__Failure failure;
+    bool ready, unkillable;
+    bool has_exit, exit_oom;
+    int32_t exit_code; /* -1: ended by a signal */
+    const char *exit_signal;
+    uint64_t exit_at_ms;
 
     /* Caches of http/: JSON, set once, atomically; NULL until asked for. */
     char *rendered_child, *rendered_name;
+
+    char *name; /* right behind the record, so a search by name reads one cache line */
 };
 struct child_record *child_ref(const struct child_record *child);
 void child_unref(struct child_record *child);

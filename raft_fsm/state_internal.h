@@ -109,6 +109,7 @@ struct state {
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
     struct events *events;
+    struct string_cache *strings; /* of children and events */
     struct tokens *tokens;
     const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
@@ -149,7 +150,8 @@ enum place_change {
 void place_touch(struct state *state, const char *node, enum place_change change);
 
 /* Each store takes ownership of the record, stamps modify_index, keeps the secondary indexes, and
- * adds an event of `type` (NULL: none). Records must satisfy child_check_invariants. */
+ * adds an event of `type` (NULL: none). A child must satisfy child_check_invariants, and goes
+ * through child_compact. */
 void state_store_child(struct state *state, struct child_record *next, const char *type);
 void state_remove_child(struct state *state, const char *name);
 void state_store_node(struct state *state, struct node_record *next, const char *type);
@@ -163,8 +165,8 @@ void state_store_supervision(struct state *state, struct supervisor_record *next
 /* Adds an event about `shown` without storing anything. */
 void state_note_child(struct state *state, const struct child_record *shown, const char *type,
                       const char *reason);
-/* Adds the event, with the caller of the command under way. Takes ownership. */
-void state_emit(struct state *state, struct event *event);
+/* Gives the draft the revision, time and caller of the command under way, and adds a copy. */
+void state_emit(struct state *state, struct event *draft);
 /* Pass -1 for no state, and NULL for no reason. */
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
                      const char *name, int node_state, int previous_state, const char *reason);

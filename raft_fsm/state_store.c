@@ -6,21 +6,28 @@
 
 #include <string.h>
 
-void state_emit(struct state *state, struct event *event)
+void state_emit(struct state *state, struct event *draft)
 {
-    const Brood__Caller *caller = state->caller;
-    if (caller != NULL) event_set_caller(event, caller->name, caller->from, caller->request_id);
-    events_add(state->events, event);
+    draft->index = state->revision;
+    draft->at_ms = state->at_ms;
+    if (state->caller != NULL) {
+        draft->by = state->caller->name;
+        draft->from = state->caller->from;
+        draft->request_id = state->caller->request_id;
+    }
+    events_add(state->events, event_new(draft, state->strings));
 }
 
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
                      const char *name, int node_state, int previous_state, const char *reason)
 {
-    struct event *event = event_new(state->revision, state->at_ms, topic, type, name);
-    event->reason = reason != NULL && reason[0] != '\0' ? g_strdup(reason) : NULL;
-    event->state = node_state;
-    event->previous_state = previous_state;
-    state_emit(state, event);
+    struct event event = {.topic = topic,
+                          .type = type,
+                          .name = name,
+                          .reason = reason != NULL && reason[0] != '\0' ? reason : NULL,
+                          .state = node_state,
+                          .previous_state = previous_state};
+    state_emit(state, &event);
 }
 
 void place_touch(struct state *state, const char *node, enum place_change change)
@@ -49,11 +56,11 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
 {
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     supervisor->by_state[child->state] += step;
-    if (child->turn != TURN_NONE) supervisor->waiting += step;
+    if (child->rare->turn != TURN_NONE) supervisor->waiting += step;
     if (child->spec->owner != NULL && one_more) g_tree_insert(state->owned, (void *)child, NULL);
     else if (child->spec->owner != NULL) g_tree_remove(state->owned, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
-    if (child->overlap_count > 0)
+    if (child->rare->overlap_count > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
     if (supervisor->record->step != SIBLINGS_IDLE)
         g_tree_insert(state->restarting, g_strdup(supervisor->record->name), NULL);
@@ -129,6 +136,7 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
 void state_load_child(struct state *state, struct child_record *child)
 {
     struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
+    child_compact(child, state->strings);
     blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
     if (slot == NULL) add_slot(state, child);
     else change_slot(state, slot, child);
@@ -136,10 +144,8 @@ void state_load_child(struct state *state, struct child_record *child)
 }
 
 /* A restarted child has no reason, so its event says how the previous process ended. */
-static char *event_reason(const struct child_record *old, const struct child_record *next)
+static char *restart_reason(const struct child_record *old, const struct child_record *next)
 {
-    if (next == NULL) return NULL;
-    if (next->reason[0] != '\0') return g_strdup(next->reason);
     bool lives =
         next->state == BROOD__CHILD_STATE__RUNNING || next->state == BROOD__CHILD_STATE__STARTING;
     bool ended =
@@ -151,34 +157,34 @@ static char *event_reason(const struct child_record *old, const struct child_rec
     return g_strdup_printf("started again: exit code %d", next->exit_code);
 }
 
-static struct event *child_event(const struct state *state, const char *type,
-                                 const struct child_record *old, const struct child_record *next)
+static void add_child_event(struct state *state, const char *type, const struct child_record *old,
+                            const struct child_record *next, const char *reason)
 {
     const struct child_record *shown = next != NULL ? next : old;
-    struct event *event =
-        event_new(state->revision, state->at_ms, BROOD__EVENT__TOPIC__CHILD, type, shown->name);
-    event->supervisor = g_strdup(shown->spec->supervisor);
-    if (old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0)
-        event->previous_supervisor = g_strdup(old->spec->supervisor);
-    event->node = next != NULL ? g_strdup(next->node) : NULL;
-    event->previous_node = old != NULL ? g_strdup(old->node) : NULL;
-    event->reason = event_reason(old, next);
-    event->state = next != NULL ? (int)next->state : -1;
-    event->previous_state = old != NULL ? (int)old->state : -1;
-    event->epoch = shown->epoch;
-    event->incarnation = shown->incarnation;
-    event->pid = next != NULL ? next->pid : 0;
-    event->assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision;
-    return event;
+    bool has_left = old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0;
+    struct event event = {
+        .topic = BROOD__EVENT__TOPIC__CHILD,
+        .type = type,
+        .name = shown->name,
+        .supervisor = shown->spec->supervisor,
+        .previous_supervisor = has_left ? old->spec->supervisor : NULL,
+        .node = next != NULL ? next->node : NULL,
+        .previous_node = old != NULL ? old->node : NULL,
+        .reason = reason,
+        .state = next != NULL ? (int)next->state : -1,
+        .previous_state = old != NULL ? (int)old->state : -1,
+        .epoch = shown->epoch,
+        .incarnation = shown->incarnation,
+        .pid = next != NULL ? next->pid : 0,
+        .assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision,
+    };
+    state_emit(state, &event);
 }
 
 void state_note_child(struct state *state, const struct child_record *shown, const char *type,
                       const char *reason)
 {
-    struct event *event = child_event(state, type, shown, shown);
-    g_free(event->reason);
-    event->reason = g_strdup(reason);
-    state_emit(state, event);
+    add_child_event(state, type, shown, shown, reason);
 }
 
 /* Marks the nodes on which this change can make a child misplaced, or end that. */
@@ -210,7 +216,10 @@ void state_store_child(struct state *state, struct child_record *next, const cha
     state->children_index = state->revision;
     if (old == NULL || old->generation != next->generation || old->removing != next->removing)
         state->specs_index = state->revision;
-    if (type != NULL) state_emit(state, child_event(state, type, old, next));
+    if (type != NULL) {
+        g_autofree char *restarted = restart_reason(old, next);
+        add_child_event(state, type, old, next, next->reason[0] != '\0' ? next->reason : restarted);
+    }
     touch_places(state, old, next);
     deployments_note_child(state, old, next);
     state_load_child(state, next);
@@ -224,7 +233,7 @@ void state_remove_child(struct state *state, const char *name)
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
     state->children_index = state->revision;
     state->specs_index = state->revision;
-    state_emit(state, child_event(state, "removed", old, NULL));
+    add_child_event(state, "removed", old, NULL, NULL);
     deployments_note_child(state, old, NULL);
     unindex_child(state, g_hash_table_lookup(state->names, old->name));
     g_hash_table_remove(state->names, old->name);

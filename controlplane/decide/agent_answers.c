@@ -21,14 +21,15 @@ void agent_assignments_clear(struct agent_assignments *taken)
 
 static void add_artifacts(Brood__Assignment *assignment, const struct child_record *child)
 {
-    assignment->keep = g_strdupv(child->kept_folders);
-    assignment->n_keep = child->kept_folders != NULL ? g_strv_length(child->kept_folders) : 0;
-    if (child->prefetch == NULL) return;
+    assignment->keep = g_strdupv(child->rare->kept_folders);
+    assignment->n_keep =
+        child->rare->kept_folders != NULL ? g_strv_length(child->rare->kept_folders) : 0;
+    if (child->rare->prefetch == NULL) return;
     message_autofree Brood__ChildSpec *next = spec_unpack(child->spec);
     assignment->fetch = g_steal_pointer(&next->artifacts);
     assignment->n_fetch = next->n_artifacts;
     next->n_artifacts = 0;
-    MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
+    MESSAGE_SET(assignment, fetch_index, child->rare->prefetch->index);
 }
 
 static Brood__Assignment *assignment_of(const struct child_record *child)
@@ -43,27 +44,28 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     MESSAGE_SET(assignment, want,
                 child->want_down ? BROOD__ASSIGNMENT__WANT__DOWN : BROOD__ASSIGNMENT__WANT__UP);
     MESSAGE_SET(assignment, index, child->wanted_index);
-    assignment->has_stop_within_ms = child->stop_within_ms >= 0;
-    assignment->stop_within_ms = child->stop_within_ms;
+    assignment->has_stop_within_ms = child->rare->stop_within_ms >= 0;
+    assignment->stop_within_ms = child->rare->stop_within_ms;
     MESSAGE_SET(assignment, restarts, child->restarts);
     if (child->ordered) MESSAGE_SET(assignment, ordered, child->ordered);
-    if (child->streak > 0) MESSAGE_SET(assignment, streak, child->streak);
+    if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
     add_artifacts(assignment, child);
-    assignment->has_handoff = assignment->has_handoff_within_ms = child->handoff_index != 0;
-    assignment->handoff = child->handoff_index;
-    assignment->handoff_within_ms = child->handoff_within_ms;
-    if (child->handoff_state != NULL && !child->want_down) {
+    assignment->has_handoff = assignment->has_handoff_within_ms = child->rare->handoff_index != 0;
+    assignment->handoff = child->rare->handoff_index;
+    assignment->handoff_within_ms = child->rare->handoff_within_ms;
+    if (child->rare->handoff_state != NULL && !child->want_down) {
         Brood__HandoffState *waiting = assignment->handoff_state =
             message_new(&brood__handoff_state__descriptor);
-        MESSAGE_SET(waiting, index, child->handoff_state_index);
-        waiting->text = g_strdup(handoff_state_text(child->handoff_state));
-        MESSAGE_SET(waiting, conflict, child->handoff_conflict);
+        MESSAGE_SET(waiting, index, child->rare->handoff_state_index);
+        waiting->text = g_strdup(handoff_state_text(child->rare->handoff_state));
+        MESSAGE_SET(waiting, conflict, child->rare->handoff_conflict);
     }
-    assignment->signal = g_strdup(child->signal);
-    assignment->has_signal_index = child->signal != NULL;
-    assignment->signal_index = child->signal_index;
-    if (child->reload_index != 0) MESSAGE_SET(assignment, reload_index, child->reload_index);
+    assignment->signal = g_strdup(child->rare->signal);
+    assignment->has_signal_index = child->rare->signal != NULL;
+    assignment->signal_index = child->rare->signal_index;
+    if (child->rare->reload_index != 0)
+        MESSAGE_SET(assignment, reload_index, child->rare->reload_index);
     return assignment;
 }
 

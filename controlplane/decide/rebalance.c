@@ -70,7 +70,7 @@ static bool is_over(const struct state *state, const struct moving *moving, uint
     const struct child_record *child = state_child(state, moving->name);
     uint64_t took_ms = now_ms - moving->since_ms;
     if (child == NULL || child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
-        child->ended_at_ms != 0 || took_ms > MOVE_MAX_MS) {
+        child->rare->ended_at_ms != 0 || took_ms > MOVE_MAX_MS) {
         return true;
     }
     if (child->node == NULL) return false;

@@ -48,15 +48,15 @@ static bool add_place(const struct node_record *node, void *data)
 
 bool rebalance_is_leaving(const struct child_record *child)
 {
-    return child->want_down || child->handoff_index != 0;
+    return child->want_down || child->rare->handoff_index != 0;
 }
 
 /* One that is being moved counts where it goes. */
 static bool count_moving(const struct child_record *child, void *data)
 {
     struct search *search = data;
-    struct place *goal = rebalance_is_leaving(child) && child->move_to != NULL
-                             ? g_hash_table_lookup(search->by_name, child->move_to)
+    struct place *goal = rebalance_is_leaving(child) && child->rare->move_to != NULL
+                             ? g_hash_table_lookup(search->by_name, child->rare->move_to)
                              : NULL;
     if (goal == NULL) return true;
     struct place *place = g_hash_table_lookup(search->by_name, child->node);

@@ -103,7 +103,7 @@ static void set_due(struct reconciler *reconciler, const char *name, uint64_t at
 static bool wants_placement(const struct child_record *child)
 {
     return child->node == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
-           child->ended_at_ms == 0 && child->turn != TURN_WAITS;
+           child->rare->ended_at_ms == 0 && child->rare->turn != TURN_WAITS;
 }
 
 /* When an ended child's record expires; 0: never. */
@@ -112,8 +112,8 @@ static uint64_t forget_at_ms(const struct child_record *child)
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
                     (child->state == BROOD__CHILD_STATE__FAILED &&
                      child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY);
-    if (child->ended_at_ms == 0 || child->node != NULL || !for_good) return 0;
-    return child->ended_at_ms + (uint64_t)child->spec->retain_ms;
+    if (child->rare->ended_at_ms == 0 || child->node != NULL || !for_good) return 0;
+    return child->rare->ended_at_ms + (uint64_t)child->spec->retain_ms;
 }
 
 static bool rebuild_child(const struct child_record *child, void *data)
@@ -215,11 +215,11 @@ static void decide_placement(struct round *round, const struct child_record *chi
     char reason[256];
     /* No wait is longer than this: a later time is of a clock that was set back, or ran ahead on
      * another server. */
-    bool sound = child->not_before_ms <= round->at_ms + LIMIT_RESTART_WAIT_MS;
+    bool sound = child->rare->not_before_ms <= round->at_ms + LIMIT_RESTART_WAIT_MS;
     /* A wait that was over once does not begin again when a clock is set back. */
     bool waits = child->state == BROOD__CHILD_STATE__BACKOFF;
-    if (waits && child->not_before_ms > round->at_ms && sound) {
-        set_due(round->reconciler, child->name, child->not_before_ms);
+    if (waits && child->rare->not_before_ms > round->at_ms && sound) {
+        set_due(round->reconciler, child->name, child->rare->not_before_ms);
         return;
     }
     const struct node_record *node = choose(round, child, reason, sizeof reason);

@@ -154,11 +154,11 @@ static int compare_scores(const struct candidate *a, const struct candidate *b,
 static bool is_better(const struct candidate *a, const struct candidate *b,
                       const struct child_record *child, Brood__Placement__Strategy strategy)
 {
-    bool a_asked = g_strcmp0(child->move_to, a->node->name) == 0;
-    bool b_asked = g_strcmp0(child->move_to, b->node->name) == 0;
+    bool a_asked = g_strcmp0(child->rare->move_to, a->node->name) == 0;
+    bool b_asked = g_strcmp0(child->rare->move_to, b->node->name) == 0;
     if (a_asked != b_asked) return a_asked;
-    bool a_avoided = g_strcmp0(child->avoid_node, a->node->name) == 0;
-    bool b_avoided = g_strcmp0(child->avoid_node, b->node->name) == 0;
+    bool a_avoided = g_strcmp0(child->rare->avoid_node, a->node->name) == 0;
+    bool b_avoided = g_strcmp0(child->rare->avoid_node, b->node->name) == 0;
     if (a_avoided != b_avoided) return b_avoided;
     if (a->penalty != b->penalty) return a->penalty < b->penalty;
     bool a_last = g_strcmp0(child->previous_node, a->node->name) == 0;
@@ -254,9 +254,10 @@ static void sort_by_load(struct scheduler *scheduler)
 static struct candidate *find_least_loaded(struct scheduler *scheduler,
                                            const struct child_record *child)
 {
-    if (scheduler->chosen->len < SORT_AFTER || child->spec->constrained || child->move_to != NULL)
+    if (scheduler->chosen->len < SORT_AFTER || child->spec->constrained ||
+        child->rare->move_to != NULL)
         return NULL;
-    if (child->avoid_node != NULL || child->previous_node != NULL) return NULL;
+    if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
     if (scheduler->by_load == NULL) sort_by_load(scheduler);
     struct candidate *least = g_sequence_get(g_sequence_get_begin_iter(scheduler->by_load));
     look(scheduler, least, child, NULL, NULL);

@@ -87,21 +87,21 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
 
     switch (until) {
     case CHILD_WAIT_RUNNING:
-        if (child->prefetch != NULL &&
+        if (child->rare->prefetch != NULL &&
             waiting->generation != 0) /* what runs is not what it wrote */
-            return child->prefetch->trouble != NULL ? VERDICT_NEVER : VERDICT_NOT_YET;
+            return child->rare->prefetch->trouble != NULL ? VERDICT_NEVER : VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&
-            child->handoff_index == 0) { /* a child in hand-off is about to move */
+            child->rare->handoff_index == 0) { /* a child in hand-off is about to move */
             return VERDICT_REACHED;
         }
         if (child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED)
             return VERDICT_NEVER;
-        if (child->node != NULL || child->turn != TURN_NONE) return VERDICT_NOT_YET;
+        if (child->node != NULL || child->rare->turn != TURN_NONE) return VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__COMPLETED && child->epoch != waiting->over_epoch)
             return VERDICT_REACHED; /* it ran, and is done already */
         /* The child that this request wrote has used up its restart_limit, or can start nowhere. A
          * child that is moved during its back-off only waits for the rest of it. */
-        if (over || (child->state == BROOD__CHILD_STATE__BACKOFF && child->exhausted > 0 &&
+        if (over || (child->state == BROOD__CHILD_STATE__BACKOFF && child->rare->exhausted > 0 &&
                      waiting->generation != 0)) {
             return VERDICT_NEVER;
         }
@@ -232,7 +232,7 @@ static void look(struct request *request, enum wake_reason reason)
 
     if (found != NULL && waiting->create_index == 0) {
         waiting->create_index = found->create_index;
-        waiting->over_epoch = found->ended_at_ms != 0 ? found->epoch : 0;
+        waiting->over_epoch = found->rare->ended_at_ms != 0 ? found->epoch : 0;
     }
     bool same = found != NULL && found->create_index == waiting->create_index;
     bool held = same && !state_may_place(state, found, NULL, 0); /* which is temporary */
@@ -274,7 +274,7 @@ void child_wait_start(struct request *request, const struct child_record *writte
     if (written != NULL) {
         waiting->create_index = written->create_index;
         waiting->generation = waiting->until != CHILD_WAIT_STOPPED ? written->generation : 0;
-        waiting->over_epoch = written->ended_at_ms != 0 ? written->epoch : 0;
+        waiting->over_epoch = written->rare->ended_at_ms != 0 ? written->epoch : 0;
     }
     request->waiter.interest =
         (struct waiter_interest){.kind = WAITER_CHILD, .name = waiting->name, .state = -1};

@@ -94,7 +94,7 @@ static void fill_exit(const struct child_record *child, Brood__LastExit *message
     brood__last_exit__init(message);
     message->has_code = child->exit_code >= 0;
     message->code = child->exit_code;
-    message->signal = child->exit_signal;
+    message->signal = (char *)child->exit_signal;
     MESSAGE_SET(message, oom, child->exit_oom);
     message->has_at = child->exit_at_ms != 0;
     message->at = child->exit_at_ms;
@@ -103,7 +103,7 @@ static void fill_exit(const struct child_record *child, Brood__LastExit *message
 static void fill_place(const struct child_record *child, const struct node_record *node,
                        Brood__Child *message)
 {
-    message->node = child->node;
+    message->node = (char *)child->node;
     message->has_epoch = child->epoch != 0;
     message->epoch = child->epoch;
     message->has_incarnation = child->incarnation != 0;
@@ -114,8 +114,8 @@ static void fill_place(const struct child_record *child, const struct node_recor
     message->pid = child->pid;
     message->has_started_at = child->started_at_ms != 0;
     message->started_at = child->started_at_ms;
-    message->has_restart_at = child->restart_at_ms != 0;
-    message->restart_at = child->restart_at_ms;
+    message->has_restart_at = child->rare->restart_at_ms != 0;
+    message->restart_at = child->rare->restart_at_ms;
     if (child->node != NULL && node != NULL) {
         message->address = node->registration->address;
         MESSAGE_SET(message, containment, node->registration->containment);
@@ -125,11 +125,11 @@ static void fill_place(const struct child_record *child, const struct node_recor
 static Brood__ReloadStatus reload_of(const struct child_record *child)
 {
     Brood__ReloadStatus reload = BROOD__RELOAD_STATUS__INIT;
-    bool pending = child->reloaded_index < child->reload_index;
-    bool failed = !pending && child->reload_trouble != NULL;
-    MESSAGE_SET(&reload, index, child->reload_index);
+    bool pending = child->rare->reloaded_index < child->rare->reload_index;
+    bool failed = !pending && child->rare->reload_trouble != NULL;
+    MESSAGE_SET(&reload, index, child->rare->reload_index);
     reload.state = (char *)(pending ? "pending" : failed ? "failed" : "done");
-    if (failed) reload.reason = child->reload_trouble;
+    if (failed) reload.reason = child->rare->reload_trouble;
     return reload;
 }
 
@@ -154,7 +154,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.desired =
         (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
     MESSAGE_SET(&message, state, child->state);
-    message.reason = child->reason;
+    message.reason = (char *)child->reason;
     fill_place(child, node, &message);
     message.n_ports = child->port_count;
     message.ports = pointers;
@@ -164,30 +164,31 @@ char *render_child_text(const struct child_record *child, const struct node_reco
         message.last_exit = &last_exit;
     }
     MESSAGE_SET(&message, ready, child->ready);
-    if (child->status_text != NULL) message.status_text = child->status_text;
+    if (child->rare->status_text != NULL) message.status_text = child->rare->status_text;
     message.has_create_index = message.has_modify_index = true;
     message.create_index = child->create_index;
     message.modify_index = child->modify_index;
-    message.limits_in_force = child->limits_in_force;
+    message.limits_in_force = child->rare->limits_in_force;
     message.n_limits_in_force =
-        child->limits_in_force != NULL ? g_strv_length(child->limits_in_force) : 0;
+        child->rare->limits_in_force != NULL ? g_strv_length(child->rare->limits_in_force) : 0;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     message.failure = child->failure;
-    if (child->prefetch != NULL)
+    if (child->rare->prefetch != NULL)
         MESSAGE_SET(&message, running_generation, child->assigned_generation);
-    if (child->prefetch != NULL && child->prefetch->trouble != NULL)
+    if (child->rare->prefetch != NULL && child->rare->prefetch->trouble != NULL)
         MESSAGE_SET(&message, failure, BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT);
     message.has_unkillable = child->unkillable;
     message.unkillable = child->unkillable;
-    message.tried_nodes = child->tried_nodes;
-    message.n_tried_nodes = child->tried_nodes != NULL ? g_strv_length(child->tried_nodes) : 0;
+    message.tried_nodes = child->rare->tried_nodes;
+    message.n_tried_nodes =
+        child->rare->tried_nodes != NULL ? g_strv_length(child->rare->tried_nodes) : 0;
     message.n_groups = groups->len;
     message.groups = (char **)groups->pdata;
-    message.handoff = (char *)(child->handoff_index != 0      ? "asked"
-                               : child->handoff_state != NULL ? "exported"
-                                                              : NULL);
-    message.handoff_reason = child->handoff_trouble;
-    if (child->reload_index != 0) message.reload = &reload;
+    message.handoff = (char *)(child->rare->handoff_index != 0      ? "asked"
+                               : child->rare->handoff_state != NULL ? "exported"
+                                                                    : NULL);
+    message.handoff_reason = child->rare->handoff_trouble;
+    if (child->rare->reload_index != 0) message.reload = &reload;
     char *text = json_encode_text(&message.base, size);
     message_free(spec);
     return text;
@@ -202,7 +203,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
 
     fill_ports(child, ports, pointers);
     message.name = child->name;
-    message.node = child->node;
+    message.node = (char *)child->node;
     message.address = child->node != NULL && node != NULL ? node->registration->address : NULL;
     message.n_ports = child->port_count;
     message.ports = pointers;

@@ -22,21 +22,22 @@ static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
 
 bool child_was_displaced(const struct state *state, const struct child_record *child)
 {
-    return child->exhausted > 0 && child->not_before_ms + EXHAUSTED_FORGET_MS >= state->stamp_ms;
+    return child->rare->exhausted > 0 &&
+           child->rare->not_before_ms + EXHAUSTED_FORGET_MS >= state->stamp_ms;
 }
 
 void child_give_up(const struct state *state, struct child_record *next, const char *reason)
 {
     g_assert(next->node == NULL);
     next->state = BROOD__CHILD_STATE__FAILED;
-    next->ended_at_ms = state->at_ms;
+    next->rare->ended_at_ms = state->at_ms;
     /* A temporary child runs once, and its record expires. */
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     g_autofree char *sentence =
         stays ? g_strdup_printf("%s; 'brood restart %s' tries again", reason, next->name)
               : g_strdup(reason);
-    string_set(&next->reason, sentence);
-    string_set(&next->given_up, NULL);
+    shared_string_set(&next->reason, sentence);
+    string_set(&next->rare->given_up, NULL);
 }
 
 /* What follows from a release beside the child's own new record. */
@@ -52,10 +53,10 @@ static void release_to_restart(struct state *state, struct child_record *next, u
                                struct consequence *consequence)
 {
     bool often = false;
-    string_set(&next->reason, next->reported_reason);
+    shared_string_set(&next->reason, next->reported_reason);
     consequence->limit = child_count_restarts(state, next, ends);
     if (consequence->limit != RESTARTS_KEPT) {
-        consequence->reason = g_strdup(next->given_up);
+        consequence->reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, consequence->reason);
         return;
     }
@@ -63,18 +64,18 @@ static void release_to_restart(struct state *state, struct child_record *next, u
         next->state = BROOD__CHILD_STATE__PENDING;
         consequence->restart = true;
         consequence->wait_ms = child_wait_ms(next, &often);
-        if (often) string_set(&next->avoid_node, next->previous_node);
+        if (often) string_set(&next->rare->avoid_node, next->previous_node);
         return;
     }
-    string_set(&next->avoid_node, next->previous_node);
-    if (!child_was_displaced(state, next)) next->exhausted = 0;
-    next->exhausted += 1;
+    string_set(&next->rare->avoid_node, next->previous_node);
+    if (!child_was_displaced(state, next)) next->rare->exhausted = 0;
+    next->rare->exhausted += 1;
     next->state = BROOD__CHILD_STATE__BACKOFF;
-    next->not_before_ms =
-        state->stamp_ms + exhausted_wait_ms(next->exhausted, child_may_start_later(next)
-                                                                 ? UNSTARTABLE_WAIT_MAX_MS
-                                                                 : LIMIT_RESTART_WAIT_MS);
-    next->restart_at_ms = next->not_before_ms;
+    next->rare->not_before_ms =
+        state->stamp_ms + exhausted_wait_ms(next->rare->exhausted, child_may_start_later(next)
+                                                                       ? UNSTARTABLE_WAIT_MAX_MS
+                                                                       : LIMIT_RESTART_WAIT_MS);
+    next->rare->restart_at_ms = next->rare->not_before_ms;
 }
 
 /* The agent's own end of an assignment: it completed, failed, spent its budget or was fenced. */
@@ -90,7 +91,7 @@ static void release_by_status(struct state *state, struct child_record *next,
             return;
         }
         next->state = BROOD__CHILD_STATE__LOST;
-        string_set(&next->reason, "it was stopped when its node's lease ended");
+        shared_string_set(&next->reason, "it was stopped when its node's lease ended");
         consequence->restart = next->ordered;
         return;
     }
@@ -100,20 +101,20 @@ static void release_by_status(struct state *state, struct child_record *next,
     }
     if (status->state == BROOD__CHILD_STATE__COMPLETED) {
         next->state = BROOD__CHILD_STATE__COMPLETED;
-        next->ended_at_ms = state->at_ms;
-        next->exhausted = 0;
-        string_set(&next->reason, reason);
+        next->rare->ended_at_ms = state->at_ms;
+        next->rare->exhausted = 0;
+        shared_string_set(&next->reason, reason);
         return;
     }
     if (status->state == BROOD__CHILD_STATE__FAILED) {
         if (child_tries_elsewhere(state, next)) {
             next->state = BROOD__CHILD_STATE__PENDING;
-            string_set(&next->reason, reason);
+            shared_string_set(&next->reason, reason);
             return;
         }
         if (child_may_start_later(next)) {
-            g_clear_pointer(&next->tried_nodes, g_strfreev);
-            if (ends == 0) next->streak += 1; /* a failed start counts too */
+            g_clear_pointer(&next->rare->tried_nodes, g_strfreev);
+            if (ends == 0) next->rare->streak += 1; /* a failed start counts too */
             release_to_restart(state, next, MAX(ends, 1), consequence);
             return;
         }
@@ -126,7 +127,7 @@ static void release_by_status(struct state *state, struct child_record *next,
         return;
     }
     next->state = BROOD__CHILD_STATE__PENDING; /* for example, its agent shut down */
-    string_set(&next->reason, "");
+    shared_string_set(&next->reason, "");
 }
 
 static void release_with_node(struct state *state, struct child_record *next,
@@ -143,7 +144,7 @@ static void release_with_node(struct state *state, struct child_record *next,
         return;
     }
     next->state = BROOD__CHILD_STATE__LOST;
-    string_set(&next->reason, reason);
+    shared_string_set(&next->reason, reason);
     consequence->restart = next->ordered;
 }
 
@@ -152,22 +153,23 @@ static void release_with_node(struct state *state, struct child_record *next,
 static void release_to_place(const struct state *state, const struct child_record *old,
                              struct child_record *next)
 {
-    bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->streak > 0 &&
-                 old->restart_at_ms > state->stamp_ms;
+    bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->rare->streak > 0 &&
+                 old->rare->restart_at_ms > state->stamp_ms;
     if (old->assigned_generation != old->generation && child_was_displaced(state, old))
-        string_set(&next->previous_node, NULL);
+        shared_string_set(&next->previous_node, NULL);
     next->state = waits ? BROOD__CHILD_STATE__BACKOFF : BROOD__CHILD_STATE__PENDING;
-    next->exhausted = 0;
-    g_clear_pointer(&next->tried_nodes, g_strfreev);
+    next->rare->exhausted = 0;
+    g_clear_pointer(&next->rare->tried_nodes, g_strfreev);
     if (!waits) {
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
-        string_set(&next->reason, "");
+        shared_string_set(&next->reason, "");
         return;
     }
     next->failure = old->failure;
-    next->not_before_ms = MIN(old->restart_at_ms, state->stamp_ms + LIMIT_RESTART_WAIT_MS);
-    next->restart_at_ms = next->not_before_ms;
-    string_set(&next->reason, old->reported_reason);
+    next->rare->not_before_ms =
+        MIN(old->rare->restart_at_ms, state->stamp_ms + LIMIT_RESTART_WAIT_MS);
+    next->rare->restart_at_ms = next->rare->not_before_ms;
+    shared_string_set(&next->reason, old->reported_reason);
 }
 
 /* The child has stopped during a restart of its siblings. */
@@ -190,7 +192,7 @@ static void release_with_siblings(struct state *state, struct child_record *next
             g_strdup_printf("waits for its turn to start: %s", supervisor->restart_reason);
         next->state = BROOD__CHILD_STATE__PENDING;
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
-        string_set(&next->reason, reason);
+        shared_string_set(&next->reason, reason);
     }
 }
 
@@ -205,7 +207,7 @@ static void note_outcomes(struct state *state, const struct child_record *child,
                           const Brood__ChildStatus *status)
 {
     if (status == NULL) return;
-    if (status->reloaded_index > child->reloaded_index) {
+    if (status->reloaded_index > child->rare->reloaded_index) {
         const char *trouble = status->reload_trouble;
         state_note_child(state, child, trouble != NULL ? "reload_failed" : "reloaded",
                          trouble != NULL ? trouble : "");
@@ -228,8 +230,8 @@ static void release_stopped(struct child_record *next, const Brood__ChildStatus 
     next->state = BROOD__CHILD_STATE__STOPPED;
     next->failure = trouble != NULL ? BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT
                                     : BROOD__CHILD_STATUS__FAILURE__NONE;
-    string_set(&next->reason, reason);
-    string_set(&next->given_up, NULL);
+    shared_string_set(&next->reason, reason);
+    string_set(&next->rare->given_up, NULL);
 }
 
 /* A copy of the record without its assignment. The caller sets its state. */
@@ -246,22 +248,22 @@ static struct child_record *without_node(struct state *state, const struct child
     }
     handoff_give_up(state, next, "its node was lost before it answered");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
-    *was_wanted = !next->want_down && next->prefetch == NULL;
+    *was_wanted = !next->want_down && next->rare->prefetch == NULL;
     child_set_prefetch(next, NULL);
-    string_set(&next->previous_node, child->node);
-    string_set(&next->node, NULL);
-    string_set(&next->misplaced, NULL);
+    shared_string_set(&next->previous_node, child->node);
+    shared_string_set(&next->node, NULL);
+    string_set(&next->rare->misplaced, NULL);
     next->want_down = next->held = false;
-    next->stop_within_ms = -1;
+    next->rare->stop_within_ms = -1;
     next->pid = 0;
     next->ready = next->unkillable = false;
-    g_clear_pointer(&next->limits_in_force, g_strfreev);
-    string_set(&next->status_text, NULL);
-    next->restart_at_ms = 0;
-    next->signal_index = 0;
-    string_set(&next->signal, NULL);
-    next->reload_index = next->reloaded_index = 0;
-    string_set(&next->reload_trouble, NULL);
+    g_clear_pointer(&next->rare->limits_in_force, g_strfreev);
+    string_set(&next->rare->status_text, NULL);
+    next->rare->restart_at_ms = 0;
+    next->rare->signal_index = 0;
+    string_set(&next->rare->signal, NULL);
+    next->rare->reload_index = next->rare->reloaded_index = 0;
+    string_set(&next->rare->reload_trouble, NULL);
     return next;
 }
 
@@ -279,14 +281,14 @@ void child_release(struct state *state, const struct child_record *child, enum r
     }
     bool was_wanted;
     struct child_record *next = without_node(state, child, why, status, &ends, &was_wanted);
-    bool leaves_temporary = node->draining && next->move_to == NULL &&
+    bool leaves_temporary = node->draining && next->rare->move_to == NULL &&
                             next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         release_stopped(next, status);
-    } else if (next->given_up != NULL) {
-        g_autofree char *reason = g_strdup(next->given_up);
+    } else if (next->rare->given_up != NULL) {
+        g_autofree char *reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, reason);
-    } else if (next->turn == TURN_WAITS) {
+    } else if (next->rare->turn == TURN_WAITS) {
         release_with_siblings(state, next, status, was_wanted);
     } else if (!was_wanted && leaves_temporary) {
         child_give_up(state, next, "its node was drained, and it is temporary");
@@ -375,11 +377,13 @@ static bool says_nothing_new(const struct child_record *child, const Brood__Chil
 {
     return child->reported_state == status->state && child->incarnation == status->incarnation &&
            child->pid == status->pid && child->ready == status->ready &&
-           child->unkillable == status->unkillable && child->restart_at_ms == status->restart_at &&
-           child->failure == status->failure && child->reloaded_index == status->reloaded_index &&
+           child->unkillable == status->unkillable &&
+           child->rare->restart_at_ms == status->restart_at && child->failure == status->failure &&
+           child->rare->reloaded_index == status->reloaded_index &&
            g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&
            (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
-           g_strcmp0(child->status_text, status->status_text) == 0 && same_ports(child, status);
+           g_strcmp0(child->rare->status_text, status->status_text) == 0 &&
+           same_ports(child, status);
 }
 
 static bool apply_status(struct state *state, const char *node, const Brood__ChildStatus *status)
@@ -408,7 +412,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     child_take_status(next, status);
     if (!next->want_down) limit = child_count_restarts(state, next, ends);
     if (limit != RESTARTS_KEPT) {
-        string_set(&next->reason, next->given_up);
+        shared_string_set(&next->reason, next->rare->given_up);
         child_want_down(state, next, -1);
     } else {
         child_settle(state, next);
@@ -419,7 +423,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
     state_store_child(state, next, says_nothing && !moves ? NULL : type);
     if (limit == RESTARTS_STOP_ALL)
-        supervisor_stop_all(state, next->spec->supervisor, next->given_up);
+        supervisor_stop_all(state, next->spec->supervisor, next->rare->given_up);
     return true;
 }
 
@@ -461,20 +465,20 @@ static void assign(struct state *state, const struct child_record *child,
     struct child_record *next = child_copy(child);
     next->restarts = child_restarts(child);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
-    string_set(&next->node, item->node);
+    shared_string_set(&next->node, item->node);
     next->epoch = state->revision;
     next->wanted_index = state->revision;
     next->assigned_generation = next->generation;
     next->held = next->spec->partition == BROOD__PARTITION_POLICY__HOLD;
     next->incarnation = 0;
-    next->ends = 0;
+    next->rare->ends = 0;
     next->reported_state = BROOD__CHILD_STATE__STARTING;
-    string_set(&next->reported_reason, "");
+    shared_string_set(&next->reported_reason, "");
     next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
-    next->restart_at_ms = 0;
-    string_set(&next->move_to, NULL);
-    string_set(&next->avoid_node, NULL);
-    string_set(&next->handoff_trouble, NULL);
+    next->rare->restart_at_ms = 0;
+    string_set(&next->rare->move_to, NULL);
+    string_set(&next->rare->avoid_node, NULL);
+    string_set(&next->rare->handoff_trouble, NULL);
     child_end_overlap(next, item->node); /* its agent kills the older one before */
     child_settle(state, next);
     state_store_child(state, next, "assigned");
@@ -496,7 +500,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
         if (child == NULL || child->node != NULL || child->removing ||
             child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             child->generation != item->generation || child->modify_index != item->decided_at ||
-            child->ended_at_ms != 0 || child->turn == TURN_WAITS) {
+            child->rare->ended_at_ms != 0 || child->rare->turn == TURN_WAITS) {
             continue; /* decided on stale state; the leader looks at the child again */
         }
         if (item->node != NULL) {
@@ -507,7 +511,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
                    child->state != BROOD__CHILD_STATE__PENDING) {
             struct child_record *next = child_copy(child);
             next->state = BROOD__CHILD_STATE__PENDING;
-            string_set(&next->reason, item->reason != NULL ? item->reason : "");
+            shared_string_set(&next->reason, item->reason != NULL ? item->reason : "");
             state_store_child(state, next, "state");
             result->changed = true;
         }

@@ -23,27 +23,27 @@ void child_settle(const struct state *state, struct child_record *next)
                 : g_strdup_printf("its node '%s' is lost; it is held there until its end is proven",
                                   node->name);
         next->state = BROOD__CHILD_STATE__UNKNOWN;
-        string_set(&next->reason, reason);
+        shared_string_set(&next->reason, reason);
         return;
     }
     if (next->want_down) {
         /* Keep the reason for the stop, unless the node's silence has overwritten it. */
         if (next->state == BROOD__CHILD_STATE__UNKNOWN)
-            string_set(&next->reason, "it was to be stopped while its node was silent");
+            shared_string_set(&next->reason, "it was to be stopped while its node was silent");
         next->state = BROOD__CHILD_STATE__STOPPING;
-        if (next->unkillable) string_set(&next->reason, next->reported_reason);
+        if (next->unkillable) shared_string_set(&next->reason, next->reported_reason);
         return;
     }
     next->state = next->reported_state;
-    string_set(&next->reason, next->reported_reason);
-    if (next->prefetch != NULL) {
-        g_free(next->reason);
-        next->reason = prefetch_reason(next);
+    shared_string_set(&next->reason, next->reported_reason);
+    if (next->rare->prefetch != NULL) {
+        g_autofree char *reason = prefetch_reason(next);
+        shared_string_set(&next->reason, reason);
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
         g_autofree char *overlap = overlap_reason(next);
-        string_set(&next->reason, overlap != NULL           ? overlap
-                                  : next->misplaced != NULL ? next->misplaced
-                                                            : "");
+        shared_string_set(&next->reason, overlap != NULL                 ? overlap
+                                         : next->rare->misplaced != NULL ? next->rare->misplaced
+                                                                         : "");
     }
 }
 
@@ -54,8 +54,9 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     next->want_down = true;
     next->wanted_index = state->revision;
     if (stop_within_ms >= 0) {
-        next->stop_within_ms =
-            next->stop_within_ms < 0 ? stop_within_ms : MIN(next->stop_within_ms, stop_within_ms);
+        next->rare->stop_within_ms = next->rare->stop_within_ms < 0
+                                         ? stop_within_ms
+                                         : MIN(next->rare->stop_within_ms, stop_within_ms);
     }
     child_settle(state, next);
 }
@@ -64,14 +65,14 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
 static void child_set_idle(struct child_record *next, Brood__ChildState idle)
 {
     next->state = idle;
-    string_set(&next->reason, "");
-    next->not_before_ms = 0;
-    next->restart_at_ms = 0;
-    next->exhausted = 0;
-    next->ended_at_ms = 0;
+    shared_string_set(&next->reason, "");
+    next->rare->not_before_ms = 0;
+    next->rare->restart_at_ms = 0;
+    next->rare->exhausted = 0;
+    next->rare->ended_at_ms = 0;
     next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
-    string_set(&next->avoid_node, NULL);
-    g_clear_pointer(&next->tried_nodes, g_strfreev);
+    string_set(&next->rare->avoid_node, NULL);
+    g_clear_pointer(&next->rare->tried_nodes, g_strfreev);
 }
 
 /* Ready to be placed. */
@@ -91,7 +92,7 @@ void child_remove(struct state *state, const struct child_record *child)
     struct child_record *next = child_copy(child);
     next->removing = true;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
-    string_set(&next->reason, "it is being removed");
+    shared_string_set(&next->reason, "it is being removed");
     child_want_down(state, next, -1);
     state_store_child(state, next, "removing");
 }
@@ -171,12 +172,13 @@ static void child_create(struct state *state, const Brood__ChildSpec *message, s
 /* Failures under the old spec say nothing about the new one. */
 static void forget_failures(struct state *state, struct child_record *next, bool restarts)
 {
-    uint32_t exhausted = next->exhausted;
+    uint32_t exhausted = next->rare->exhausted;
     bool displaced = restarts && child_was_displaced(state, next);
     next->has_run = next->has_run && !restarts;
     child_reset_restarts(state, next);
-    if (displaced && next->node == NULL) string_set(&next->previous_node, NULL);
-    if (displaced && next->node != NULL) next->exhausted = exhausted; /* until it has stopped */
+    if (displaced && next->node == NULL) shared_string_set(&next->previous_node, NULL);
+    if (displaced && next->node != NULL)
+        next->rare->exhausted = exhausted; /* until it has stopped */
     penalties_forget(state, next->name);
 }
 
@@ -184,7 +186,7 @@ static void forget_failures(struct state *state, struct child_record *next, bool
 static void update_idle(struct state *state, struct child_record *next, const Brood__PlanStep *step,
                         bool changes_life)
 {
-    bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->ended_at_ms == 0;
+    bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->rare->ended_at_ms == 0;
     if (step->restarts || (waits && changes_life)) child_make_pending(state, next);
 }
 
@@ -192,14 +194,14 @@ static void update_assigned(struct state *state, struct child_record *next,
                             const Brood__PlanStep *step, bool restarts)
 {
     next->wanted_index = state->revision; /* a new shutdown_ms applies even during a stop */
-    if (next->want_down || next->prefetch != NULL) return;
+    if (next->want_down || next->rare->prefetch != NULL) return;
     if (restarts) {
-        string_set(&next->reason, REASON_UPDATED);
+        shared_string_set(&next->reason, REASON_UPDATED);
         child_want_down(state, next, -1);
         return;
     }
     next->assigned_generation = next->generation; /* the agent takes the new policies over */
-    if (step->reloads) next->reload_index = state->revision;
+    if (step->reloads) next->rare->reload_index = state->revision;
     if (step->moves) child_move_away(state, next, step->reason, -1, true);
 }
 
@@ -215,7 +217,7 @@ static void child_update(struct state *state, const struct child_record *old,
     next->spec = spec;
     begin_generation(state, next, history_extend(old, spec));
     if (strcmp(old->spec->supervisor, spec->supervisor) != 0) {
-        next->turn = TURN_NONE; /* it has no part in what its former siblings do */
+        next->rare->turn = TURN_NONE; /* it has no part in what its former siblings do */
         next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
     }
     if (old->node != NULL && old->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
@@ -354,13 +356,13 @@ static const char *apply_start(struct state *state, const struct child_record *o
     }
     if (is_waiting_locally(old)) { /* a new epoch starts at once, without the rest of the wait */
         child_reset_restarts(state, next);
-        string_set(&next->reason, "it was asked to start");
+        shared_string_set(&next->reason, "it was asked to start");
         child_want_down(state, next, -1);
         return "start";
     }
-    if (old->given_up != NULL) { /* it starts once it has stopped */
+    if (old->rare->given_up != NULL) { /* it starts once it has stopped */
         child_reset_restarts(state, next);
-        string_set(&next->reason, "it was asked to start");
+        shared_string_set(&next->reason, "it was asked to start");
         return "start";
     }
     return old->desired == BROOD__DESIRED__DESIRED_RUNNING ? NULL : "start";
@@ -372,12 +374,12 @@ static const char *apply_stop(struct state *state, const struct child_record *ol
     if (old->desired == BROOD__DESIRED__DESIRED_STOPPED) return NULL;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     if (old->node != NULL) {
-        string_set(&next->reason, REASON_STOPPED);
+        shared_string_set(&next->reason, REASON_STOPPED);
         child_want_down(state, next, -1);
     } else if (old->state != BROOD__CHILD_STATE__COMPLETED &&
                old->state != BROOD__CHILD_STATE__FAILED) {
         child_set_idle(next, BROOD__CHILD_STATE__STOPPED);
-        string_set(&next->reason, REASON_STOPPED);
+        shared_string_set(&next->reason, REASON_STOPPED);
     }
     return "stop";
 }
@@ -388,7 +390,7 @@ static const char *apply_restart(struct state *state, const struct child_record 
     if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     child_reset_restarts(state, next);
-    string_set(&next->reason, "it was asked to restart");
+    shared_string_set(&next->reason, "it was asked to restart");
     if (!old->want_down) child_want_down(state, next, -1);
     return "restart";
 }
@@ -398,9 +400,9 @@ static const char *apply_move(struct state *state, const struct child_record *ol
 {
     if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down)
         return NULL;
-    string_set(&next->move_to, node);
-    g_clear_pointer(&next->tried_nodes, g_strfreev); /* the operator overrides them */
-    string_set(&next->avoid_node, node == NULL ? old->node : NULL);
+    string_set(&next->rare->move_to, node);
+    g_clear_pointer(&next->rare->tried_nodes, g_strfreev); /* the operator overrides them */
+    string_set(&next->rare->avoid_node, node == NULL ? old->node : NULL);
     if (old->node != NULL && !old->want_down)
         child_move_away(state, next, MOVE_REASON_MOVE, -1, false);
     return "move";
@@ -429,13 +431,13 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         event = apply_move(state, old, next, command->node);
         break;
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
-        string_set(&next->signal, command->signal);
-        next->signal_index = state->revision;
+        string_set(&next->rare->signal, command->signal);
+        next->rare->signal_index = state->revision;
         next->wanted_index = state->revision;
         event = "signal";
         break;
     case BROOD__CHILD_REQUEST__KIND__RELOAD:
-        next->reload_index = next->wanted_index = state->revision;
+        next->rare->reload_index = next->wanted_index = state->revision;
         event = "reload";
         break;
     default: break;
@@ -454,7 +456,7 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
 {
     for (size_t i = 0; i < command->n_items; i++) {
         const struct child_record *child = state_child(state, command->items[i]->name);
-        if (child == NULL || child->ended_at_ms == 0 || child->node != NULL ||
+        if (child == NULL || child->rare->ended_at_ms == 0 || child->node != NULL ||
             child->modify_index != command->items[i]->modify_index) {
             continue; /* decided on stale state */
         }

@@ -104,7 +104,7 @@ static void release_missing(struct state *state, const struct child_record *chil
 {
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         struct child_record *next = child_copy(child);
-        string_set(&next->given_up,
+        string_set(&next->rare->given_up,
                    "it runs no more where the recovered state has it, and it is temporary");
         state_store_child(state, next, NULL);
     }

@@ -17,24 +17,24 @@ static bool may_be_asked(const struct child_record *child, int64_t deadline_ms)
 
 static void end_request(struct child_record *next)
 {
-    next->handoff_index = 0;
-    next->handoff_leaves = false;
-    next->handoff_within_ms = 0;
-    next->handoff_stop_ms = -1;
+    next->rare->handoff_index = 0;
+    next->rare->handoff_leaves = false;
+    next->rare->handoff_within_ms = 0;
+    next->rare->handoff_stop_ms = -1;
 }
 
 void handoff_give_up(struct state *state, struct child_record *next, const char *why)
 {
-    if (next->handoff_index == 0) return;
+    if (next->rare->handoff_index == 0) return;
     end_request(next);
     state_note_child(state, next, "handoff_failed", why);
 }
 
 void handoff_drop_state(struct state *state, struct child_record *next, const char *why)
 {
-    if (next->handoff_state == NULL) return;
+    if (next->rare->handoff_state == NULL) return;
     child_set_handoff_state(next, NULL, 0);
-    string_set(&next->handoff_trouble, NULL);
+    string_set(&next->rare->handoff_trouble, NULL);
     state_note_child(state, next, "handoff_failed", why);
 }
 
@@ -42,31 +42,31 @@ void child_move_away(struct state *state, struct child_record *next, const char 
                      int64_t deadline_ms, bool leaves)
 {
     g_assert(next->node != NULL);
-    if (next->handoff_index != 0 && deadline_ms < 0) {
-        next->handoff_leaves |= leaves;
+    if (next->rare->handoff_index != 0 && deadline_ms < 0) {
+        next->rare->handoff_leaves |= leaves;
         return;
     }
-    if (next->handoff_index != 0 || !may_be_asked(next, deadline_ms)) {
-        string_set(&next->reason, reason);
+    if (next->rare->handoff_index != 0 || !may_be_asked(next, deadline_ms)) {
+        shared_string_set(&next->reason, reason);
         child_want_down(state, next, deadline_ms);
         return;
     }
     int64_t share_ms = deadline_ms / SHARE_OF_DEADLINE;
-    next->handoff_index = next->wanted_index = state->revision;
-    next->handoff_leaves = leaves;
-    next->handoff_within_ms = deadline_ms < 0
-                                  ? next->spec->handoff_timeout_ms
-                                  : MAX(1, MIN(next->spec->handoff_timeout_ms, share_ms));
-    next->handoff_stop_ms = deadline_ms < 0 ? -1 : deadline_ms - share_ms;
-    string_set(&next->handoff_trouble, NULL);
+    next->rare->handoff_index = next->wanted_index = state->revision;
+    next->rare->handoff_leaves = leaves;
+    next->rare->handoff_within_ms = deadline_ms < 0
+                                        ? next->spec->handoff_timeout_ms
+                                        : MAX(1, MIN(next->spec->handoff_timeout_ms, share_ms));
+    next->rare->handoff_stop_ms = deadline_ms < 0 ? -1 : deadline_ms - share_ms;
+    string_set(&next->rare->handoff_trouble, NULL);
     state_note_child(state, next, "handoff_begun", reason);
 }
 
 static void stop_asked(struct state *state, struct child_record *next)
 {
-    int64_t stop_ms = next->handoff_stop_ms;
-    bool drains = next->handoff_leaves && state_node(state, next->node)->draining;
-    string_set(&next->reason, drains ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
+    int64_t stop_ms = next->rare->handoff_stop_ms;
+    bool drains = next->rare->handoff_leaves && state_node(state, next->node)->draining;
+    shared_string_set(&next->reason, drains ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
     end_request(next);
     child_want_down(state, next, stop_ms);
 }
@@ -75,10 +75,10 @@ static void stay(struct state *state, struct child_record *next)
 {
     end_request(next);
     next->wanted_index = state->revision;
-    string_set(&next->move_to, NULL);
-    string_set(&next->avoid_node, NULL);
-    string_set(&next->handoff_trouble, "it was asked to move, and chose to stay");
-    state_note_child(state, next, "handoff_ignored", next->handoff_trouble);
+    string_set(&next->rare->move_to, NULL);
+    string_set(&next->rare->avoid_node, NULL);
+    string_set(&next->rare->handoff_trouble, "it was asked to move, and chose to stay");
+    state_note_child(state, next, "handoff_ignored", next->rare->handoff_trouble);
 }
 
 static void take_answer(struct state *state, struct child_record *next,
@@ -91,7 +91,7 @@ static void take_answer(struct state *state, struct child_record *next,
         reason = "its state is missing or too large";
         kind = BROOD__HANDOFF_ANSWER__KIND__NOTHING;
     }
-    if (kind == BROOD__HANDOFF_ANSWER__KIND__IGNORE && !next->handoff_leaves) {
+    if (kind == BROOD__HANDOFF_ANSWER__KIND__IGNORE && !next->rare->handoff_leaves) {
         stay(state, next);
         return;
     }
@@ -121,34 +121,35 @@ static void take_answer(struct state *state, struct child_record *next,
 static void take_delivery(struct state *state, struct child_record *next, uint64_t index)
 {
     bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
-    if (next->handoff_state == NULL || index != next->handoff_state_index || moves_on) return;
+    if (next->rare->handoff_state == NULL || index != next->rare->handoff_state_index || moves_on)
+        return;
     child_set_handoff_state(next, NULL, 0);
-    string_set(&next->handoff_trouble, NULL);
+    string_set(&next->rare->handoff_trouble, NULL);
     state_note_child(state, next, "handoff_delivered", NULL);
 }
 
 static bool is_answer(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    return child->handoff_index != 0 && status->handoff != NULL &&
-           status->handoff->index == child->handoff_index;
+    return child->rare->handoff_index != 0 && status->handoff != NULL &&
+           status->handoff->index == child->rare->handoff_index;
 }
 
 bool handoff_is_news(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    bool waits = child->handoff_state != NULL;
+    bool waits = child->rare->handoff_state != NULL;
     return is_answer(child, status) ||
-           (waits && status->handoff_delivered == child->handoff_state_index) ||
+           (waits && status->handoff_delivered == child->rare->handoff_state_index) ||
            (waits && status->handoff_trouble != NULL &&
-            g_strcmp0(child->handoff_trouble, status->handoff_trouble) != 0);
+            g_strcmp0(child->rare->handoff_trouble, status->handoff_trouble) != 0);
 }
 
 void handoff_take_status(struct state *state, struct child_record *next,
                          const Brood__ChildStatus *status)
 {
     if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
-    if (next->handoff_state != NULL && status->handoff_trouble != NULL &&
-        g_strcmp0(next->handoff_trouble, status->handoff_trouble) != 0) {
-        string_set(&next->handoff_trouble, status->handoff_trouble);
+    if (next->rare->handoff_state != NULL && status->handoff_trouble != NULL &&
+        g_strcmp0(next->rare->handoff_trouble, status->handoff_trouble) != 0) {
+        string_set(&next->rare->handoff_trouble, status->handoff_trouble);
         state_note_child(state, next, "handoff_failed", status->handoff_trouble);
     }
     if (is_answer(next, status)) take_answer(state, next, status->handoff);

@@ -252,7 +252,7 @@ static void set_order(struct state *state, const Brood__ApplyManifest *whole)
     for (size_t i = 0; i < command->n_children; i++) {
         if (!is_out_of_order(state, &had[i], &given[i])) continue;
         struct child_record *next = child_copy(given[i].child);
-        next->order_index = child_order_index(had[i].child);
+        next->rare->order_index = child_order_index(had[i].child);
         next->place = had[i].child->place;
         g_ptr_array_add(changed, next);
     }

@@ -56,7 +56,7 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
 {
     struct arena arena;
     char *reason = NULL;
-    if (!child->spec->constrained || child->handoff_index != 0) return NULL;
+    if (!child->spec->constrained || child->rare->handoff_index != 0) return NULL;
     arena_begin(&arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);
@@ -84,7 +84,7 @@ static bool collect(const struct child_record *child, void *data)
     const struct concerned *concerned = data;
     bool asks =
         concerned->change == PLACE_NEIGHBOURS ? child->spec->apart : child->spec->constrained;
-    if ((asks || child->misplaced != NULL) && !child->want_down)
+    if ((asks || child->rare->misplaced != NULL) && !child->want_down)
         g_ptr_array_add(concerned->children, child_ref(child));
     return true;
 }
@@ -98,9 +98,9 @@ static void review_node(struct state *state, const char *node, enum place_change
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         g_autofree char *reason = misplaced_reason(state, child);
-        if (g_strcmp0(reason, child->misplaced) == 0) continue;
+        if (g_strcmp0(reason, child->rare->misplaced) == 0) continue;
         struct child_record *next = child_copy(child);
-        string_set(&next->misplaced, reason);
+        string_set(&next->rare->misplaced, reason);
         child_settle(state, next);
         state_store_child(state, next, "state");
     }

@@ -184,7 +184,7 @@ static void stop_newer_children(struct state *state, const char *node)
         if (child->want_down || !node_is_too_old(state_node(state, node), child->spec->level))
             continue;
         struct child_record *next = child_copy(child);
-        string_set(&next->reason, REFUSAL_OLD_AGENT);
+        shared_string_set(&next->reason, REFUSAL_OLD_AGENT);
         child_want_down(state, next, -1);
         state_store_child(state, next, "state");
     }

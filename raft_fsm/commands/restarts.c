@@ -10,10 +10,10 @@
 void child_reset_restarts(struct state *state, struct child_record *next)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
-    g_clear_pointer(&next->window, restart_window_unref);
-    next->streak = 0;
-    next->exhausted = 0;
-    string_set(&next->given_up, NULL);
+    g_clear_pointer(&next->rare->window, restart_window_unref);
+    next->rare->streak = 0;
+    next->rare->exhausted = 0;
+    string_set(&next->rare->given_up, NULL);
     if (supervisor->window == NULL && supervisor->reason[0] == '\0') return;
     struct supervisor_record *cleared = supervisor_copy(supervisor);
     g_clear_pointer(&cleared->window, restart_window_unref);
@@ -63,15 +63,15 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
     /* The program that has ended was replaced: its ends say nothing of the next one. */
     if (old->assigned_generation != old->generation) return 0;
     uint32_t said = reported_ends(status);
-    uint32_t added = said > next->ends ? said - next->ends : 0;
+    uint32_t added = said > next->rare->ends ? said - next->rare->ends : 0;
     if (status->limit_reached && added == 0 &&
         status->failure != BROOD__CHILD_STATUS__FAILURE__NONE) {
         added = 1; /* the start itself failed */
     }
     uint64_t ran = ran_ms(old, status);
-    if (added <= 1 && ran > 0 && ran >= reset_after_ms(old->spec)) next->streak = 0;
-    next->ends = MAX(next->ends, said);
-    next->streak = MIN(next->streak + MIN(added, STREAK_MAX), STREAK_MAX);
+    if (added <= 1 && ran > 0 && ran >= reset_after_ms(old->spec)) next->rare->streak = 0;
+    next->rare->ends = MAX(next->rare->ends, said);
+    next->rare->streak = MIN(next->rare->streak + MIN(added, STREAK_MAX), STREAK_MAX);
     return added;
 }
 
@@ -96,8 +96,8 @@ uint64_t child_wait_ms(const struct child_record *child, bool *often)
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     const Brood__RestartLimit *limit =
         spec->restart_limit != NULL ? spec->restart_limit : &default_limit;
-    uint64_t wait_ms = wait_of(spec->backoff != NULL ? spec->backoff : &usual, child->streak);
-    *often = child->streak > limit->max;
+    uint64_t wait_ms = wait_of(spec->backoff != NULL ? spec->backoff : &usual, child->rare->streak);
+    *often = child->rare->streak > limit->max;
     arena_end(&arena);
     return wait_ms;
 }
@@ -134,7 +134,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
     if (!supervisor->spec->has_max_restarts || added == 0) return RESTARTS_KEPT;
     bool all = supervisor->spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
     struct supervisor_record *counting = all ? supervisor_copy(supervisor) : NULL;
-    struct restart_window **window = all ? &counting->window : &next->window;
+    struct restart_window **window = all ? &counting->window : &next->rare->window;
     bool too_many =
         count_in(window, supervisor, added, state->stamp_ms) > supervisor->spec->max_restarts;
     if (too_many) {
@@ -148,7 +148,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
                                   "(%u within %u s); last: %s",
                                   supervisor->spec->max_restarts, supervisor->spec->max_seconds,
                                   last);
-        string_set(&next->given_up, reason);
+        string_set(&next->rare->given_up, reason);
         g_clear_pointer(window, restart_window_unref);
     }
     if (counting != NULL) state_store_supervision(state, counting, NULL, NULL);
@@ -158,17 +158,17 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
 
 static void stop_one(struct state *state, const struct child_record *child, const char *reason)
 {
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->ended_at_ms != 0) return;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->rare->ended_at_ms != 0) return;
     struct child_record *next = child_copy(child);
     if (child->node == NULL) {
         child_give_up(state, next, reason);
-        next->turn = TURN_NONE;
+        next->rare->turn = TURN_NONE;
     } else {
-        string_set(&next->given_up, reason);
+        string_set(&next->rare->given_up, reason);
         if (child->ordered) {
-            next->turn = TURN_WAITS; /* it is stopped when its turn comes */
+            next->rare->turn = TURN_WAITS; /* it is stopped when its turn comes */
         } else {
-            string_set(&next->reason, reason);
+            shared_string_set(&next->reason, reason);
             child_want_down(state, next, -1);
         }
     }

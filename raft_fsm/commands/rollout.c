@@ -111,7 +111,7 @@ static char *failure_of(const struct child_record *child)
         g_str_has_suffix(bracket, ")"))
         return g_strndup(bracket + 1, strlen(bracket) - 2);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
-        child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
+        child->rare->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
     if (child->exit_oom) return g_strdup("out of memory");
     if (child->exit_signal != NULL) return g_strconcat("killed by ", child->exit_signal, NULL);
@@ -122,8 +122,9 @@ static char *failure_of(const struct child_record *child)
 static bool reload_has_failed(const struct step *step, const struct child_record *child)
 {
     const Brood__Deployment *head = step->deployment->head;
-    return child->reload_trouble != NULL && child->reloaded_index == child->reload_index &&
-           child->reload_index >= head->create_index && !head->rolling_back;
+    return child->rare->reload_trouble != NULL &&
+           child->rare->reloaded_index == child->rare->reload_index &&
+           child->rare->reload_index >= head->create_index && !head->rolling_back;
 }
 
 static void judge_starting(struct state *state, struct step *step, const struct child_record *child)
@@ -161,10 +162,12 @@ static void judge(struct state *state, struct step *step)
         g_autofree char *reason = failure_of(child);
         step_fail(state, step, child, reason);
     } else if (reload_has_failed(step, child)) {
-        step_fail(state, step, child, child->reload_trouble);
-    } else if (!step->deployment->gradual && child->prefetch != NULL && child->prefetch->done) {
+        step_fail(state, step, child, child->rare->reload_trouble);
+    } else if (!step->deployment->gradual && child->rare->prefetch != NULL &&
+               child->rare->prefetch->done) {
         prefetch_again(state, child); /* a rollout has left it; its node's answer now stops it */
-    } else if (step->state == STEP(STARTING) && child->reloaded_index >= child->reload_index) {
+    } else if (step->state == STEP(STARTING) &&
+               child->rare->reloaded_index >= child->rare->reload_index) {
         judge_starting(state, step, child);
     }
 }
@@ -207,7 +210,7 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
         g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
         for (guint j = 0; j < children->len; j++) {
             const struct child_record *child = children->pdata[j];
-            const char *why = child->given_up != NULL ? child->given_up : child->reason;
+            const char *why = child->rare->given_up != NULL ? child->rare->given_up : child->reason;
             if (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                 child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
                 g_str_has_prefix(why, reason))
@@ -226,7 +229,8 @@ static void retry(struct state *state, const struct step *step)
     }
     bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
                    child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(step, child);
-    bool is_stale = child->reload_trouble != NULL && child->reloaded_index == child->reload_index;
+    bool is_stale = child->rare->reload_trouble != NULL &&
+                    child->rare->reloaded_index == child->rare->reload_index;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
     if (is_down) ask_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
     else if (is_stale) ask_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
@@ -260,7 +264,8 @@ static void step_begin(struct state *state, struct step *step)
 static const struct child_record *fetched_child(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
-    return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
+    return child != NULL && child->rare->prefetch != NULL && child->rare->prefetch->done ? child
+                                                                                         : NULL;
 }
 
 /* A download takes time, in which a peer may have gone down. So the pacer is asked again. */
@@ -270,7 +275,7 @@ static void stop_if_fetched(struct state *state, struct pacer *pacer, const stru
     const struct child_record *child = fetched_child(state, step);
     if (child == NULL || pacer_ask_to_stop(pacer, step, child) != PACER_GO) return;
     struct child_record *next = child_copy(child);
-    string_set(&next->reason, REASON_UPDATED);
+    shared_string_set(&next->reason, REASON_UPDATED);
     child_want_down(state, next, -1);
     state_store_child(state, next, "state");
 }

@@ -10,7 +10,7 @@
 
 uint64_t child_order_index(const struct child_record *child)
 {
-    return child->order_index != 0 ? child->order_index : child->create_index;
+    return child->rare->order_index != 0 ? child->rare->order_index : child->create_index;
 }
 
 int child_compare_order(const struct child_record *a, const struct child_record *b)
@@ -23,21 +23,21 @@ int child_compare_order(const struct child_record *a, const struct child_record 
 
 static bool wants_to_run(const struct child_record *child)
 {
-    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->ended_at_ms == 0;
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0;
 }
 
 static void wait_for_turn(struct state *state, const struct child_record *child, const char *why)
 {
     struct child_record *next = child_copy(child);
-    next->turn = TURN_WAITS;
+    next->rare->turn = TURN_WAITS;
     if (child->node != NULL) {
         state_store_child(state, next, NULL);
         return;
     }
     g_autofree char *reason = g_strdup_printf("waits for its turn to start: %s", why);
     next->state = BROOD__CHILD_STATE__PENDING;
-    next->not_before_ms = next->restart_at_ms = 0;
-    string_set(&next->reason, reason);
+    next->rare->not_before_ms = next->rare->restart_at_ms = 0;
+    shared_string_set(&next->reason, reason);
     state_store_child(state, next, "state");
 }
 
@@ -85,7 +85,7 @@ void sibling_restart_admit(struct state *state, const struct child_record *child
 static void end_turn(struct state *state, const struct child_record *child, const char *event)
 {
     struct child_record *next = child_copy(child);
-    next->turn = TURN_NONE;
+    next->rare->turn = TURN_NONE;
     state_store_child(state, next, event);
 }
 
@@ -115,10 +115,10 @@ static void gather(struct state *state, const struct supervisor_record *supervis
         const struct child_record *child = g_ptr_array_index(children, i);
         bool placeable = child->node == NULL && wants_to_run(child);
         /* An update during the wait has cleared its reason. */
-        bool says_nothing = child->turn == TURN_WAITS && child->reason[0] == '\0';
-        if (placeable && (child->turn == TURN_NONE || says_nothing))
+        bool says_nothing = child->rare->turn == TURN_WAITS && child->reason[0] == '\0';
+        if (placeable && (child->rare->turn == TURN_NONE || says_nothing))
             wait_for_turn(state, child, reason);
-        else if (child->turn != TURN_NONE && child->node == NULL && !placeable)
+        else if (child->rare->turn != TURN_NONE && child->node == NULL && !placeable)
             end_turn(state, child, NULL);
     }
 }
@@ -126,8 +126,8 @@ static void gather(struct state *state, const struct supervisor_record *supervis
 static bool scan_child(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
-    if (child->turn == TURN_NONE) return true;
-    bool stops = child->turn == TURN_WAITS && child->node != NULL;
+    if (child->rare->turn == TURN_NONE) return true;
+    bool stops = child->rare->turn == TURN_WAITS && child->node != NULL;
     if (stops && (scan->stop == NULL || child_compare_order(child, scan->stop) > 0))
         scan->stop = child;
     if (scan->start == NULL || child_compare_order(child, scan->start) < 0) scan->start = child;
@@ -140,9 +140,10 @@ static void step_stop(struct state *state, const struct child_record *child, con
     if (child->want_down) return;
     struct child_record *next = child_copy(child);
     g_autofree char *reason =
-        child->given_up != NULL ? g_strdup(child->given_up)
-                                : g_strdup_printf("its supervisor restarts its children: %s", why);
-    string_set(&next->reason, reason);
+        child->rare->given_up != NULL
+            ? g_strdup(child->rare->given_up)
+            : g_strdup_printf("its supervisor restarts its children: %s", why);
+    shared_string_set(&next->reason, reason);
     child_want_down(state, next, -1);
     state_store_child(state, next, "plan_stop");
 }
@@ -152,13 +153,13 @@ static void step_start(struct state *state, const struct supervisor_record *supe
 {
     struct child_record *next = child_copy(child);
     struct supervisor_record *record = supervisor_copy(supervisor);
-    next->turn = TURN_STARTS;
-    next->not_before_ms = next->restart_at_ms = 0;
-    string_set(&next->reason, "");
+    next->rare->turn = TURN_STARTS;
+    next->rare->not_before_ms = next->rare->restart_at_ms = 0;
+    shared_string_set(&next->reason, "");
     if (record->restart_not_before_ms > state->stamp_ms) {
         next->state = BROOD__CHILD_STATE__BACKOFF;
-        next->not_before_ms = next->restart_at_ms = record->restart_not_before_ms;
-        string_set(&next->reason, record->restart_reason);
+        next->rare->not_before_ms = next->rare->restart_at_ms = record->restart_not_before_ms;
+        shared_string_set(&next->reason, record->restart_reason);
     }
     record->restart_not_before_ms = 0;
     state_store_supervision(state, record, NULL, NULL);
@@ -197,7 +198,7 @@ static bool advance(struct state *state, const char *name)
         sibling_restart_end(state, name);
         return false;
     }
-    if (scan.start->turn == TURN_WAITS) {
+    if (scan.start->rare->turn == TURN_WAITS) {
         step_start(state, supervisor, scan.start);
         return false;
     }

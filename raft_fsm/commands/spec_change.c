@@ -43,7 +43,7 @@ static bool runs_again(const struct child_record *child, const Brood__ChildSpec 
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
     if (child->node != NULL) return !child->want_down && spec_needs_restart(before, after);
-    if (child->ended_at_ms == 0) return false; /* it is about to start anyway */
+    if (child->rare->ended_at_ms == 0) return false; /* it is about to start anyway */
     if (has_done_its_work(child, before->restart))
         return spec_needs_restart(before, after) || !has_done_its_work(child, after->restart);
     return spec_changes_life(before, after);
@@ -61,7 +61,7 @@ static bool visit_member(const struct child_record *child, void *data)
 {
     const struct apart *apart = data;
     if (child->node != NULL && !g_hash_table_contains(apart->puts->names, child->name))
-        g_hash_table_insert(apart->nodes, child->node, (void *)apart->entry);
+        g_hash_table_insert(apart->nodes, (char *)child->node, (void *)apart->entry);
     return true;
 }
 
@@ -72,7 +72,8 @@ static bool will_be_named(const char *entry, const struct put *put)
     if (group == NULL) return strcmp(entry, put->spec->name) == 0;
     for (size_t i = 0; i < put->spec->n_groups; i++)
         if (strcmp(put->spec->groups[i], group) == 0) return true;
-    const char *const *joined = put->old != NULL ? (const char *const *)put->old->joined : NULL;
+    const char *const *joined =
+        put->old != NULL ? (const char *const *)put->old->rare->joined : NULL;
     return joined != NULL && g_strv_contains(joined, group);
 }
 
@@ -181,9 +182,9 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         step->before =
             (ProtobufCBinaryData){old->spec->size, g_memdup2(old->spec->packed, old->spec->size)};
         step->after = (ProtobufCBinaryData){size, g_steal_pointer(&packed)};
-        if (old->prefetch != NULL) { /* what runs is older still */
+        if (old->rare->prefetch != NULL) { /* what runs is older still */
             message_free(before);
-            before = spec_unpack(old->prefetch->outgoing);
+            before = spec_unpack(old->rare->prefetch->outgoing);
         }
         step->restarts = runs_again(old, before, put->spec);
         bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");

@@ -68,9 +68,9 @@ static void set_order(struct state *state, const char *supervisor, bool ordered)
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = child_copy(g_ptr_array_index(children, i));
         next->ordered = ordered;
-        bool waited = !ordered && next->turn != TURN_NONE && next->node == NULL;
-        if (waited) string_set(&next->reason, "");
-        if (!ordered) next->turn = TURN_NONE;
+        bool waited = !ordered && next->rare->turn != TURN_NONE && next->node == NULL;
+        if (waited) shared_string_set(&next->reason, "");
+        if (!ordered) next->rare->turn = TURN_NONE;
         if (next->node != NULL) next->wanted_index = state->revision;
         state_store_child(state, next, waited || next->node != NULL ? "strategy" : NULL);
     }

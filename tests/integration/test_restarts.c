@@ -193,7 +193,7 @@ START_TEST(a_move_takes_the_wait_and_the_streak_along)
     ck_assert_str_ne(rig_get(rig, "x")->node, node);
     ck_assert_uint_eq(child_restarts(rig_get(rig, "x")), 2);
     rig_end(rig, "x", 1, 0); /* the third in a row, on another node */
-    ck_assert_uint_eq(rig_get(rig, "x")->restart_at_ms, rig->now_ms + 2000);
+    ck_assert_uint_eq(rig_get(rig, "x")->rare->restart_at_ms, rig->now_ms + 2000);
 }
 END_TEST
 
@@ -261,7 +261,7 @@ START_TEST(the_window_slides_and_is_part_of_the_state)
         rig_end(rig, "x", 1, 0);
         rig_wait(rig, 30000);
         ck_assert_str_eq(rig_state(rig, "x"), "running");
-        ck_assert_uint_le(rig_get(rig, "x")->window->count, 3);
+        ck_assert_uint_le(rig_get(rig, "x")->rare->window->count, 3);
         rig_change_leader(rig, true);
     }
     ask("x", KIND(MOVE));

@@ -303,7 +303,7 @@ static bool look_before(const struct child_record *other, void *data)
     bool before =
         other->create_index < place->child->create_index ||
         (other->create_index == place->child->create_index && other->place < place->child->place);
-    if (other->turn == TURN_WAITS && before) place->first = false;
+    if (other->rare->turn == TURN_WAITS && before) place->first = false;
     return place->first;
 }
 
@@ -311,7 +311,7 @@ static bool look_before(const struct child_record *other, void *data)
  * begins a sibling restart. That restart waits for it too. */
 static bool starts_before_the_rest(const struct state *state, const struct child_record *child)
 {
-    struct place_in_order place = {child, child->turn == TURN_STARTS};
+    struct place_in_order place = {child, child->rare->turn == TURN_STARTS};
     if (state_supervisor(state, child->spec->supervisor)->spec->strategy !=
         BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE)
         return false;
@@ -326,7 +326,7 @@ static void check_all_stopped(const struct state *state, const char *supervisor)
         const struct task *task = checks.live->pdata[i];
         const struct child_record *child = state_child(state, task->name);
         if (child == NULL || strcmp(child->spec->supervisor, supervisor) != 0) continue;
-        if (child->turn == TURN_NONE || checks.excused[task->node] > 0) continue;
+        if (child->rare->turn == TURN_NONE || checks.excused[task->node] > 0) continue;
         bool is_older = task->epoch != child->epoch || child->node == NULL;
         if (is_older && process_may_overlap(task->name)) continue;
         /* A stray from before a recovery: its name is held back, which check_alone verifies. */
@@ -450,7 +450,7 @@ static bool visit_child(const struct child_record *child, void *data)
     } else if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         if (lives || child->node != NULL)
             settling->why = g_strdup_printf("%s was stopped and lives", child->name);
-    } else if (child->ended_at_ms != 0) {
+    } else if (child->rare->ended_at_ms != 0) {
         if (lives) settling->why = g_strdup_printf("%s has ended for good and lives", child->name);
         if (child->state == BROOD__CHILD_STATE__FAILED && reason[0] == '\0')
             settling->why = g_strdup_printf("%s has failed without a reason", child->name);
@@ -464,7 +464,7 @@ static bool visit_child(const struct child_record *child, void *data)
                reason[0] == '\0' || room) {
         settling->why = g_strdup_printf("%s does not run: state %d, node %s, reason '%s'",
                                         child->name, child->state, child->node, reason);
-        bool waits = child->state == BROOD__CHILD_STATE__BACKOFF || child->turn == TURN_WAITS;
+        bool waits = child->state == BROOD__CHILD_STATE__BACKOFF || child->rare->turn == TURN_WAITS;
         settling->waits = child->node == NULL && waits;
     }
     if (settling->why == NULL) settling->why = fake_channels_unsettled(child);

@@ -239,7 +239,7 @@ static void arrive(const char *name)
 {
     apply_code(state, report(state, name, BROOD__CHILD_STATE__STOPPED, true));
     const struct child_record *child = state_child(state, name);
-    g_autofree char *to = g_strdup(child->move_to);
+    g_autofree char *to = g_strdup(child->rare->move_to);
     ck_assert_ptr_nonnull(to);
     apply_code(state, assign(state, name, to));
     apply_code(state, report(state, name, BROOD__CHILD_STATE__RUNNING, false));
@@ -344,7 +344,7 @@ START_TEST(one_that_is_asked_for_its_state_already_gets_no_second_move)
     for (int i = 0; i < 2; i++) { /* to no node in particular */
         Brood__Command *move = child_request(names[i], BROOD__CHILD_REQUEST__KIND__MOVE, NULL);
         ck_assert_int_eq(apply_code(state, move), FAULT_NONE);
-        ck_assert_uint_ne(state_child(state, names[i])->handoff_index, 0);
+        ck_assert_uint_ne(state_child(state, names[i])->rare->handoff_index, 0);
     }
     ck_moves("");
 }

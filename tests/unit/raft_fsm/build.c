@@ -292,7 +292,7 @@ Brood__Command *report_fetched(const struct state *state, const char *name, cons
 {
     Brood__Command *command = report(state, name, BROOD__CHILD_STATE__RUNNING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
-    MESSAGE_SET(status, fetched, state_child(state, name)->prefetch->index);
+    MESSAGE_SET(status, fetched, state_child(state, name)->rare->prefetch->index);
     status->fetch_trouble = g_strdup(trouble);
     return command;
 }
@@ -364,7 +364,7 @@ Brood__Command *report_handoff(const struct state *state, const char *name,
     status->handoff = g_new(Brood__HandoffAnswer, 1);
     brood__handoff_answer__init(status->handoff);
     status->handoff->has_index = status->handoff->has_kind = true;
-    status->handoff->index = child != NULL ? child->handoff_index : 0;
+    status->handoff->index = child != NULL ? child->rare->handoff_index : 0;
     status->handoff->kind = kind;
     status->handoff->state = g_strdup(text);
     return command;
@@ -376,7 +376,7 @@ Brood__Command *report_delivered(const struct state *state, const char *name)
     Brood__ChildStatus *status;
     Brood__Command *command = report_again(state, name, &status);
     status->has_handoff_delivered = true;
-    status->handoff_delivered = child != NULL ? child->handoff_state_index : 0;
+    status->handoff_delivered = child != NULL ? child->rare->handoff_state_index : 0;
     return command;
 }
 

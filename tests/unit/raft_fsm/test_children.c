@@ -146,7 +146,7 @@ START_TEST(what_is_stopping_takes_signals_and_another_time_to_stop)
     g_free(command->child_request->signal);
     command->child_request->signal = g_strdup("SIGQUIT");
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_uint_eq(state_child(state, "web")->signal_index, state_revision(state));
+    ck_assert_uint_eq(state_child(state, "web")->rare->signal_index, state_revision(state));
     command = put_child("web", "/bin/true");
     command->put_child->spec->has_shutdown_ms = true;
     command->put_child->spec->shutdown_ms = 300;
@@ -215,7 +215,7 @@ START_TEST(a_move_needs_another_node_that_fits)
     ck_assert_int_eq(apply_code(state, register_node("n2", "n2", "boot")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, child_request("web", KIND(MOVE), "n2")), FAULT_NONE);
     ck_state("web", STOPPING);
-    ck_assert_str_eq(state_child(state, "web")->move_to, "n2");
+    ck_assert_str_eq(state_child(state, "web")->rare->move_to, "n2");
 }
 END_TEST
 
@@ -229,8 +229,8 @@ START_TEST(a_spent_budget_waits_longer_each_time)
         command->report->report->children[0]->limit_reached = true;
         ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
         ck_state("web", BACKOFF);
-        ck_assert_str_eq(state_child(state, "web")->avoid_node, "n1");
-        waits[i] = state_child(state, "web")->not_before_ms - state_at_ms(state);
+        ck_assert_str_eq(state_child(state, "web")->rare->avoid_node, "n1");
+        waits[i] = state_child(state, "web")->rare->not_before_ms - state_at_ms(state);
         ck_assert_int_eq(apply_code(state, assign(state, "web", "n1")), FAULT_NONE);
     }
     ck_assert_uint_gt(waits[1], waits[0]);
@@ -243,12 +243,12 @@ START_TEST(what_a_child_says_of_itself_is_kept_until_it_ends)
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__RUNNING, false);
     command->report->report->children[0]->status_text = g_strdup("serving");
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_str_eq(state_child(state, "web")->status_text, "serving");
+    ck_assert_str_eq(state_child(state, "web")->rare->status_text, "serving");
     uint64_t index = state_child(state, "web")->modify_index;
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
-    ck_assert_str_eq(state_child(state, "web")->status_text, "serving");
+    ck_assert_str_eq(state_child(state, "web")->rare->status_text, "serving");
     command = report(state, "web", BROOD__CHILD_STATE__RUNNING, false);
     command->report->report->children[0]->status_text = g_strdup("serving");
     command->report->report->children[0]->incarnation -= 1; /* the same process */
@@ -256,7 +256,7 @@ START_TEST(what_a_child_says_of_itself_is_kept_until_it_ends)
     ck_assert_uint_eq(state_child(state, "web")->modify_index, index); /* no news */
     command = report(state, "web", BROOD__CHILD_STATE__FAILED, true);
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_ptr_null(state_child(state, "web")->status_text);
+    ck_assert_ptr_null(state_child(state, "web")->rare->status_text);
 }
 END_TEST
 

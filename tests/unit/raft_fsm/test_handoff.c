@@ -27,7 +27,8 @@ static const struct child_record *web(void)
 
 static const char *waiting(void)
 {
-    return web()->handoff_state != NULL ? handoff_state_text(web()->handoff_state) : NULL;
+    return web()->rare->handoff_state != NULL ? handoff_state_text(web()->rare->handoff_state)
+                                              : NULL;
 }
 
 /* 'web' has a channel and runs on n1; n2 is there as well. */
@@ -66,12 +67,12 @@ START_TEST(a_moved_child_is_asked_first_and_its_state_goes_with_it)
     begin();
     ck_done(MOVE("n2"));
     ck_state(RUNNING);
-    ck_assert(!web()->want_down && web()->handoff_index == state_revision(state));
+    ck_assert(!web()->want_down && web()->rare->handoff_index == state_revision(state));
     ck_assert_uint_eq(web()->wanted_index, state_revision(state));
-    ck_assert_int_eq(web()->handoff_within_ms, 5000);
+    ck_assert_int_eq(web()->rare->handoff_within_ms, 5000);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "{\"n\":7}"));
     ck_state(STOPPING);
-    ck_assert(web()->want_down && web()->handoff_index == 0);
+    ck_assert(web()->want_down && web()->rare->handoff_index == 0);
     ck_assert_str_eq(waiting(), "{\"n\":7}");
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     ck_state(PENDING);
@@ -105,9 +106,9 @@ START_TEST(a_child_that_ignores_a_move_stays_and_says_so)
     ck_done(MOVE("n2"));
     ck_done(report_handoff(state, "web", ANSWER(IGNORE), NULL));
     ck_state(RUNNING);
-    ck_assert(!web()->want_down && web()->handoff_index == 0 && web()->epoch == epoch);
-    ck_assert_ptr_null(web()->move_to);
-    ck_assert_ptr_nonnull(web()->handoff_trouble);
+    ck_assert(!web()->want_down && web()->rare->handoff_index == 0 && web()->epoch == epoch);
+    ck_assert_ptr_null(web()->rare->move_to);
+    ck_assert_ptr_nonnull(web()->rare->handoff_trouble);
     ck_assert_uint_eq(count_events("handoff_ignored"), 1);
 }
 END_TEST
@@ -130,9 +131,9 @@ START_TEST(a_drain_hands_over_within_its_deadline)
     command->node_change->has_deadline_ms = true;
     command->node_change->deadline_ms = 3000;
     ck_done(command);
-    ck_assert_int_eq(web()->handoff_within_ms, 1500);
+    ck_assert_int_eq(web()->rare->handoff_within_ms, 1500);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "1"));
-    ck_assert_int_eq(web()->stop_within_ms, 1500);
+    ck_assert_int_eq(web()->rare->stop_within_ms, 1500);
     ck_assert_str_eq(waiting(), "1");
 }
 END_TEST
@@ -204,7 +205,7 @@ START_TEST(a_node_lost_before_the_answer_loses_the_question_and_not_the_child)
     ck_done(MOVE("n2"));
     ck_done(node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
     ck_state(LOST);
-    ck_assert_uint_eq(web()->handoff_index, 0);
+    ck_assert_uint_eq(web()->rare->handoff_index, 0);
     ck_assert_uint_eq(count_events("handoff_failed"), 1);
 }
 END_TEST
@@ -244,10 +245,10 @@ START_TEST(a_new_answer_replaces_a_state_that_waits)
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     start_on("n2");
     ck_done(MOVE("n1"));
-    ck_assert_uint_ne(web()->handoff_index, 0);
+    ck_assert_uint_ne(web()->rare->handoff_index, 0);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "5"));
     ck_assert_str_eq(waiting(), "5");
-    ck_assert_uint_eq(web()->handoff_state_index, state_revision(state));
+    ck_assert_uint_eq(web()->rare->handoff_state_index, state_revision(state));
 }
 END_TEST
 
@@ -255,9 +256,9 @@ START_TEST(a_stop_while_it_is_asked_asks_no_more)
 {
     begin();
     ck_done(MOVE("n2"));
-    uint64_t index = web()->handoff_index;
+    uint64_t index = web()->rare->handoff_index;
     ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
-    ck_assert(web()->want_down && web()->handoff_index == 0);
+    ck_assert(web()->want_down && web()->rare->handoff_index == 0);
     Brood__Command *late = report_handoff(state, "web", ANSWER(RESUME), "6");
     late->report->report->children[0]->handoff->index = index;
     ck_done(late);
@@ -288,7 +289,7 @@ START_TEST(trouble_with_a_delivery_is_told_once_and_keeps_the_state)
         ck_done(command);
     }
     ck_assert_str_eq(waiting(), "8");
-    ck_assert_str_eq(web()->handoff_trouble, "it does not read");
+    ck_assert_str_eq(web()->rare->handoff_trouble, "it does not read");
     ck_assert_uint_eq(count_events("handoff_failed"), 1);
 }
 END_TEST
@@ -307,10 +308,10 @@ START_TEST(a_snapshot_keeps_the_question_and_the_state)
     g_autoptr(GByteArray) again = bytes_of(restored);
     ck_assert_uint_eq(again->len, bytes->len);
     ck_assert_mem_eq(again->data, bytes->data, bytes->len);
-    ck_assert_str_eq(handoff_state_text(state_child(restored, "web")->handoff_state),
+    ck_assert_str_eq(handoff_state_text(state_child(restored, "web")->rare->handoff_state),
                      "{\"deep\":[1,2]}");
-    ck_assert_uint_eq(state_child(restored, "db")->handoff_index,
-                      state_child(state, "db")->handoff_index);
+    ck_assert_uint_eq(state_child(restored, "db")->rare->handoff_index,
+                      state_child(state, "db")->rare->handoff_index);
     state_free(restored);
 }
 END_TEST

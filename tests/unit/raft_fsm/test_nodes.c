@@ -391,7 +391,7 @@ START_TEST(a_placement_decided_before_a_move_was_asked_for_is_late)
         FAULT_NONE);
     ck_assert_int_eq(apply_code(state, old), FAULT_NONE);
     ck_state("web", PENDING);
-    ck_assert_str_eq(state_child(state, "web")->move_to, "n2");
+    ck_assert_str_eq(state_child(state, "web")->rare->move_to, "n2");
 }
 END_TEST
 

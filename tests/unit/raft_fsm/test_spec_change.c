@@ -129,11 +129,11 @@ START_TEST(what_a_plan_says_of_a_process_is_what_happens)
     const Brood__PlanStep *step = g_ptr_array_index(result.plan, 0);
     bool planned = step->restarts, moves = step->moves;
     apply_result_clear(&result);
-    bool had_ended = state_child(state, "web")->ended_at_ms != 0;
+    bool had_ended = state_child(state, "web")->rare->ended_at_ms != 0;
     bool was_leaving = state_child(state, "web")->want_down;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     const struct child_record *web = state_child(state, "web");
-    bool begins = (had_ended && web->ended_at_ms == 0) || (web->want_down && !was_leaving);
+    bool begins = (had_ended && web->rare->ended_at_ms == 0) || (web->want_down && !was_leaving);
     ck_assert_int_eq(planned, begins);
     ck_assert_int_eq(planned, expected[situation][change]);
     ck_assert_int_eq(moves, situation == RUNS && change == PLACE);
@@ -251,10 +251,10 @@ START_TEST(who_comes_and_goes_concerns_only_those_that_keep_apart)
     apply_code(state, command);
     run_on("web", "n1");
     run_child(state, "noisy", "n1");
-    ck_assert_ptr_nonnull(state_child(state, "alone")->misplaced);
-    ck_assert_ptr_null(state_child(state, "web")->misplaced);
+    ck_assert_ptr_nonnull(state_child(state, "alone")->rare->misplaced);
+    ck_assert_ptr_null(state_child(state, "web")->rare->misplaced);
     add_node("n1", "c");
-    ck_assert_ptr_nonnull(state_child(state, "web")->misplaced);
+    ck_assert_ptr_nonnull(state_child(state, "web")->rare->misplaced);
 }
 END_TEST
 
@@ -310,13 +310,13 @@ START_TEST(what_another_program_did_is_forgotten_and_another_word_forgets_nothin
     ck_assert_int_eq(apply_code(state, change_by(DESCRIPTION)), FAULT_NONE);
     ck_assert_uint_gt(penalty(), 0);
     ck_assert_int_eq((int)state_child(state, "web")->state, BROOD__CHILD_STATE__BACKOFF);
-    ck_assert_str_eq(state_child(state, "web")->avoid_node, "n1");
+    ck_assert_str_eq(state_child(state, "web")->rare->avoid_node, "n1");
     ck_assert_int_eq(apply_code(state, change_by(COMMAND)), FAULT_NONE);
     const struct child_record *web = state_child(state, "web");
     ck_assert_uint_eq(penalty(), 0);
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__PENDING);
-    ck_assert_ptr_null(web->avoid_node);
-    ck_assert_uint_eq(web->streak + web->exhausted, 0);
+    ck_assert_ptr_null(web->rare->avoid_node);
+    ck_assert_uint_eq(web->rare->streak + web->rare->exhausted, 0);
 }
 END_TEST
 
@@ -352,7 +352,7 @@ START_TEST(the_last_ends_of_a_replaced_program_do_not_hold_up_the_next)
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
     command->report->report->children[0]->incarnation = 7;
     apply_code(state, command);
-    ck_assert_uint_eq(state_child(state, "web")->streak, 0);
+    ck_assert_uint_eq(state_child(state, "web")->rare->streak, 0);
 }
 END_TEST
 

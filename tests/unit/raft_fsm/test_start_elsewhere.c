@@ -54,7 +54,7 @@ START_TEST(a_command_that_does_not_exist_is_tried_on_three_nodes_and_no_more)
     ck_assert_int_eq((int)fail_on("n1", BAD_COMMAND)->state, BROOD__CHILD_STATE__PENDING);
     web = fail_on("n4", BAD_COMMAND);
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__FAILED);
-    ck_assert_uint_ne(web->ended_at_ms, 0);
+    ck_assert_uint_ne(web->rare->ended_at_ms, 0);
     ck_assert_str_eq(web->reason, "command '/x' does not exist (tried on n2, n1, n4); "
                                   "'brood restart web' tries again");
     ck_assert_int_eq((int)web->failure, BAD_COMMAND);
@@ -102,17 +102,17 @@ START_TEST(a_new_spec_a_start_a_move_and_a_run_forget_what_was_tried)
     ck_assert_int_eq(
         apply_code(state, child_request("web", BROOD__CHILD_REQUEST__KIND__START, NULL)),
         FAULT_NONE);
-    ck_assert_ptr_null(state_child(state, "web")->tried_nodes);
+    ck_assert_ptr_null(state_child(state, "web")->rare->tried_nodes);
     fail_on("n1", BAD_COMMAND);
     ck_assert_int_eq(
         apply_code(state, child_request("web", BROOD__CHILD_REQUEST__KIND__MOVE, "n1")),
         FAULT_NONE);
-    ck_assert_ptr_null(state_child(state, "web")->tried_nodes);
+    ck_assert_ptr_null(state_child(state, "web")->rare->tried_nodes);
     fail_on("n1", BAD_COMMAND);
     ck_assert_int_eq(apply_code(state, assign(state, "web", "n2")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, report(state, "web", BROOD__CHILD_STATE__RUNNING, false)),
                      FAULT_NONE);
-    ck_assert_ptr_null(state_child(state, "web")->tried_nodes);
+    ck_assert_ptr_null(state_child(state, "web")->rare->tried_nodes);
 }
 END_TEST
 
@@ -159,9 +159,9 @@ START_TEST(what_has_run_by_its_spec_waits_for_what_is_missing)
         ck_assert_int_eq((int)fail_on("n1", BAD_COMMAND)->state, BROOD__CHILD_STATE__PENDING);
         const struct child_record *web = fail_on("n2", BAD_COMMAND);
         ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__BACKOFF);
-        ck_assert_uint_eq(web->ended_at_ms, 0);
-        ck_assert_uint_gt(web->not_before_ms, before_ms);
-        before_ms = web->not_before_ms;
+        ck_assert_uint_eq(web->rare->ended_at_ms, 0);
+        ck_assert_uint_gt(web->rare->not_before_ms, before_ms);
+        before_ms = web->rare->not_before_ms;
         ck_assert_str_eq(web->reason, "command '/x' does not exist");
     }
     ck_assert_int_eq(apply_code(state, put_child("web", "/y")), FAULT_NONE);
@@ -191,12 +191,12 @@ START_TEST(a_snapshot_keeps_what_was_tried_and_what_limits_are_in_force)
     state = snapshot_restore(bytes->data, bytes->len, NULL);
     const struct child_record *web = state_child(state, "web"), *db = state_child(state, "db");
     ck_assert(child_has_tried(web, "n1") && child_has_tried(web, "n2"));
-    ck_assert_str_eq(db->limits_in_force[0], "memory:cgroup1");
-    ck_assert_ptr_null(db->tried_nodes);
+    ck_assert_str_eq(db->rare->limits_in_force[0], "memory:cgroup1");
+    ck_assert_ptr_null(db->rare->tried_nodes);
     ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST)),
                      FAULT_NONE);
     db = state_child(state, "db");
-    ck_assert_ptr_null(db->limits_in_force);
+    ck_assert_ptr_null(db->rare->limits_in_force);
     ck_assert_int_eq((int)db->failure, BROOD__CHILD_STATUS__FAILURE__LOST);
 }
 END_TEST
