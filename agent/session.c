@@ -107,8 +107,10 @@ static void session_take_servers(struct session *session, char **servers, size_t
     endpoints_update(session->servers, (const char *const *)servers, count);
     endpoints_update(session->poll_servers, (const char *const *)servers, count);
     g_autoptr(GString) known = g_string_new(NULL);
-    for (size_t i = 0; i < count; i++)
-        g_string_append_printf(known, "%s%s", i > 0 ? "," : "", servers[i]);
+    for (size_t i = 0; i < count; i++) {
+        if (i > 0) g_string_append_c(known, ',');
+        g_string_append(known, servers[i]);
+    }
     if (count == 0 || g_strcmp0(known->str, session->known_servers) == 0) return;
     g_free(session->known_servers);
     session->known_servers = g_strdup(known->str);

@@ -184,8 +184,20 @@ void endpoints_select(struct endpoints *endpoints, const char *url)
         endpoints->current = found;
 }
 
+/* Every lease grant repeats the list, so this is the usual case. */
+static bool is_unchanged(const struct endpoints *endpoints, const char *const *addresses,
+                         size_t count)
+{
+    size_t scheme_length = strlen(endpoints->scheme);
+    bool same = count == endpoints->urls->len;
+    for (size_t i = 0; same && i < count; i++)
+        same = g_strcmp0((char *)endpoints->urls->pdata[i] + scheme_length, addresses[i]) == 0;
+    return same;
+}
+
 void endpoints_update(struct endpoints *endpoints, const char *const *addresses, size_t count)
 {
+    if (is_unchanged(endpoints, addresses, count)) return;
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
     for (size_t i = 0; i < count; i++) {
         char *url = addresses[i] == NULL ? NULL : url_of(endpoints->scheme, addresses[i]);

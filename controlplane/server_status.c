@@ -122,10 +122,11 @@ static size_t read_peers(const struct raft_node *node, struct server_peer *peers
     size_t i = 0;
     for (struct raft_node_peer peer; i < size_max && raft_node_peer(node, i, &peer); i++) {
         const char *refusal = peer_stream_refusal(raft_node_peers(node), peer.id);
-        peers[i] = (struct server_peer){.id = peer.id, .reachable = peer.reachable};
+        peers[i].id = peer.id;
+        peers[i].reachable = peer.reachable;
         g_strlcpy(peers[i].raft, peer.address, sizeof peers[i].raft);
         g_strlcpy(peers[i].role, raft_node_role_name(peer.role), sizeof peers[i].role);
-        if (refusal != NULL) g_strlcpy(peers[i].refusal, refusal, sizeof peers[i].refusal);
+        g_strlcpy(peers[i].refusal, refusal != NULL ? refusal : "", sizeof peers[i].refusal);
     }
     return i;
 }
