@@ -3,6 +3,7 @@
 #include "raft_fsm/commands/apply.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/snapshot.h"
+#include "raft_fsm/state_internal.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/node.h"
@@ -26,7 +27,8 @@ static struct {
     GHashTable *pasts;     /* name → struct past */
     GHashTable *entries;   /* revision → digest of the entry that was applied there */
     GHashTable *digests;   /* revision → digest of the state */
-    GHashTable *done;      /* "proposer/sequence" → revision at which it took effect */
+    GHashTable *events;    /* struct event *, referenced → its digest */
+    GHashTable *done;      /* digest of proposer and sequence → revision at which it took effect */
     GHashTable *lost;      /* names of nodes that were called lost, and have not come back */
     uint64_t applied;      /* the highest revision that any server has had */
     uint64_t acknowledged; /* the highest revision acknowledged to an operator */
@@ -44,8 +46,9 @@ void checks_open(const struct checks_options *options)
     checks.pasts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.entries = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     checks.digests = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
+    checks.events = g_hash_table_new_full(NULL, NULL, (GDestroyNotify)event_unref, NULL);
     checks.lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    checks.done = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    checks.done = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
 }
 
 void checks_close(void)
@@ -54,18 +57,28 @@ void checks_close(void)
     g_hash_table_unref(checks.pasts);
     g_hash_table_unref(checks.entries);
     g_hash_table_unref(checks.digests);
+    g_hash_table_unref(checks.events);
     g_hash_table_unref(checks.done);
     g_hash_table_unref(checks.lost);
     rollouts_close();
 }
 
-static uint64_t digest_of(const void *bytes, size_t size)
+static uint64_t digest_add(uint64_t digest, uint64_t word)
 {
-    const uint8_t *at = bytes;
-    uint64_t digest = 14695981039346656037u;
-    for (size_t i = 0; i < size; i++)
-        digest = (digest ^ at[i]) * 1099511628211u;
-    return digest | 1;
+    digest = (digest ^ word) * 0x9e3779b97f4a7c15u;
+    return digest ^ (digest >> 32);
+}
+
+static uint64_t digest_of(const uint8_t *bytes, size_t size)
+{
+    uint64_t digest = digest_add(1, size), word;
+    for (; size >= sizeof word; size -= sizeof word, bytes += sizeof word) {
+        memcpy(&word, bytes, sizeof word);
+        digest = digest_add(digest, word);
+    }
+    while (size > 0)
+        digest = digest_add(digest, bytes[--size]);
+    return digest;
 }
 
 /* ---- at most one */
@@ -360,14 +373,13 @@ static void check_once(const struct state *state, const uint8_t *bytes, size_t s
 {
     struct entry_header header;
     if (!entry_read_header(bytes, size, &header) || result->fault.code != FAULT_NONE) return;
-    g_autofree char *key = g_strdup_printf("%" G_GUINT64_FORMAT "/%" G_GUINT64_FORMAT,
-                                           header.proposer, header.sequence);
-    const uint64_t *before = g_hash_table_lookup(checks.done, key);
+    uint64_t key = digest_add(digest_add(1, header.proposer), header.sequence);
+    const uint64_t *before = g_hash_table_lookup(checks.done, &key);
     if (before == NULL) {
         look_at(state, bytes, size, result);
         follow_supervisors(state);
         rollouts_check(state);
-        g_hash_table_insert(checks.done, g_steal_pointer(&key),
+        g_hash_table_insert(checks.done, g_memdup2(&key, sizeof key),
                             g_memdup2(&result->revision, sizeof result->revision));
     } else if (*before != result->revision) {
         world_fail("one command was done at revision %" G_GUINT64_FORMAT
@@ -376,12 +388,42 @@ static void check_once(const struct state *state, const uint8_t *bytes, size_t s
     }
 }
 
+/* Events are most of a snapshot, and immutable: each is packed only once. */
+static uint64_t digest_of_event(const struct event *event)
+{
+    void *digest = g_hash_table_lookup(checks.events, event);
+    if (digest == NULL) {
+        Brood__Event message;
+        uint8_t room[512];
+        ProtobufCBufferSimple packed = PROTOBUF_C_BUFFER_SIMPLE_INIT(room);
+        event_to_message(event, &message);
+        brood__event__pack_to_buffer(&message, &packed.base);
+        digest = GSIZE_TO_POINTER(digest_of(packed.data, packed.len) | 1);
+        g_hash_table_insert(checks.events, event_ref(event), digest);
+        PROTOBUF_C_BUFFER_SIMPLE_CLEAR(&packed);
+    }
+    return GPOINTER_TO_SIZE(digest);
+}
+
+/* Of all that a snapshot holds. */
+static uint64_t digest_of_state(const struct state *state)
+{
+    const struct events *events = state->events;
+    struct state eventless = *state;
+    eventless.events = events_new(1);
+    struct snapshot *snapshot = snapshot_take(&eventless);
+    g_autoptr(GByteArray) bytes = snapshot_serialise(snapshot);
+    snapshot_free(snapshot);
+    events_free(eventless.events);
+    uint64_t digest = digest_add(digest_of(bytes->data, bytes->len), events_oldest_index(events));
+    for (uint64_t at = events_first_position(events); at < events_end_position(events); at++)
+        digest = digest_add(digest, digest_of_event(events_at(events, at)));
+    return digest;
+}
+
 static void check_digest(const struct state *state)
 {
-    uint64_t revision = state_revision(state);
-    struct snapshot *snapshot = snapshot_take(state);
-    GByteArray *bytes = snapshot_serialise(snapshot);
-    uint64_t digest = digest_of(bytes->data, bytes->len);
+    uint64_t revision = state_revision(state), digest = digest_of_state(state);
     const uint64_t *known = g_hash_table_lookup(checks.digests, &revision);
     const char *broken = state_check_invariants(state);
     if (broken != NULL) world_fail("a state is not sound: %s", broken);
@@ -391,8 +433,6 @@ static void check_digest(const struct state *state)
     } else if (*known != digest) {
         world_fail("at revision %" G_GUINT64_FORMAT " the states of two servers differ", revision);
     }
-    g_byte_array_unref(bytes);
-    snapshot_free(snapshot);
 }
 
 /* The linker wraps the product's function with this one (see local.mk). */

@@ -26,6 +26,7 @@ struct inner {
 /* ---- what libraft is told later: all of it before it is closed */
 
 struct pending {
+    GList link;
     struct inner *inner;
     struct raft_io_send *send; /* one of the three */
     struct raft_io_async_work *work;
@@ -38,7 +39,7 @@ static void finish_get(struct raft_io_snapshot_get *get, const struct inner *inn
 static void pending_finish(struct pending *pending)
 {
     struct inner *inner = pending->inner;
-    g_queue_remove(&inner->pending, pending);
+    g_queue_unlink(&inner->pending, &pending->link);
     if (pending->send != NULL) pending->send->cb(pending->send, pending->status);
     if (pending->work != NULL) pending->work->cb(pending->work, pending->status);
     if (pending->get != NULL) finish_get(pending->get, inner);
@@ -54,7 +55,8 @@ static struct pending *pending_new(struct inner *inner, moment delay)
 {
     struct pending *pending = g_new0(struct pending, 1);
     pending->inner = inner;
-    g_queue_push_tail(&inner->pending, pending);
+    pending->link.data = pending;
+    g_queue_push_tail_link(&inner->pending, &pending->link);
     loop_turn_in(inner->loop, delay, on_pending, NULL, pending);
     return pending;
 }
@@ -62,6 +64,7 @@ static struct pending *pending_new(struct inner *inner, moment delay)
 /* ---- writes end one after the other */
 
 struct write {
+    GList link;
     struct inner *inner;
     bool fails;
     raft_index last; /* of its entries */
@@ -101,7 +104,7 @@ static void write_finish(struct write *write, int status)
 {
     struct inner *inner = write->inner;
     struct raft_disk *disk = inner->host->disk;
-    g_queue_remove(&inner->writes, write);
+    g_queue_unlink(&inner->writes, &write->link);
     if (write->append != NULL) {
         if (status == 0 && write->last >= disk->first) {
             guint count = (guint)(write->last - disk->first + 1);
@@ -132,7 +135,8 @@ static void write_begin(struct write *write)
     moment at = world_now() + 100 + random_below(RANDOM_DISK, disk->latency + 400);
     at = MAX(at, disk->last_write + 1);
     disk->last_write = at;
-    g_queue_push_tail(&inner->writes, write);
+    write->link.data = write;
+    g_queue_push_tail_link(&inner->writes, &write->link);
     loop_turn_in(inner->loop, at - world_now(), on_written, NULL, inner);
 }
 

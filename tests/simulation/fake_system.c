@@ -1,5 +1,6 @@
 /* fake_system.c — the clocks and the randomness of simulated processes, in the place of the C
  * library's. Outside of a process's events the true ones. */
+#include "base/trace.h"
 #include "tests/simulation/world.h"
 #include <string.h>
 #include <sys/random.h>
@@ -28,4 +29,13 @@ ssize_t getrandom(void *bytes, size_t size, unsigned flags)
     for (size_t i = 0; i < size; i++)
         at[i] = (uint8_t)random_below(RANDOM_SERVERS, 256);
     return (ssize_t)size;
+}
+
+/* All simulated processes would share one ring, which nobody reads (see local.mk). */
+void __wrap_trace_note(enum trace_topic topic, const char *format, ...);
+
+void __wrap_trace_note(enum trace_topic topic, const char *format, ...)
+{
+    (void)topic;
+    (void)format;
 }

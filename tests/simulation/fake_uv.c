@@ -13,10 +13,10 @@ struct task {
 struct inner {
     uv_loop_t *loop;
     struct process *process;
-    GPtrArray *timers, *prepares, *checks, *asyncs, *signals;
+    void *timers; /* the first active uv_timer_t; next_of links them in the order of firing */
+    GPtrArray *prepares, *checks, *asyncs, *signals;
     GQueue tasks;       /* struct task *: done callbacks of work */
     GPtrArray *closing; /* uv_handle_t * with its close_cb */
-    uint64_t next_start;
     const uv_timer_t *firing;
     bool turning, stopped, stop_told;
     moment wake_at;
@@ -62,15 +62,7 @@ void uv_update_time(uv_loop_t *loop)
 
 static uv_timer_t *due_timer(const struct inner *inner)
 {
-    uv_timer_t *first = NULL;
-    for (guint i = 0; i < inner->timers->len; i++) {
-        uv_timer_t *timer = inner->timers->pdata[i];
-        if (first == NULL || timer->timeout < first->timeout ||
-            (timer->timeout == first->timeout && timer->start_id < first->start_id)) {
-            first = timer;
-        }
-    }
-    return first;
+    return inner->timers;
 }
 
 static bool run_timers(struct inner *inner)
@@ -92,8 +84,8 @@ static bool run_timers(struct inner *inner)
 static bool run_tasks(struct inner *inner)
 {
     bool any = false;
-    struct task *task;
-    while ((task = g_queue_pop_head(&inner->tasks)) != NULL) {
+    while (inner->tasks.length > 0) {
+        struct task *task = g_queue_pop_head(&inner->tasks);
         any = true;
         task->run(task->data);
         g_free(task);
@@ -173,12 +165,11 @@ static bool has_tasks(const struct inner *inner)
     return inner->tasks.length > 0 || inner->closing->len > 0;
 }
 
-/* Runs turns until the loop would block. */
+/* Runs turns until the loop would block. No time passes meanwhile. */
 static void turn(struct inner *inner)
 {
     for (unsigned i = 0;; i++) {
         g_assert(i < TURNS_MAX);
-        uv_update_time(inner->loop);
         bool again = run_timers(inner);
         run_prepares(inner);
         again = run_tasks(inner) || again;
@@ -253,7 +244,6 @@ int uv_loop_init(uv_loop_t *loop)
     struct inner *inner = g_new0(struct inner, 1);
     inner->loop = loop;
     inner->process = owner;
-    inner->timers = g_ptr_array_new();
     inner->prepares = g_ptr_array_new();
     inner->checks = g_ptr_array_new();
     inner->asyncs = g_ptr_array_new();
@@ -274,7 +264,6 @@ int uv_loop_close(uv_loop_t *loop)
 void loop_free(uv_loop_t *loop)
 {
     struct inner *inner = inner_of(loop);
-    g_ptr_array_unref(inner->timers);
     g_ptr_array_unref(inner->prepares);
     g_ptr_array_unref(inner->checks);
     g_ptr_array_unref(inner->asyncs);
@@ -316,6 +305,7 @@ static void open_handle(uv_loop_t *loop, void *handle)
 {
     uv_handle_t *opened = handle;
     opened->loop = loop;
+    opened->type = UV_HANDLE;
     opened->flags = 0;
     opened->close_cb = NULL;
 }
@@ -348,14 +338,19 @@ int uv_is_closing(const uv_handle_t *handle)
 void uv_close(uv_handle_t *handle, uv_close_cb close_cb)
 {
     struct inner *inner = inner_of(handle->loop);
-    GPtrArray *const lists[] = {inner->timers, inner->prepares, inner->checks, inner->asyncs,
-                                inner->signals};
+    GPtrArray *const lists[] = {inner->prepares, inner->checks, inner->asyncs, inner->signals};
     g_assert(!(handle->flags & HANDLE_CLOSING));
+    if (handle->type == UV_TIMER) uv_timer_stop((uv_timer_t *)handle);
     for (size_t i = 0; i < G_N_ELEMENTS(lists); i++)
         g_ptr_array_remove(lists[i], handle);
     handle->flags = HANDLE_CLOSING;
     handle->close_cb = close_cb;
     g_ptr_array_add(inner->closing, handle);
+}
+
+static void **next_of(uv_timer_t *timer)
+{
+    return &timer->u.reserved[0];
 }
 
 int uv_timer_init(uv_loop_t *loop, uv_timer_t *timer)
@@ -371,18 +366,28 @@ int uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout, uint64_t
     struct inner *inner = inner_of(timer->loop);
     if (timer->flags & HANDLE_CLOSING) return UV_EINVAL;
     g_assert(timer != inner->firing || timeout > 0); /* would starve the loop before libuv 1.45 */
+    uv_timer_stop(timer);
     timer->timer_cb = cb;
     timer->timeout = timer->loop->time + timeout;
     timer->repeat = repeat;
-    timer->start_id = inner->next_start++;
-    activate(inner->timers, timer);
+    timer->flags |= HANDLE_ACTIVE;
+    void **link = &inner->timers;
+    while (*link != NULL && ((uv_timer_t *)*link)->timeout <= timer->timeout)
+        link = next_of(*link);
+    *next_of(timer) = *link;
+    *link = timer;
     if (!inner->turning) set_wake(inner);
     return 0;
 }
 
 int uv_timer_stop(uv_timer_t *timer)
 {
-    deactivate(inner_of(timer->loop)->timers, timer);
+    if (!(timer->flags & HANDLE_ACTIVE)) return 0;
+    timer->flags &= ~(unsigned)HANDLE_ACTIVE;
+    void **link = &inner_of(timer->loop)->timers;
+    while (*link != timer)
+        link = next_of(*link);
+    *link = *next_of(timer);
     return 0;
 }
 

@@ -32,6 +32,11 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
 tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=state_apply_entry
+# Two shortcuts, for speed. Sanitizers are to see every allocation, and every argument of a trace.
+if !SANITIZERS
+tests_simulation_simulate_SOURCES += tests/simulation/allocator.c
+tests_simulation_simulate_LDFLAGS += -Wl,--wrap=trace_note
+endif
 tests_simulation_simulate_LDADD = agent/libagent.a client/libclient.a $(CONTROLPLANE_LIBS) $(CURL_LIBS) -ldl
 tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a \
 	client/libclient.a controlplane/libcontrolplane.a \

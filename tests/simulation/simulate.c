@@ -76,6 +76,7 @@ static bool first_only;
 static void run_range(struct report *report, uint64_t end, unsigned step)
 {
     double begun = processor_seconds();
+    trace_turn_off();
     for (; report->seed < end; report->seed += step) {
         if (first_only && *found) {
             report->seed = end;

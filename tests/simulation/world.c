@@ -6,8 +6,6 @@
 #define TAIL_LINES 60
 
 struct event {
-    moment at;
-    uint64_t number;
     struct process *owner;
     unsigned life;
     bool timer;
@@ -16,17 +14,23 @@ struct event {
     void *data;
 };
 
+struct entry {
+    moment at;
+    struct event *event;
+};
+
 static struct {
     uint64_t seed, streams[RANDOM_STREAMS];
     moment now;
-    uint64_t next_number, fired;
-    GPtrArray *heap; /* struct event *, the soonest first */
+    uint64_t fired;
+    struct entry *queue; /* sorted, the soonest last */
+    size_t queued, queue_room;
     struct process *current;
     char *failure;
 } world;
 
 static struct {
-    bool shown;
+    bool shown, off;
     uint64_t digest;
     char *tail[TAIL_LINES];
     unsigned next;
@@ -157,43 +161,20 @@ void process_continue(struct process *process)
     process_wake(process);
 }
 
-/* ---- the heap */
+/* ---- the queue */
 
-static bool before(const struct event *a, const struct event *b)
+/* Most events are due before all but a few others, so this is faster than a heap. */
+static void enqueue(moment at, struct event *event)
 {
-    return a->at != b->at ? a->at < b->at : a->number < b->number;
-}
-
-static void heap_add(struct event *event)
-{
-    g_ptr_array_add(world.heap, event);
-    void **at = world.heap->pdata;
-    guint place = world.heap->len - 1;
-    while (place > 0 && before(event, at[(place - 1) / 2])) {
-        at[place] = at[(place - 1) / 2];
-        place = (place - 1) / 2;
+    if (world.queued == world.queue_room) {
+        world.queue_room = 2 * world.queue_room + 64;
+        world.queue = g_renew(struct entry, world.queue, world.queue_room);
     }
-    at[place] = event;
-}
-
-static struct event *heap_take(void)
-{
-    void **at = world.heap->pdata;
-    struct event *first = at[0];
-    struct event *last = at[world.heap->len - 1];
-    g_ptr_array_set_size(world.heap, (int)world.heap->len - 1);
-    guint count = world.heap->len, place = 0;
-    if (count == 0) return first;
-    for (;;) {
-        guint child = 2 * place + 1;
-        if (child >= count) break;
-        if (child + 1 < count && before(at[child + 1], at[child])) child++;
-        if (!before(at[child], last)) break;
-        at[place] = at[child];
-        place = child;
-    }
-    at[place] = last;
-    return first;
+    struct entry added = {MAX(at, world.now), event}, *queue = world.queue;
+    size_t place = world.queued++;
+    for (; place > 0 && queue[place - 1].at <= added.at; place--)
+        queue[place] = queue[place - 1];
+    queue[place] = added;
 }
 
 void process_wake(struct process *process)
@@ -202,21 +183,17 @@ void process_wake(struct process *process)
     for (int timers = 0; timers < 2; timers++) {
         for (GList *at = process->deferred.head; at != NULL; at = at->next) {
             struct event *event = at->data;
-            if (event->timer != timers) continue;
-            event->at = world.now;
-            event->number = world.next_number++;
-            heap_add(event);
+            if (event->timer == timers) enqueue(world.now, event);
         }
     }
     g_queue_clear(&process->deferred);
 }
 
-static struct event *event_new(moment at, struct process *owner, void (*fire)(void *data),
+static struct event *event_new(struct process *owner, void (*fire)(void *data),
                                void (*discard)(void *data), void *data)
 {
-    struct event *event = g_new0(struct event, 1);
-    event->at = MAX(at, world.now);
-    event->number = world.next_number++;
+    struct event *event = g_new(struct event, 1);
+    event->timer = false;
     event->owner = owner;
     event->life = owner != NULL ? owner->life : 0;
     event->fire = fire;
@@ -228,15 +205,15 @@ static struct event *event_new(moment at, struct process *owner, void (*fire)(vo
 void world_at(moment at, struct process *owner, void (*fire)(void *data),
               void (*discard)(void *data), void *data)
 {
-    heap_add(event_new(at, owner, fire, discard, data));
+    enqueue(at, event_new(owner, fire, discard, data));
 }
 
 void world_timer_at(moment at, struct process *owner, void (*fire)(void *data),
                     void (*discard)(void *data), void *data)
 {
-    struct event *event = event_new(at, owner, fire, discard, data);
+    struct event *event = event_new(owner, fire, discard, data);
     event->timer = true;
-    heap_add(event);
+    enqueue(at, event);
 }
 
 void world_in(moment delay, struct process *owner, void (*fire)(void *data),
@@ -271,13 +248,13 @@ static void fire(struct event *event)
 
 bool world_step(moment until)
 {
-    if (world.heap->len == 0 || ((struct event *)world.heap->pdata[0])->at > until) {
+    if (world.queued == 0 || world.queue[world.queued - 1].at > until) {
         world.now = MAX(world.now, until);
         return false;
     }
-    struct event *event = heap_take();
-    world.now = MAX(world.now, event->at);
-    fire(event);
+    struct entry next = world.queue[--world.queued];
+    world.now = MAX(world.now, next.at);
+    fire(next.event);
     return true;
 }
 
@@ -294,14 +271,13 @@ void world_open(uint64_t seed)
     world.seed = mix(seed);
     for (unsigned i = 0; i < RANDOM_STREAMS; i++)
         world.streams[i] = mix(world.seed + i);
-    world.heap = g_ptr_array_new();
 }
 
 void world_close(void)
 {
-    for (guint i = 0; i < world.heap->len; i++)
-        event_drop(world.heap->pdata[i]);
-    g_ptr_array_unref(world.heap);
+    while (world.queued > 0)
+        event_drop(world.queue[--world.queued].event);
+    g_free(world.queue);
     g_free(world.failure);
     memset(&world, 0, sizeof world);
 }
@@ -332,6 +308,11 @@ void trace_open(bool shown)
     told.next = 0;
 }
 
+void trace_turn_off(void)
+{
+    told.off = true;
+}
+
 bool trace_is_shown(void)
 {
     return told.shown;
@@ -340,6 +321,7 @@ bool trace_is_shown(void)
 void trace(const char *format, ...)
 {
     va_list arguments;
+    if (told.off) return;
     va_start(arguments, format);
     g_autofree char *text = g_strdup_vprintf(format, arguments);
     va_end(arguments);

@@ -98,6 +98,8 @@ uint64_t world_events(void); /* that have fired */
 
 /* ---- what is told: a digest of all lines tells two runs apart */
 void trace_open(bool shown);
+/* For the rest of this process, when nobody will read lines, digest or tail. */
+void trace_turn_off(void);
 bool trace_is_shown(void);
 void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
 uint64_t trace_digest(void);
