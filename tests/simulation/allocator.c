@@ -1,5 +1,5 @@
 /* allocator.c — free lists in front of glibc's malloc, which took a fifth of the simulation's time.
- * There is only one thread. A build with sanitizers leaves this file out (see local.mk). */
+ * A build with sanitizers leaves this file out (see local.mk). */
 #include <assert.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,16 +23,16 @@ struct block {
     uint64_t mark; /* FREED: detects a double free, as glibc does */
 };
 
-static char *arena;
-static size_t slab_count;
+static char *arena; /* mapped at the first call, before there is a second thread */
+static _Atomic size_t slab_count;
 static uint8_t slab_bins[SLABS];
-static struct block *free_lists[BINS];
+static _Thread_local struct block *free_lists[BINS]; /* a GThreadPool may bring a thread */
 
 /* BINS: it is glibc's, or NULL. */
 static size_t bin_of(const void *memory)
 {
     size_t slab = ((uintptr_t)memory - (uintptr_t)arena) / SLAB_BYTES;
-    return slab < slab_count ? slab_bins[slab] : BINS;
+    return arena != NULL && slab < SLABS ? slab_bins[slab] : BINS;
 }
 
 static void put(size_t bin, struct block *block)
@@ -44,17 +44,20 @@ static void put(size_t bin, struct block *block)
 
 __attribute__((cold)) static bool add_slab(size_t bin)
 {
+    static bool perturbed; /* glibc is asked to scribble on every block, so it gets them all */
     if (arena == NULL) {
+        if (!perturbed) perturbed = getenv("MALLOC_PERTURB_") != NULL;
+        if (perturbed) return false;
         arena = mmap(NULL, SLABS * SLAB_BYTES, PROT_READ | PROT_WRITE,
                      MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
         if (arena == MAP_FAILED) abort();
         madvise(arena, SLABS * SLAB_BYTES, MADV_HUGEPAGE);
     }
-    if (slab_count == SLABS) return false;
-    size_t size = (bin + 1) * STEP;
+    size_t slab = slab_count++, size = (bin + 1) * STEP;
+    if (slab >= SLABS) return false;
     for (size_t i = SLAB_BYTES / size; i-- > 0;)
-        put(bin, (void *)(arena + slab_count * SLAB_BYTES + i * size));
-    slab_bins[slab_count++] = (uint8_t)bin;
+        put(bin, (void *)(arena + slab * SLAB_BYTES + i * size));
+    slab_bins[slab] = (uint8_t)bin;
     return true;
 }
 
