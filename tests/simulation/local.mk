@@ -43,4 +43,4 @@ tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/l
 	raft_fsm/libraft_fsm.a model/libmodel.a tls/libtls.a base/libbase.a
 dist_check_SCRIPTS = tests/simulation/check
 TESTS += tests/simulation/check
-EXTRA_DIST += tests/simulation/mutants tests/simulation/scenarios
+EXTRA_DIST += tests/simulation/catchers tests/simulation/mutants tests/simulation/scenarios

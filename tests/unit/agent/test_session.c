@@ -371,7 +371,7 @@ START_TEST(an_answer_that_is_older_than_the_registration_is_not_taken)
     plane.first_index = 4;
     plane.next_index = 8; /* it registered at 5 */
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("all 8"));
+    UNTIL(has_heard("all 8") || has_heard("all 4"));
     ck_assert(!has_heard("all 4"));
 }
 END_TEST
