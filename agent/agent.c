@@ -3,6 +3,7 @@
 #include "agent/runner_order.h"
 #include "agent/stop_signal.h"
 #include "base/clock.h"
+#include "base/descriptor_table.h"
 #include "base/message.h"
 #include "base/trace.h"
 #include "client/endpoints.h"
@@ -12,7 +13,6 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -296,14 +296,6 @@ static void on_stop_signal(bool from_warden, void *data)
 
 /* ---------------------------------------------------------------- opening and closing */
 
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
-    limit.rlim_cur = limit.rlim_max; /* four for each child */
-    setrlimit(RLIMIT_NOFILE, &limit);
-}
-
 static bool write_pid(struct agent *agent, GError **error)
 {
     char text[24];
@@ -536,7 +528,7 @@ int agent_main(const struct agent_options *options)
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* at the file size limit, fail the write and keep running */
     trace_install("agent", NULL);
-    raise_descriptor_limit();
+    descriptor_table_enlarge();
     uv_loop_init(&agent.loop);
     bool opened = agent_open(&agent, options, &error);
     if (opened && warden_link_serving(agent.link, &error)) {

@@ -69,7 +69,7 @@ agent_libagent_a_SOURCES = \
 	agent/logs/log_writer.c agent/logs/log_writer.h \
 	agent/logs/logs.c agent/logs/logs.h
 # A health command starts as its child does.
-agent_libagent_a_SOURCES += agent/warden/become.c
+agent_libagent_a_SOURCES += agent/warden/spawn.c
 AGENT_LIBS = agent/libagent.a $(MODEL_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)
 
 include $(top_srcdir)/agent/unpack/local.mk

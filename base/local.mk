@@ -4,7 +4,7 @@ base_libbase_a_SOURCES = \
 	base/address.c base/address.h \
 	base/clock.h \
 	base/compare.h \
-	base/deadline.c base/deadline.h \
+	base/deadline.c base/deadline.h base/descriptor_table.h \
 	base/delta.c base/delta.h \
 	base/disk_room.h \
 	base/fail_errno.c base/fail_errno.h \

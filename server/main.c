@@ -1,6 +1,7 @@
 #include "server/main.h"
 
 #include "base/address.h"
+#include "base/descriptor_table.h"
 #include "base/fail_errno.h"
 #include "base/trace.h"
 #include "controlplane/consensus/raft_directory.h"
@@ -14,7 +15,6 @@
 #include "server/server.h"
 #include <config.h> /* configure's */
 #include <malloc.h>
-#include <sys/resource.h>
 
 /* Instead of an exit code: the server starts again, under a new id. */
 enum { START_AGAIN = -1 };
@@ -207,20 +207,11 @@ static int open_and_serve(struct run *run, GError **error)
     return run->removal_watch != NULL ? server_run(run->server) : EXIT_FAILURE;
 }
 
-/* The inherited limit is often 1024, which clients alone can use up. */
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
-    limit.rlim_cur = limit.rlim_max;
-    setrlimit(RLIMIT_NOFILE, &limit);
-}
-
 int server_main(const struct config *config, GError **error)
 {
     g_assert(error != NULL);
     trace_install("server", NULL);
-    raise_descriptor_limit();
+    descriptor_table_enlarge();
     /* glibc would raise both to the size of a snapshot, and keep that much in each thread. */
     mallopt(M_MMAP_THRESHOLD, 512 * 1024);
     mallopt(M_TRIM_THRESHOLD, 1024 * 1024);

@@ -1,7 +1,7 @@
 #include "agent/checks/check_command.h"
 #include "agent/decide/last_words.h"
 #include "agent/log.h"
-#include "agent/warden/become.h"
+#include "agent/warden/spawn.h"
 #include "base/deadline.h"
 #include "model/signals.h"
 #include "model/spec.h"
@@ -233,8 +233,8 @@ static _Noreturn void become_command(const struct launch_order *order, pid_t par
         give_up("its output cannot be had");
     for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL); /* exec would keep those that the agent ignores */
-    if (!process_become(start, directory, parent, &step)) give_up(steps[step]);
-    exec_command(order->arguments, order->variables);
+    if (!spawn_become(start, directory, parent, &step)) give_up(steps[step]);
+    spawn_exec(order->arguments, order->variables);
     give_up("it cannot be run");
 }
 

@@ -2,8 +2,8 @@
  * command, limits, priorities, user and capabilities. */
 #include "agent/decide/environment.h"
 #include "agent/runner/setting.h"
-#include "agent/warden/become.h"
 #include "agent/warden/kernel_files.h"
+#include "agent/warden/spawn.h"
 #include "model/attributes.h"
 #include "model/limits.h"
 #include "model/secrets.h"
@@ -185,7 +185,7 @@ static bool become(const struct setting *setting, const Brood__Hook *hook, pid_t
     if (!set_attributes(process, hook == NULL, failure)) return false;
     /* Across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);
-    if (!process_become_user(&start, spec->cwd != NULL ? spec->cwd : "/", parent, &step)) {
+    if (!spawn_become_user(&start, spec->cwd != NULL ? spec->cwd : "/", parent, &step)) {
         *failure = start_failure_from_warden(spec, step, errno);
         return false;
     }
@@ -214,6 +214,6 @@ struct start_failure setting_execute(struct setting *setting, const Brood__Hook 
         return start_failure_from_warden(&spec, WARDEN_STEP_EXEC,
                                          arguments == NULL ? E2BIG : ENOENT);
     if (!become(setting, hook, parent, &failure)) return failure;
-    exec_command(arguments, variables);
+    spawn_exec(arguments, variables);
     return start_failure_from_warden(&spec, WARDEN_STEP_EXEC, errno);
 }

@@ -47,14 +47,14 @@ static bool find_mount(const char *controller, char mount[static PATH_MAX],
 {
     struct lines lines;
     if (!lines_open(&lines, AT_FDCWD, "/proc/self/mountinfo")) return false;
-    char line[3 * PATH_MAX], options[256];
+    char line[3 * PATH_MAX], options[512];
     bool found = false;
     while (!found && lines_next(&lines, line, sizeof line)) {
         const char *type = strstr(line, controller != NULL ? " - cgroup " : " - cgroup2 ");
         if (type == NULL) continue;
         if (controller == NULL ||
-            (sscanf(type, " - cgroup %*s %255s", options) == 1 && lists(options, controller)))
-            found = sscanf(line, "%*s %*s %*s %4095s %4095s", root, mount) == 2;
+            (line_field(type, 3, options, sizeof options) && lists(options, controller)))
+            found = line_field(line, 3, root, PATH_MAX) && line_field(line, 4, mount, PATH_MAX);
     }
     lines_close(&lines);
     return found;
@@ -156,10 +156,9 @@ bool cgroup_clear(const char *path, int interrupt)
 static bool start_probe(int directory)
 {
     bool shared = false;
-    int pidfd = -1, status;
-    pid_t pid = spawn_clone(directory, &shared, &pidfd);
+    int status;
+    pid_t pid = spawn_clone(directory, &shared);
     if (pid == 0) _exit(0);
-    if (pidfd >= 0) close(pidfd);
     if (pid < 0 || waitpid(pid, &status, 0) != pid) return false;
     errno = ECHILD;
     return WIFEXITED(status) && WEXITSTATUS(status) == 0;

@@ -128,3 +128,15 @@ void lines_close(struct lines *lines)
 {
     close(lines->file);
 }
+
+bool line_field(const char *line, unsigned number, char *field, size_t size)
+{
+    size_t length = 0;
+    for (unsigned i = 0; i <= number; i++) {
+        line += length + strspn(line + length, " ");
+        length = strcspn(line, " \n");
+    }
+    if (length == 0 || length >= size) return false;
+    *(char *)mempcpy(field, line, length) = '\0';
+    return true;
+}

@@ -107,7 +107,7 @@ static bool send_not_started(const struct process *process)
         .header = warden_header(WARDEN_NOT_STARTED, sizeof message),
         .identity = process->identity,
         .step = process->failed_step,
-        .error = process->failed_error,
+        .error = process->end->failed_error,
     };
     return send_message(&message, sizeof message, NULL);
 }
@@ -117,18 +117,19 @@ static bool send_exited(const struct process *process, enum warden_message_kind 
     struct warden_exited message = {
         .header = warden_header(kind, sizeof message),
         .identity = process->identity,
-        .code = process->code,
-        .signal = process->signal,
+        .code = process->end->code,
+        .signal = process->end->signal,
         .fenced = process->fenced,
         .stopped = process->stopping,
-        .ended_ms = process->ended_ms,
-        .oom = process->oom,
-        .late = process->late,
-        .limit_ms = process->late ? (int64_t)(process->kill_ms - process->asked_ms) : 0,
-        .asked = process->asked,
-        .left = process->left,
+        .ended_ms = process->end->ended_ms,
+        .oom = process->end->oom,
+        .late = process->end->late,
+        .limit_ms =
+            process->end->late ? (int64_t)(process->end->kill_ms - process->end->asked_ms) : 0,
+        .asked = process->end->asked,
+        .left = process->end->left,
     };
-    memcpy(message.left_names, process->left_names, sizeof message.left_names);
+    memcpy(message.left_names, process->end->left_names, sizeof message.left_names);
     return send_message(&message, sizeof message, NULL);
 }
 
@@ -156,10 +157,10 @@ static bool send_lost(struct process *process)
     struct warden_lost message = {
         .header = warden_header(WARDEN_LOST, sizeof message),
         .identity = process->identity,
-        .bytes = process->lost,
+        .bytes = process->end->lost,
     };
     if (!send_message(&message, sizeof message, NULL)) return false;
-    process->lost = 0;
+    process->end->lost = 0;
     return true;
 }
 
@@ -171,7 +172,7 @@ static bool send_news(struct process *process)
     if (process->unsent & NEWS_NOTIFY && !send_notify(process)) return false;
     process->unsent &= (uint8_t)~NEWS_NOTIFY;
     /* Report lost output before the exit: afterwards the agent may ignore it. */
-    bool is_due = process->lost > 0 && process->unsent & (NEWS_LOST | NEWS_EXITED);
+    bool is_due = process->end->lost > 0 && process->unsent & (NEWS_LOST | NEWS_EXITED);
     if (is_due && !send_lost(process)) return false;
     process->unsent &= (uint8_t)~NEWS_LOST;
     if (process->unsent & NEWS_NOT_STARTED && !send_not_started(process)) return false;
@@ -245,7 +246,7 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
     snprintf(agent.hello.cgroup, sizeof agent.hello.cgroup, "%s", cgroup_path());
     TABLE_EACH (process) {
         process->unsent = NEWS_CHILD;
-        if (process->lost > 0) process->unsent |= NEWS_LOST;
+        if (process->end->lost > 0) process->unsent |= NEWS_LOST;
         if (process->notify >= 0 && process->exec_done) process->unsent |= NEWS_NOTIFY;
         if (process->failed_step != 0) {
             if (process->state == PROCESS_ENDED) process->unsent |= NEWS_NOT_STARTED;

@@ -2,7 +2,6 @@
 pkglibexec_PROGRAMS += brood-warden
 brood_warden_SOURCES = $(WARDEN_SOURCES)
 WARDEN_SOURCES = base/trace.c libbrood/notify.c libbrood/brood.h \
-	agent/warden/become.c agent/warden/become.h \
 	agent/warden/cgroup.c agent/warden/cgroup.h \
 	agent/warden/dispatch.c agent/warden/dispatch.h \
 	agent/warden/fence.c agent/warden/fence.h \

@@ -12,6 +12,7 @@
 #define MEMBERS_MAX 16384u /* any more get no stop signal, only the final kill */
 #define DEPTH_MAX 8u       /* of cgroups that a child has made */
 #define NAMED_MAX 3u
+#define START_FIELD 20 /* of /proc/PID/stat, counted from the name */
 
 static pid_t members[MEMBERS_MAX];
 static size_t count;
@@ -72,18 +73,14 @@ static void find(const struct process *process, unsigned depth)
  * decides: `last_pid` was the newest then. */
 static bool was_started_before(pid_t pid, uint64_t time_ms, pid_t last_pid)
 {
-    char path[32], line[1024];
-    unsigned long long start = 0;
+    char path[32], line[1024], ticks[24];
     if (time_ms == NEVER_MS) return true;
     snprintf(path, sizeof path, "/proc/%d/stat", pid);
     if (!kernel_file_read(AT_FDCWD, path, line, sizeof line)) return false;
     const char *name_end = strrchr(line, ')');
-    return name_end != NULL &&
-           sscanf(
-               name_end + 1,
-               " %*c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu",
-               &start) == 1 &&
-           (start < time_ms / 10 || (start == time_ms / 10 && pid <= last_pid));
+    if (name_end == NULL || !line_field(name_end, START_FIELD, ticks, sizeof ticks)) return false;
+    unsigned long long start = strtoull(ticks, NULL, 10);
+    return start < time_ms / 10 || (start == time_ms / 10 && pid <= last_pid);
 }
 
 pid_t members_last_pid(void)
@@ -99,7 +96,7 @@ void members_signal(const struct process *process, int number, uint64_t before_m
     find(process, DEPTH_MAX);
     for (size_t i = 0; i < count; i++)
         if (members[i] != process->pid &&
-            was_started_before(members[i], before_ms, process->asked_last_pid))
+            was_started_before(members[i], before_ms, process->end->asked_last_pid))
             kill(members[i], number);
 }
 

@@ -114,16 +114,19 @@ static void start_emptier(void)
     pid_t warden = getpid();
     uint64_t silence = atomic_load(&shared->silences);
     if (emptier != 0 || !any_waits()) return;
+    table_set_inherited(true);
     pid_t pid = fork();
     if (pid == 0) empty_pipes(warden, silence);
+    table_set_inherited(false);
     if (pid > 0) emptier = pid; /* else it is tried again soon */
 }
 
 void output_count(struct process *process)
 {
     uint64_t lost = atomic_exchange(&shared->lost[process->identity.slot], 0);
-    process->lost += lost;
-    if (lost == 0 || loses) return;
+    if (lost == 0) return;
+    process->end->lost += lost;
+    if (loses) return;
     loses = true;
     log_line("output is lost: no agent reads it");
 }
@@ -132,7 +135,7 @@ static void tell_lost(void)
 {
     TABLE_EACH (process) {
         output_count(process);
-        if (process->lost > 0 && !silent) link_tell(process, NEWS_LOST);
+        if (process->end->lost > 0 && !silent) link_tell(process, NEWS_LOST);
     }
 }
 

@@ -27,7 +27,6 @@ void process_close_one(int *descriptor)
 
 void process_close(struct process *process)
 {
-    process_close_one(&process->pidfd);
     process_close_one(&process->output[0]);
     process_close_one(&process->output[1]);
     process_close_one(&process->notify);
@@ -70,9 +69,9 @@ void process_fail(struct process *process, enum warden_step step, int error)
     log_about(&process->identity, "not started, step %d: %s", (int)step, log_why(error));
     process_close(process);
     process->failed_step = (uint8_t)step;
-    process->failed_error = error;
+    process->end->failed_error = error;
     process_enter(process, PROCESS_ENDED);
-    process->ended_ms = clock_boot_ms();
+    process->end->ended_ms = clock_boot_ms();
     link_tell(process, NEWS_NOT_STARTED);
 }
 
@@ -85,7 +84,7 @@ static void become_ended(struct process *process)
     process_close_one(&process->events);
     limits_remove(process);
     if (process->failed_step != 0) {
-        process_fail(process, process->failed_step, process->failed_error);
+        process_fail(process, process->failed_step, process->end->failed_error);
         return;
     }
     link_tell(process, NEWS_EMPTY);
@@ -147,18 +146,17 @@ bool process_on_end(pid_t pid, int code, int signal)
     start_close_given(process); /* a dead process shares nothing any more */
     start_on_outcome(process, true);
     table_unset_pid(process);
-    process_close_one(&process->pidfd);
     process_close_one(&process->notify);
     process_close_one(&process->channel); /* the agent's copy can still be read */
-    process->code = code;
-    process->signal = signal;
-    process->ended_ms = clock_boot_ms();
+    process->end->code = code;
+    process->end->signal = signal;
+    process->end->ended_ms = clock_boot_ms();
     process_enter(process, PROCESS_EXITED);
-    process->oom = (uint8_t)limits_find_oom(process);
+    process->end->oom = (uint8_t)limits_find_oom(process);
     if (process->failed_step == 0) {
         log_about(&process->identity, "ended %s %d%s%s", signal != 0 ? "by signal" : "with code",
                   signal != 0 ? signal : code,
-                  process->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
+                  process->end->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
                   process->fenced ? " (the lease has ended)" : "");
     }
     settle(process);
@@ -180,8 +178,9 @@ void process_on_tick(uint64_t now_ms)
 {
     TABLE_EACH (process) {
         if (process->kill_sent && process->state != PROCESS_ENDED && !process->unkillable) {
-            if (now_ms >= process->killed_ms + UNKILLABLE_MS) process_report_unkillable(process);
-            else loop_wake_at(process->killed_ms + UNKILLABLE_MS);
+            if (now_ms >= process->end->killed_ms + UNKILLABLE_MS)
+                process_report_unkillable(process);
+            else loop_wake_at(process->end->killed_ms + UNKILLABLE_MS);
         }
         if (process->state == PROCESS_ENDED && process->output[0] >= 0) {
             close_drained(process);
@@ -206,9 +205,9 @@ void process_report_unkillable(struct process *process)
 void process_kill(struct process *process)
 {
     warden_assert(process_is_live(process) && process->pid > 0);
-    if (!process->kill_sent) process->killed_ms = clock_boot_ms();
+    if (!process->kill_sent) process->end->killed_ms = clock_boot_ms();
     process->kill_sent = true;
-    loop_wake_at(process->killed_ms + UNKILLABLE_MS);
+    loop_wake_at(process->end->killed_ms + UNKILLABLE_MS);
     /* The main process first: just after the clone it may not be in its cgroup
      * (spawn_enter_cgroup_late) or session yet. */
     if (process->state < PROCESS_EXITED) kill(process->pid, SIGKILL);

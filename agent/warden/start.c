@@ -17,6 +17,8 @@
 
 #define NOTIFY_PREFIX "NOTIFY_SOCKET=@"
 
+_Static_assert(SPAWN_LOW_DESCRIPTORS - 1 <= UINT8_MAX, "process.given has a byte for each");
+
 static int null_input = -1;
 static pid_t warden;
 static bool starts_refused;
@@ -176,26 +178,26 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
         .output = pipes->output[1],
         .error = pipes->error[1],
         .outcome = pipes->outcome[1],
-        .limits = process->limits,
+        .enter_limits = limits_enter,
         .channel = pipes->channel[1],
         .latest_ms = fence_latest_start_ms(start->ends_with_lease),
     };
+    memcpy(spawn.limits, process->limits, sizeof spawn.limits); /* it inherits no table */
     spawn.shared = spawn.output < SPAWN_LOW_DESCRIPTORS && spawn.error < SPAWN_LOW_DESCRIPTORS &&
                    spawn.outcome < SPAWN_LOW_DESCRIPTORS && spawn.channel < SPAWN_LOW_DESCRIPTORS;
-    pid_t pid = spawn_clone(pipes->cgroup, &spawn.shared, &process->pidfd);
+    pid_t pid = spawn_clone(pipes->cgroup, &spawn.shared);
     if (pid == 0) spawn_run(&spawn);
     if (pid < 0) return pid;
     process->output[0] = raised(pipes->output[0]);
     process->output[1] = raised(pipes->error[0]);
     process->outcome = raised(pipes->outcome[0]);
-    process->pidfd = raised(process->pidfd);
     process->channel = raised(pipes->channel[0]);
     pipes->output[0] = pipes->error[0] = pipes->outcome[0] = pipes->channel[0] = -1;
     if (spawn.shared) { /* closed once the process reports that it has unshared */
-        process->given[0] = spawn.output;
-        process->given[1] = spawn.error;
-        process->given[2] = spawn.outcome;
-        process->given[3] = spawn.channel;
+        process->given[0] = (uint8_t)spawn.output;
+        process->given[1] = (uint8_t)spawn.error;
+        process->given[2] = (uint8_t)spawn.outcome;
+        process->given[3] = spawn.channel >= 0 ? (uint8_t)spawn.channel : 0;
         pipes->output[1] = pipes->error[1] = pipes->outcome[1] = pipes->channel[1] = -1;
     }
     return pid;
@@ -227,7 +229,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
         return;
     }
     process_begin(process, pid);
-    process->stop_signal = start->stop_signal;
+    process->stop_signal = (uint8_t)start->stop_signal;
     process->shutdown_ms = start->shutdown_ms;
     process->is_runner = start->header.kind == WARDEN_START_RUNNER;
     process->cleanup_ms = strings->cleanup_ms;
@@ -241,7 +243,8 @@ void start_child(const struct warden_start *start, const struct request_strings 
 void start_close_given(struct process *process)
 {
     for (size_t i = 0; i < sizeof process->given / sizeof process->given[0]; i++)
-        process_close_one(&process->given[i]);
+        if (process->given[i] != 0) close(process->given[i]);
+    memset(process->given, 0, sizeof process->given);
 }
 
 void start_on_outcome(struct process *process, bool dead)
@@ -261,7 +264,7 @@ void start_on_outcome(struct process *process, bool dead)
             process_close_one(&process->outcome);
             start_close_given(process);
             process->failed_step = (uint8_t)outcome.step;
-            process->failed_error = outcome.error;
+            process->end->failed_error = outcome.error;
             return; /* told when it is reaped */
         }
         start_close_given(process);

@@ -7,21 +7,17 @@
 #include "agent/warden/process.h"
 #include <errno.h>
 #include <signal.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 /* All processes get the stop signal this long before the kill, or at half time if that is later. */
 #define LAST_CALL_MS 10000
 #define LEAVE_MAX_MS 600000 /* replaces an unlimited shutdown_ms when the node leaves */
 
-/* To the main process, by the pidfd: it can never reach another one that got the same pid. */
+/* To the main process. Its pid cannot be reused until we, its parent, have reaped it. */
 static void send_signal(const struct process *process, int number)
 {
     if (process->state >= PROCESS_EXITED) return;
-    long sent = process->pidfd >= 0
-                    ? syscall(SYS_pidfd_send_signal, process->pidfd, number, NULL, 0)
-                    : kill(process->pid, number);
-    if (sent != 0 && errno != ESRCH)
+    if (kill(process->pid, number) != 0 && errno != ESRCH)
         log_line("%s: send signal %d: %s", process->identity.name, number, log_why(errno));
 }
 
@@ -30,7 +26,6 @@ static bool has_runner(const struct process *process)
     return process->is_runner && process->state < PROCESS_EXITED;
 }
 
-/* The pid is safe to use: we are its parent, and have not reaped it. */
 static void ask_runner(const struct process *process, enum runner_request request, int value)
 {
     if (sigqueue(process->pid, SIGRTMIN + (int)request, (union sigval){.sival_int = value}) != 0)
@@ -48,42 +43,43 @@ static bool has_no_time_to_scan(const struct process *process)
  * its work. */
 static void ask_rest(struct process *process)
 {
-    uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->asked_ms;
+    uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->end->asked_ms;
     process->rest_asked = true;
     if (has_runner(process)) {
         ask_runner(process, RUNNER_LAST_CALL, 0);
         return;
     }
     if (has_no_time_to_scan(process)) {
-        kill(-process->pid, process->asked);
+        kill(-process->pid, process->end->asked);
         kill(-process->pid, SIGCONT);
         return;
     }
-    members_signal(process, process->asked, before_ms);
+    members_signal(process, process->end->asked, before_ms);
     members_signal(process, SIGCONT, before_ms);
 }
 
 static uint64_t last_call_ms(const struct process *process)
 {
-    uint64_t half_ms = (process->kill_ms - process->asked_ms) / 2;
-    return process->kill_ms - (half_ms < LAST_CALL_MS ? half_ms : LAST_CALL_MS);
+    uint64_t half_ms = (process->end->kill_ms - process->end->asked_ms) / 2;
+    return process->end->kill_ms - (half_ms < LAST_CALL_MS ? half_ms : LAST_CALL_MS);
 }
 
 void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t kill_ms)
 {
     warden_assert(process_is_live(process) && number > 0);
-    if (process->asked != number) {
-        process->asked = number;
-        process->asked_ms = now_ms;
-        process->asked_last_pid = members_last_pid();
+    if (process->end->asked == 0) process->end->kill_ms = NEVER_MS;
+    if (process->end->asked != number) {
+        process->end->asked = number;
+        process->end->asked_ms = now_ms;
+        process->end->asked_last_pid = members_last_pid();
         process->rest_asked = false;
         if (has_runner(process)) ask_runner(process, RUNNER_STOP, number);
         else send_signal(process, number);
         send_signal(process, SIGCONT); /* a stopped process cannot handle the signal */
         if (process->state == PROCESS_EXITED) ask_rest(process);
     }
-    if (kill_ms < process->kill_ms) process->kill_ms = kill_ms;
-    if (process->kill_ms != NEVER_MS) loop_wake_at(last_call_ms(process));
+    if (kill_ms < process->end->kill_ms) process->end->kill_ms = kill_ms;
+    if (process->end->kill_ms != NEVER_MS) loop_wake_at(last_call_ms(process));
 }
 
 /* By its own signal. */
@@ -100,24 +96,26 @@ static void stop_within(struct process *process, int64_t limit_ms)
 static void name_left(struct process *process)
 {
     if (has_no_time_to_scan(process)) return;
-    process->left = members_name(process, process->left_names, sizeof process->left_names);
+    process->end->left =
+        members_name(process, process->end->left_names, sizeof process->end->left_names);
 }
 
 void stop_rest(struct process *process)
 {
     warden_assert(process->state == PROCESS_EXITED);
-    if (process->kill_sent || process->late) {
+    if (process->kill_sent || process->end->late) {
         process_kill(process); /* what it had forked meanwhile too */
         return;
     }
     name_left(process);
-    if (process->left > 0)
-        log_line("%s: has left %u: %s", process->identity.name, process->left, process->left_names);
-    if (process->asked != 0) {
+    if (process->end->left > 0)
+        log_line("%s: has left %u: %s", process->identity.name, process->end->left,
+                 process->end->left_names);
+    if (process->end->asked != 0) {
         if (!process->rest_asked) ask_rest(process);
         return;
     }
-    stop_within(process, warden_rest_ms(process->shutdown_ms, process->code));
+    stop_within(process, warden_rest_ms(process->shutdown_ms, process->end->code));
 }
 
 /* ---- on request ---- */
@@ -140,7 +138,8 @@ void stop_child(const struct warden_stop *message)
         message->kill_after_ms < 0 ? NEVER_MS : now_ms + (uint64_t)message->kill_after_ms;
     if (process == NULL) return;
     if (message->extend != 0) {
-        if (process->asked != 0 && kill_ms > process->kill_ms) process->kill_ms = kill_ms;
+        if (process->end->asked != 0 && kill_ms > process->end->kill_ms)
+            process->end->kill_ms = kill_ms;
         return;
     }
     process->stopping = true;
@@ -174,10 +173,10 @@ void stop_all(void)
     uint64_t now_ms = clock_boot_ms();
     TABLE_EACH (process) {
         if (!process_is_live(process) || process->kill_sent) continue;
-        if (process->asked != 0) {
+        if (process->end->asked != 0) {
             /* Bound an unlimited stop: there may be no agent left to do so. */
-            if (process->kill_ms != NEVER_MS) continue;
-            stop_begin(process, process->asked, now_ms, now_ms + LEAVE_MAX_MS);
+            if (process->end->kill_ms != NEVER_MS) continue;
+            stop_begin(process, process->end->asked, now_ms, now_ms + LEAVE_MAX_MS);
             continue;
         }
         process->stopping = true;
@@ -189,27 +188,27 @@ void stop_all(void)
 
 static void kill_late(struct process *process)
 {
-    process->late = true;
+    process->end->late = true;
     if (process->state == PROCESS_EXITED) name_left(process);
     log_line("%s: killed, it did not end in time%s%s", process->identity.name,
-             process->left > 0 ? ": " : "", process->left_names);
+             process->end->left > 0 ? ": " : "", process->end->left_names);
     process_kill(process);
 }
 
 static void on_limit(struct process *process, uint64_t now_ms)
 {
-    uint64_t cleaned_ms = process->kill_ms + process->cleanup_ms;
-    if (has_runner(process) && now_ms >= process->kill_ms && now_ms < cleaned_ms) {
-        if (!process->late) ask_runner(process, RUNNER_KILL, 0);
-        process->late = true;
+    uint64_t cleaned_ms = process->end->kill_ms + process->cleanup_ms;
+    if (has_runner(process) && now_ms >= process->end->kill_ms && now_ms < cleaned_ms) {
+        if (!process->end->late) ask_runner(process, RUNNER_KILL, 0);
+        process->end->late = true;
         loop_wake_at(cleaned_ms);
-    } else if (now_ms >= process->kill_ms) {
+    } else if (now_ms >= process->end->kill_ms) {
         kill_late(process);
     } else if (!process->rest_asked && now_ms < last_call_ms(process)) {
         loop_wake_at(last_call_ms(process));
     } else {
         if (!process->rest_asked) ask_rest(process);
-        loop_wake_at(process->kill_ms);
+        loop_wake_at(process->end->kill_ms);
     }
 }
 
@@ -219,7 +218,8 @@ void stop_on_tick(uint64_t now_ms)
         if (!process_is_live(process)) continue;
         if (process->ends_with_lease) fence_enforce(process, now_ms);
         if (process->kill_sent) continue;
-        if (process->asked != 0 && process->kill_ms != NEVER_MS) on_limit(process, now_ms);
+        if (process->end->asked != 0 && process->end->kill_ms != NEVER_MS)
+            on_limit(process, now_ms);
     }
     fence_on_tick(now_ms);
 }

@@ -2,25 +2,30 @@
 #include "agent/warden/log.h"
 #include "base/hash.h"
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
-#define BUCKETS 4096u
+#define BUCKETS 1024u
 
 _Static_assert(LIMIT_NODE_CHILDREN < UINT16_MAX, "slots are kept in 16 bits");
 
-static struct process processes[LIMIT_NODE_CHILDREN];
-static uint16_t by_name[BUCKETS], by_pid[BUCKETS]; /* slots; 0 ends a chain */
-static uint16_t free_slots[LIMIT_NODE_CHILDREN];   /* a stack */
-static unsigned used, freed;                       /* `used`: the highest slot ever taken */
+static _Alignas(4096) struct {
+    unsigned used, freed;                       /* `used`: the highest slot ever taken */
+    uint16_t by_name[BUCKETS], by_pid[BUCKETS]; /* slots; 0 ends a chain */
+    struct process processes[LIMIT_NODE_CHILDREN];
+    struct process_end ends[LIMIT_NODE_CHILDREN];
+    uint16_t free_slots[LIMIT_NODE_CHILDREN]; /* a stack */
+} table;
 
 static uint16_t *name_chain(const char *name)
 {
     uint64_t hash = hash_string(HASH_INIT, name);
-    return &by_name[(hash ^ hash >> 32) % BUCKETS];
+    return &table.by_name[(hash ^ hash >> 32) % BUCKETS];
 }
 
 static uint16_t *pid_chain(pid_t pid)
 {
-    return &by_pid[(uint32_t)pid % BUCKETS];
+    return &table.by_pid[(uint32_t)pid % BUCKETS];
 }
 
 static struct process *oldest_ended(void)
@@ -28,7 +33,7 @@ static struct process *oldest_ended(void)
     struct process *oldest = NULL;
     TABLE_EACH (process) {
         if (process->state != PROCESS_ENDED) continue;
-        if (oldest == NULL || process->ended_ms < oldest->ended_ms) oldest = process;
+        if (oldest == NULL || process->end->ended_ms < oldest->end->ended_ms) oldest = process;
     }
     return oldest;
 }
@@ -37,25 +42,22 @@ struct process *table_add(const struct warden_identity *identity,
                           void (*evict)(struct process *process))
 {
     warden_assert(table_find_name(identity->name) == NULL);
-    if (freed == 0 && used == LIMIT_NODE_CHILDREN) {
+    if (table.freed == 0 && table.used == LIMIT_NODE_CHILDREN) {
         struct process *oldest = oldest_ended();
         if (oldest == NULL) return NULL;
         evict(oldest);
         table_remove(oldest);
     }
-    uint32_t slot = freed > 0 ? free_slots[--freed] : ++used;
-    struct process *process = &processes[slot - 1];
+    uint32_t slot = table.freed > 0 ? table.free_slots[--table.freed] : ++table.used;
+    struct process *process = &table.processes[slot - 1];
     *process = (struct process){
         .identity = *identity,
-        .pidfd = -1,
         .output = {-1, -1},
         .notify = -1,
         .channel = -1,
         .outcome = -1,
-        .given = {-1, -1, -1, -1},
         .events = -1,
-        .code = -1,
-        .kill_ms = NEVER_MS,
+        .end = &table.ends[slot - 1],
     };
     process->identity.slot = slot;
     uint16_t *chain = name_chain(process->identity.name);
@@ -71,11 +73,12 @@ void table_remove(struct process *process)
     uint16_t slot = (uint16_t)process->identity.slot;
     uint16_t *link = name_chain(process->identity.name);
     while (*link != slot)
-        link = &processes[*link - 1].next_by_name;
+        link = &table.processes[*link - 1].next_by_name;
     *link = process->next_by_name;
+    *process->end = (struct process_end){0};
     process->state = PROCESS_FREE;
     process->identity.slot = 0;
-    free_slots[freed++] = slot;
+    table.free_slots[table.freed++] = slot;
 }
 
 void table_set_pid(struct process *process, pid_t pid)
@@ -89,7 +92,7 @@ void table_set_pid(struct process *process, pid_t pid)
 void table_unset_pid(struct process *process)
 {
     for (uint16_t *link = pid_chain(process->pid); *link != 0;
-         link = &processes[*link - 1].next_by_pid) {
+         link = &table.processes[*link - 1].next_by_pid) {
         if (*link != process->identity.slot) continue;
         *link = process->next_by_pid;
         return;
@@ -98,8 +101,10 @@ void table_unset_pid(struct process *process)
 
 struct process *table_find_name(const char *name)
 {
-    for (uint16_t slot = *name_chain(name); slot != 0; slot = processes[slot - 1].next_by_name)
-        if (strcmp(processes[slot - 1].identity.name, name) == 0) return &processes[slot - 1];
+    for (uint16_t slot = *name_chain(name); slot != 0;
+         slot = table.processes[slot - 1].next_by_name)
+        if (strcmp(table.processes[slot - 1].identity.name, name) == 0)
+            return &table.processes[slot - 1];
     return NULL;
 }
 
@@ -115,25 +120,33 @@ struct process *table_find(const struct warden_identity *identity)
 
 struct process *table_find_pid(pid_t pid)
 {
-    for (uint16_t slot = *pid_chain(pid); slot != 0; slot = processes[slot - 1].next_by_pid)
-        if (processes[slot - 1].pid == pid) return &processes[slot - 1];
+    for (uint16_t slot = *pid_chain(pid); slot != 0; slot = table.processes[slot - 1].next_by_pid)
+        if (table.processes[slot - 1].pid == pid) return &table.processes[slot - 1];
     return NULL;
 }
 
 struct process *table_find_slot(uint32_t slot)
 {
-    if (slot == 0 || slot > used || processes[slot - 1].identity.slot == 0) return NULL;
-    return &processes[slot - 1];
+    if (slot == 0 || slot > table.used || table.processes[slot - 1].identity.slot == 0) return NULL;
+    return &table.processes[slot - 1];
 }
 
 struct process *table_next(const struct process *process)
 {
-    for (size_t i = process == NULL ? 0 : (size_t)(process - processes) + 1; i < used; i++)
-        if (processes[i].identity.slot != 0) return &processes[i];
+    for (size_t i = process == NULL ? 0 : (size_t)(process - table.processes) + 1; i < table.used;
+         i++)
+        if (table.processes[i].identity.slot != 0) return &table.processes[i];
     return NULL;
 }
 
 unsigned table_count(void)
 {
-    return used - freed;
+    return table.used - table.freed;
+}
+
+void table_set_inherited(bool inherited)
+{
+    uintptr_t page = (uintptr_t)getpagesize(), start = (uintptr_t)&table;
+    uintptr_t first = (start + page - 1) / page * page, end = (start + sizeof table) / page * page;
+    madvise((void *)first, end - first, inherited ? MADV_DOFORK : MADV_DONTFORK);
 }

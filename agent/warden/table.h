@@ -30,42 +30,47 @@ enum process_news {
 
 #define NEVER_MS UINT64_MAX
 
+/* All zero while a process runs undisturbed. It is kept apart so that it is not resident then. */
+struct process_end {
+    uint64_t lost; /* bytes of output discarded and not yet reported */
+    uint64_t asked_ms;
+    uint64_t kill_ms;   /* once `asked`: when the stop turns into a kill, or NEVER_MS */
+    uint64_t killed_ms; /* when the kill was first sent */
+    uint64_t ended_ms;
+    pid_t asked_last_pid; /* members_last_pid at asked_ms */
+    int32_t failed_error;
+    /* The rest is as in struct warden_exited. */
+    int32_t asked, code, signal;
+    uint32_t left;
+    bool late;
+    uint8_t oom;
+    char left_names[WARDEN_LEFT_SIZE];
+};
+
 struct process {
     struct warden_identity identity; /* its slot is set */
     pid_t pid;                       /* of the main process; not valid for signals once EXITED */
-    int pidfd;                       /* -1: none, as for all descriptors here */
-    int output[2];                   /* read ends: stdout, stderr */
+    int output[2];                   /* read ends: stdout, stderr. -1: none, as for the next four */
     int notify;                      /* its sd_notify socket */
     int channel;                     /* our end, until its main process has ended */
     int outcome;                     /* read end: struct spawn_outcome, or EOF on exec */
-    int given[4];                    /* its own ends, until it has unshared our descriptors */
     int events;                      /* cgroup.events, while waiting for the cgroup to empty */
+    uint8_t given[4];                /* its own ends until it has unshared our descriptors, or 0 */
     uint8_t state;                   /* enum process_state */
     uint8_t unsent;                  /* enum process_news */
-    bool ends_with_lease;            /* its policy */
-    bool fenced;                     /* it was stopped or killed because the lease ended */
-    bool stopping, exec_done, kill_sent, unkillable;
-    bool is_runner;                   /* its main process is a runner */
-    bool rest_asked;                  /* the other processes got the stop signal too */
-    bool late;                        /* see struct warden_exited, also for `asked` and `left` */
+    bool ends_with_lease : 1;        /* its policy */
+    bool fenced : 1;                 /* it was stopped or killed because the lease ended */
+    bool stopping : 1, exec_done : 1, kill_sent : 1, unkillable : 1;
+    bool is_runner : 1;               /* its main process is a runner */
+    bool rest_asked : 1;              /* the other processes got the stop signal too */
     uint8_t failed_step;              /* enum warden_step, or 0 */
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force */
-    uint8_t oom;                      /* enum warden_oom */
-    int32_t failed_error;
-    int32_t stop_signal;
-    uint32_t cleanup_ms;  /* see WARDEN_START_RUNNER */
-    int32_t code, signal; /* as in struct warden_exited */
-    uint64_t lost;        /* bytes of output discarded and not yet reported */
-    uint64_t started_ms, ended_ms;
-    uint64_t killed_ms; /* when the kill was first sent */
-    uint64_t kill_ms;   /* when a stop turns into a kill; NEVER_MS */
-    int64_t shutdown_ms;
-    uint64_t asked_ms;
-    pid_t asked_last_pid; /* members_last_pid at that moment */
-    int32_t asked;
-    uint32_t left;
-    char left_names[WARDEN_LEFT_SIZE];
+    uint8_t stop_signal;
     uint16_t next_by_name, next_by_pid; /* slots, or 0 */
+    uint32_t cleanup_ms;                /* see WARDEN_START_RUNNER */
+    uint64_t started_ms;
+    int64_t shutdown_ms;
+    struct process_end *end; /* never NULL in the table */
 };
 
 /* Cloned, and not yet proved dead. */
@@ -96,5 +101,9 @@ struct process *table_next(const struct process *process);
 #define TABLE_EACH(each)                                                                           \
     for (struct process *each = table_next(NULL); each != NULL; each = table_next(each))
 unsigned table_count(void);
+
+/* Whether a fork gets a copy of the table. Without one it must not touch the table, and costs the
+ * same with any number of children. */
+void table_set_inherited(bool inherited);
 
 #endif

@@ -8,7 +8,7 @@
  *
  * - It runs the agent, and restarts it when it dies (worker.c). They talk over a socket
  *   (protocol.h, dispatch.c, link.c).
- * - It starts each child in a new cgroup (start.c, spawn.c, become.c) and stops it (stop.c). A
+ * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c).
  * - It holds the children's pipes and sockets, and passes copies to each new agent (output.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
@@ -34,6 +34,7 @@
 #include "agent/warden/stop.h"
 #include "agent/warden/watchdog.h"
 #include "agent/warden/worker.h"
+#include "base/descriptor_table.h"
 #include "base/trace.h"
 #include "libbrood/brood.h"
 #include <errno.h>
@@ -42,7 +43,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -343,11 +343,7 @@ static void open_descriptors(void)
     for (int i = 0; i <= STDERR_FILENO; i++)
         fcntl(i, F_SETFD, 0);
     syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-        limit.rlim_cur = limit.rlim_max; /* four for each child */
-        setrlimit(RLIMIT_NOFILE, &limit);
-    }
+    descriptor_table_enlarge();
     log_open();
 }
 
@@ -406,6 +402,7 @@ int main(int argc, char **argv)
         files_close();
         return EXIT_FAILED;
     }
+    table_set_inherited(false);
     memory_lock();
     fence_open(options.lease_ms);
     worker_open(options.worker);

@@ -56,11 +56,10 @@ int sigqueue(pid_t pid, int number, const union sigval value)
     return kill(pid, number);
 }
 
-pid_t spawn_clone(int cgroup, bool *shared, int *pidfd)
+pid_t spawn_clone(int cgroup, bool *shared)
 {
     g_assert(cgroup >= 0);
     *shared = false;
-    *pidfd = -1;
     errno = EAGAIN;
     return last_pid % 7 == 0 ? (last_pid++, -1) : ++last_pid;
 }
@@ -140,6 +139,13 @@ bool limits_prepare(struct process *child, const struct warden_start *start, int
         child->limits[i] = start->limits[i] != 0 ? WARDEN_CGROUP1 : WARDEN_UNLIMITED;
     errno = ENOSPC;
     return start->limits[WARDEN_PIDS] != 13;
+}
+
+bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES])
+{
+    (void)start;
+    (void)limits;
+    g_assert_not_reached();
 }
 
 enum warden_oom limits_find_oom(const struct process *child)
@@ -238,7 +244,7 @@ static void check(void)
         live += child->state == PROCESS_STARTING || child->state == PROCESS_RUNNING ||
                 child->state == PROCESS_EXITED;
         g_assert(table_find(&child->identity) == child); /* one of a name */
-        g_assert(child->state < PROCESS_EXITED || child->pidfd < 0);
+        g_assert(child->state < PROCESS_EXITED || table_find_pid(child->pid) == NULL);
     }
     g_assert(live == process_live_count());
 }

@@ -86,13 +86,6 @@ int kernel_socketpair(int domain, int type, int protocol, int ends[2])
     return kernel.pipe(kernel.machine, ends);
 }
 
-long kernel_syscall(long number, ...)
-{
-    (void)number;
-    errno = ENOSYS;
-    return -1;
-}
-
 ssize_t kernel_sendmsg(int descriptor, const struct msghdr *header, int flags)
 {
     (void)descriptor;
@@ -246,6 +239,13 @@ bool limits_prepare(struct process *process, const struct warden_start *start, i
     return true;
 }
 
+bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES])
+{
+    (void)start;
+    (void)limits;
+    abort(); /* only spawn_run calls it */
+}
+
 enum warden_oom limits_find_oom(const struct process *process)
 {
     (void)process;
@@ -270,10 +270,9 @@ bool output_waits(const struct process *process)
     return false;
 }
 
-pid_t spawn_clone(int cgroup, bool *shared, int *pidfd)
+pid_t spawn_clone(int cgroup, bool *shared)
 {
     *shared = false;
-    *pidfd = -1;
     return kernel.clone(kernel.machine, cgroup, last_outcome);
 }
 

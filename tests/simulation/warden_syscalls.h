@@ -12,7 +12,6 @@ int kernel_fcntl(int descriptor, int command, ...);
 int kernel_ioctl(int descriptor, unsigned long request, ...);
 int kernel_pipe2(int ends[2], int flags);
 int kernel_socketpair(int domain, int type, int protocol, int ends[2]);
-long kernel_syscall(long number, ...);
 ssize_t kernel_sendmsg(int descriptor, const struct msghdr *header, int flags);
 ssize_t kernel_recv(int descriptor, void *buffer, size_t size, int flags);
 int kernel_getpid(void);
@@ -26,7 +25,6 @@ int kernel_clock_gettime(clockid_t clock, struct timespec *now);
 #define ioctl kernel_ioctl
 #define pipe2 kernel_pipe2
 #define socketpair kernel_socketpair
-#define syscall kernel_syscall
 #define sendmsg kernel_sendmsg
 #define recv kernel_recv
 #define getpid kernel_getpid

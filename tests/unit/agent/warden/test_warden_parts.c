@@ -198,7 +198,8 @@ END_TEST
 /* ---- spawn */
 
 /* The real ones need cgroups: see tests/integration/test_warden_limits.c. */
-bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES])
+static bool enter_no_limits(const struct warden_start *start,
+                            const uint8_t limits[WARDEN_RESOURCES])
 {
     (void)start, (void)limits;
     return true;
@@ -221,6 +222,7 @@ static struct spawn_outcome spawn_until(uint64_t latest_ms)
                           .error = STDERR_FILENO,
                           .outcome = outcome[1],
                           .channel = -1,
+                          .enter_limits = enter_no_limits,
                           .latest_ms = latest_ms};
     pid_t pid = fork();
     if (pid == 0) spawn_run(&spawn);

@@ -128,12 +128,12 @@ START_TEST(a_leave_ends_also_a_stop_that_may_take_for_ever)
     struct process *process = add_left(start_sleeper());
     struct warden_stop stop = {.identity = {.name = "web"}, .signal = SIGTERM, .kill_after_ms = -1};
     stop_child(&stop);
-    ck_assert_uint_eq(process->kill_ms, NEVER_MS);
+    ck_assert_uint_eq(process->end->kill_ms, NEVER_MS);
     stop_all();
-    uint64_t kill_ms = process->kill_ms;
+    uint64_t kill_ms = process->end->kill_ms;
     ck_assert_uint_lt(kill_ms, clock_boot_ms() + 3600000);
     stop_all(); /* which is said again and again */
-    ck_assert_uint_eq(process->kill_ms, kill_ms);
+    ck_assert_uint_eq(process->end->kill_ms, kill_ms);
     kill(process->pid, SIGKILL);
 }
 END_TEST
