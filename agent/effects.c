@@ -13,6 +13,7 @@
 #include <string.h>
 
 #define STARTING_REPORT_MS 20
+#define BURST_REPORT_MS 50
 #define SAVE_AGAIN_MS 1000
 #define FAILED_STARTS_MS 50 /* the longest that failed starts may hold the loop */
 
@@ -362,6 +363,16 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     reports_put(agent->reports, &told);
 }
 
+/* Each report is a write on every server, so it waits for what is about to follow: the outcome of
+ * this start, or the other starts of a burst. The last of them find the warden no longer behind. */
+static uint64_t report_wait_ms(const struct agent *agent, const Brood__ChildStatus *status)
+{
+    bool starting = status->state == BROOD__CHILD_STATE__STARTING;
+    if (!starting && status->state != BROOD__CHILD_STATE__RUNNING) return 0;
+    if (agent->link != NULL && warden_link_is_behind(agent->link)) return BURST_REPORT_MS;
+    return starting && !status->has_pid ? STARTING_REPORT_MS : 0;
+}
+
 void agent_report(struct agent *agent, const char *name)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
@@ -374,9 +385,7 @@ void agent_report(struct agent *agent, const char *name)
              status->reason != NULL ? status->reason : "");
     if (!may_tell(agent, status)) return;
     put_report(agent, status);
-    /* The outcome of a start follows within milliseconds: wait, and send one report for both. */
-    bool passing = status->state == BROOD__CHILD_STATE__STARTING && !status->has_pid;
-    session_report(agent->session, passing ? STARTING_REPORT_MS : 0);
+    session_report(agent->session, report_wait_ms(agent, status));
 }
 
 /* Reports that a disowned epoch is dead, or else that it cannot be killed. After a recovery from an

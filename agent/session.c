@@ -38,6 +38,7 @@ struct session {
     uint64_t index;           /* of the assignments that were taken; 0: none in this session */
     uint64_t min_index;       /* answers below it are old */
     uint64_t behind;          /* the newest assignment that we know of and have not got */
+    uint64_t report_due_ms;   /* the earliest asked for during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
     uint64_t polled_ms;       /* when assignments were last asked for */
     uint64_t conflict_logged_ms, silence_logged_ms;
@@ -258,6 +259,17 @@ static void reported(struct session *session, const struct client_answer *answer
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
 }
 
+static void report_by(struct session *session, uint64_t due_ms)
+{
+    if (session->id == 0) return;
+    if (session->holding && !session->leaving) return;
+    if (!session->leaving && !reports_ready(session->reports)) return;
+    struct deadline *next = &session->reporting.next;
+    /* New statuses do not shorten the back-off after a failure. */
+    if (next->due_ms == UINT64_MAX || (!session->report_failed && due_ms < next->due_ms))
+        deadline_set(next, due_ms);
+}
+
 static void on_reported(const struct client_answer *answer, void *data)
 {
     struct exchange *exchange = data;
@@ -267,7 +279,7 @@ static void on_reported(const struct client_answer *answer, void *data)
     if (answer_has_status(answer, 200)) {
         reported(session, answer);
         if (session->leaving && reports_idle(session->reports)) session_finish_leave(session);
-        else session_report(session, 0);
+        else report_by(session, session->report_due_ms);
         return;
     }
     reports_failed(session->reports);
@@ -290,6 +302,7 @@ static void session_send_reports(void *data)
     if (session->id == 0 || exchange->call != NULL) return;
     Brood__AgentReport report = BROOD__AGENT_REPORT__INIT;
     if (!session->leaving && !reports_ready(session->reports)) return;
+    session->report_due_ms = 0;
     report.has_session = TRUE;
     report.session = session->id;
     report.has_sequence = TRUE;
@@ -303,14 +316,10 @@ static void session_send_reports(void *data)
 
 void session_report(struct session *session, uint64_t wait_ms)
 {
-    if (session->id == 0 || session->reporting.call != NULL) return;
-    if (session->holding && !session->leaving) return;
-    if (!session->leaving && !reports_ready(session->reports)) return;
     uint64_t due_ms = clock_boot_ms() + wait_ms;
-    struct deadline *next = &session->reporting.next;
-    /* New statuses do not shorten the back-off after a failure. */
-    if (next->due_ms == UINT64_MAX || (!session->report_failed && due_ms < next->due_ms))
-        deadline_set(next, due_ms);
+    if (session->reporting.call == NULL) report_by(session, due_ms);
+    else if (session->report_due_ms == 0 || due_ms < session->report_due_ms)
+        session->report_due_ms = due_ms;
 }
 
 void session_hold(struct session *session)

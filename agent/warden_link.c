@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@ struct warden_link {
     int socket;
     struct warden_link_hooks hooks;
     GQueue *waiting; /* of GBytes: what the socket did not take yet */
+    int watched;     /* events; libuv makes two system calls even to watch the same again */
     bool lost, closing;
     uint8_t buffer[4096] __attribute__((aligned(8))); /* no message of the warden is larger */
 };
@@ -30,7 +32,8 @@ static void on_poll(uv_poll_t *poll, int status, int events);
 static void watch(struct warden_link *link)
 {
     int events = UV_READABLE | (g_queue_is_empty(link->waiting) ? 0 : UV_WRITABLE);
-    uv_poll_start(&link->poll, events, on_poll);
+    if (events != link->watched) uv_poll_start(&link->poll, events, on_poll);
+    link->watched = events;
 }
 
 static void lose(struct warden_link *link)
@@ -74,8 +77,7 @@ static int ended_stream(void)
 
 static bool set_nonblocking(int descriptor)
 {
-    int flags = fcntl(descriptor, F_GETFL);
-    return flags >= 0 && fcntl(descriptor, F_SETFL, flags | O_NONBLOCK) == 0;
+    return ioctl(descriptor, FIONBIO, &(int){1}) == 0;
 }
 
 /* Makes two open non-blocking descriptors of what has come, or none at all. */
@@ -204,6 +206,17 @@ static bool has_room(const struct warden_link *link)
     return poll(&socket, 1, 0) == 1;
 }
 
+static void send_waiting(struct warden_link *link)
+{
+    while (!g_queue_is_empty(link->waiting) && (link->closing || has_room(link))) {
+        GBytes *bytes = g_queue_peek_head(link->waiting);
+        size_t size;
+        const void *message = g_bytes_get_data(bytes, &size);
+        if (send_bytes(link, message, size) == SENT_NOT_YET) return;
+        g_bytes_unref(g_queue_pop_head(link->waiting));
+    }
+}
+
 /* `urgent`: ahead of the queue. */
 static bool send_message(struct warden_link *link, const void *message, size_t size, bool urgent,
                          GError **error)
@@ -212,6 +225,8 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
         g_set_error(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_LOST, "the warden is gone");
         return false;
     }
+    /* A thousand starts come in one turn of the loop. The warden need not wait for its end. */
+    if (!urgent) send_waiting(link);
     if (urgent || (g_queue_is_empty(link->waiting) && has_room(link))) {
         switch (send_bytes(link, message, size)) {
         case SENT: return true;
@@ -229,17 +244,6 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
     return true;
 }
 
-static void send_waiting(struct warden_link *link)
-{
-    while (!g_queue_is_empty(link->waiting) && (link->closing || has_room(link))) {
-        GBytes *bytes = g_queue_peek_head(link->waiting);
-        size_t size;
-        const void *message = g_bytes_get_data(bytes, &size);
-        if (send_bytes(link, message, size) == SENT_NOT_YET) return;
-        g_bytes_unref(g_queue_pop_head(link->waiting));
-    }
-}
-
 static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct warden_link *link = poll->data;
@@ -254,6 +258,11 @@ static void on_poll(uv_poll_t *poll, int status, int events)
         send_waiting(link);
         watch(link);
     }
+}
+
+bool warden_link_is_behind(const struct warden_link *link)
+{
+    return !g_queue_is_empty(link->waiting);
 }
 
 /* ---- the messages ---- */

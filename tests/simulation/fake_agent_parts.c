@@ -329,6 +329,12 @@ static bool tell(struct warden_link *link, const void *message, size_t size, GEr
     return true;
 }
 
+/* At two unread messages already, since simulated nodes have few children. */
+bool warden_link_is_behind(const struct warden_link *link)
+{
+    return kernel_unread_by_warden(((const struct agent_node *)link)->kernel) >= 2;
+}
+
 static uint32_t add_strings(GByteArray *bytes, char *const *strings)
 {
     uint32_t count = 0;

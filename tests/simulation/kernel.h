@@ -37,6 +37,7 @@ bool kernel_clear(struct kernel *kernel);
 
 /* The messages between agent and warden: FIFO. */
 void kernel_tell_warden(struct kernel *kernel, const void *message, size_t size);
+unsigned kernel_unread_by_warden(const struct kernel *kernel);
 void kernel_on_agent_message(struct kernel *kernel,
                              void (*hear)(void *data, const void *message, size_t size),
                              void *data);

@@ -89,6 +89,11 @@ void kernel_tell_warden(struct kernel *kernel, const void *message, size_t size)
     world_in(60, kernel->warden, warden_hears, g_free, told);
 }
 
+unsigned kernel_unread_by_warden(const struct kernel *kernel)
+{
+    return kernel->to_warden.length;
+}
+
 void kernel_on_agent_message(struct kernel *kernel,
                              void (*hear)(void *data, const void *message, size_t size), void *data)
 {

@@ -3,7 +3,7 @@ if HAVE_CHECK
 check_PROGRAMS += tests/unit/agent/warden/test_warden_parts
 tests_unit_agent_warden_test_warden_parts_SOURCES = \
 	tests/unit/agent/warden/test_warden_parts.c \
-	agent/warden/lease_clock.c agent/warden/log.c agent/warden/spawn.c agent/warden/request.c agent/warden/table.c
+	agent/warden/lease_clock.c agent/warden/kernel_files.c agent/warden/log.c agent/warden/spawn.c agent/warden/request.c agent/warden/table.c
 tests_unit_agent_warden_test_warden_parts_LDADD = $(CHECK_LIBS)
 
 # Its stops, without processes.

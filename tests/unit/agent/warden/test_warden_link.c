@@ -419,6 +419,22 @@ START_TEST(a_lease_does_not_wait_for_a_thousand_starts)
 }
 END_TEST
 
+START_TEST(waiting_starts_go_out_without_a_turn_of_the_loop)
+{
+    unsigned sent = 0, heard = 0;
+    for (; !warden_link_is_behind(test.link); sent++)
+        ck_assert(sent < 1000 && warden_link_start(test.link, &example, NULL));
+    while (recv(test.warden, &(char){0}, 1, MSG_DONTWAIT) > 0)
+        heard += 1;
+    ck_assert_uint_eq(heard, sent - 1);
+    ck_assert(warden_link_start(test.link, &example, NULL));
+    ck_assert(!warden_link_is_behind(test.link));
+    while (recv(test.warden, &(char){0}, 1, MSG_DONTWAIT) > 0)
+        heard += 1;
+    ck_assert_uint_eq(heard, sent + 1);
+}
+END_TEST
+
 START_TEST(only_the_socket_of_a_warden_is_taken)
 {
     GError *error = NULL;
@@ -449,6 +465,7 @@ int main(void)
     tcase_add_test(tests, what_is_too_large_is_refused);
     tcase_add_test(tests, what_a_full_socket_does_not_take_is_sent_later_in_order);
     tcase_add_test(tests, a_lease_does_not_wait_for_a_thousand_starts);
+    tcase_add_test(tests, waiting_starts_go_out_without_a_turn_of_the_loop);
     tcase_add_test(tests, only_the_socket_of_a_warden_is_taken);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

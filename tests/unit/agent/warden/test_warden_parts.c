@@ -1,4 +1,5 @@
 /* The warden's arithmetic, its table, and its checks of what an agent sends. */
+#include "agent/warden/kernel_files.h"
 #include "agent/warden/lease_clock.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/loop.h"
@@ -10,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -170,6 +172,22 @@ START_TEST(a_child_is_found_by_name_identity_pid_and_slot)
 }
 END_TEST
 
+START_TEST(a_fork_gets_the_table_only_on_request)
+{
+    struct process *process = add("web", 1);
+    uintptr_t page = (uintptr_t)process->end & ~((uintptr_t)getpagesize() - 1);
+    for (int inherited = 0; inherited <= 1; inherited++) {
+        int status;
+        table_set_inherited(inherited);
+        pid_t pid = fork();
+        if (pid == 0) _exit(mincore((void *)page, 1, &(unsigned char){0}) == 0);
+        ck_assert_int_eq(waitpid(pid, &status, 0), pid);
+        ck_assert_int_eq(status, W_EXITCODE(inherited, 0));
+    }
+    table_remove(process);
+}
+END_TEST
+
 START_TEST(a_full_table_gives_the_place_of_the_oldest_end)
 {
     char name[32];
@@ -181,10 +199,11 @@ START_TEST(a_full_table_gives_the_place_of_the_oldest_end)
     ck_assert_ptr_null(add("more", 1));
     struct process *late = table_find_name("c17"), *early = table_find_name("c3000");
     late->state = early->state = PROCESS_ENDED;
-    late->ended_ms = 20;
-    early->ended_ms = 10;
+    late->end->ended_ms = 20;
+    early->end->ended_ms = 10;
     ck_assert_ptr_nonnull(add("more", 1));
     ck_assert_ptr_eq(evicted, early);
+    ck_assert_uint_eq(table_find_name("more")->end->ended_ms, 0);
     ck_assert_ptr_null(table_find_name("c3000"));
     ck_assert_uint_eq(table_count(), LIMIT_NODE_CHILDREN);
     for (unsigned i = 0; i < LIMIT_NODE_CHILDREN; i++) {
@@ -192,6 +211,22 @@ START_TEST(a_full_table_gives_the_place_of_the_oldest_end)
         if (i != 3000) table_remove(table_find_name(name));
     }
     ck_assert_uint_eq(table_count(), 1);
+}
+END_TEST
+
+/* ---- kernel files */
+
+START_TEST(a_field_of_a_line_is_whole_or_missing)
+{
+    static const char line[] = " -  cgroup none rw,cpu\n";
+    char field[7];
+    ck_assert(line_field(line, 1, field, sizeof field));
+    ck_assert_str_eq(field, "cgroup");
+    ck_assert(line_field(line, 3, field, sizeof field));
+    ck_assert_str_eq(field, "rw,cpu");
+    ck_assert(!line_field(line, 3, field, sizeof field - 1));
+    ck_assert(!line_field(line, 4, field, sizeof field));
+    ck_assert(!line_field("", 2, field, sizeof field));
 }
 END_TEST
 
@@ -255,7 +290,9 @@ int main(void)
     tcase_add_test(tests, names_are_safe_as_directories);
     tcase_add_test(tests, no_bytes_make_the_check_read_beyond_them);
     tcase_add_test(tests, a_child_is_found_by_name_identity_pid_and_slot);
+    tcase_add_test(tests, a_fork_gets_the_table_only_on_request);
     tcase_add_test(tests, a_full_table_gives_the_place_of_the_oldest_end);
+    tcase_add_test(tests, a_field_of_a_line_is_whole_or_missing);
     tcase_add_test(tests, a_process_that_comes_after_the_lease_is_not_executed);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
