@@ -4,7 +4,7 @@
 # recvmsg with descriptors. So an event loop stalls for milliseconds at each doubling, merely because an idle thread exists.
 # The table never shrinks: one dup to a high number before the first thread avoids it.
 #
-# Seen: SEEN
+# Seen: "grown on demand: 2 sleeps, 28.8 ms" and "grown ahead: 0 sleeps, 0.2 ms" (from bash, whose table has 256 already).
 set -eu
 cd "$(mktemp -d)"
 trap 'rm -rf "$PWD"' EXIT
