@@ -518,6 +518,7 @@ void agent_outlive_warden(struct agent *agent)
     if (!agent->telling && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
     if (!agent_empty_leftovers(agent))
         log_warning("some processes of the dead warden cannot be killed");
+    agent_release_reserved(agent);
     if (lock >= 0) close(lock);
 }
 

@@ -71,6 +71,8 @@ void agent_on_registered(const Brood__AgentRegistered *answer, void *agent);
 void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *agent);
 void agent_report(struct agent *agent, const char *name);
 void agent_report_all(struct agent *agent);
+/* After the warden's death: frees the incarnations of armed restarts, if none can have begun. */
+void agent_release_reserved(struct agent *agent);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
 /* Loads the children's records. Call it before the warden's first message. */

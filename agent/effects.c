@@ -117,6 +117,9 @@ static void start_as(struct agent *agent, const struct supervisor_effect *effect
 {
     struct start_failure failure = {.retry = false};
     if (try_start(agent, effect, account, &failure)) {
+        /* Arming needs the agent's own user, which is known now. */
+        if (account == NULL && agent->warden_protocol >= WARDEN_PROTOCOL_ARM)
+            supervisor_allow_arming(agent->supervisor);
         log_info("start name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
                  effect->incarnation);
     } else {
@@ -324,6 +327,42 @@ static void carry_out_save(struct agent *agent, const char *name)
     save_or_note(agent, name);
 }
 
+/* If any of this fails, a crash comes to the agent as usual. */
+static void carry_out_arm(struct agent *agent, const struct supervisor_effect *effect)
+{
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
+    Brood__ChildStatus next = *supervisor_status(agent->supervisor, effect->name);
+    struct launch_order order;
+    struct start_failure failure;
+    next.incarnation += 1;
+    if (!agent_save_record(agent, effect->name, NULL)) return;
+    if (!launch_prepare(agent->launch, assignment, &next, NULL, &order, &failure)) return;
+    order.arms = true;
+    if (warden_link_start(agent->link, &order, NULL))
+        log_info("armed name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
+                 next.incarnation);
+    launch_order_clear(&order);
+}
+
+static void carry_out_disarm(struct agent *agent, const struct supervisor_effect *effect)
+{
+    g_autoptr(GError) error = NULL;
+    struct warden_identity identity = identity_of(effect);
+    if (!warden_link_disarm(agent->link, &identity, &error))
+        log_warning("disarm name=%s: %s", effect->name, error->message);
+}
+
+static void carry_out_restarted(struct agent *agent, const struct supervisor_effect *effect)
+{
+    g_autoptr(GError) error = NULL;
+    struct warden_identity previous = identity_of(effect);
+    previous.incarnation -= 1;
+    if (!save_or_note(agent, effect->name)) return;
+    launch_restore_directory(agent->launch, effect->name);
+    if (!warden_link_forget(agent->link, &previous, &error))
+        log_warning("forget name=%s: %s", effect->name, error->message);
+}
+
 /* Report the end of an epoch only after the disk has it. The leader may place the child elsewhere
  * at once, and with the old record the next agent would start it here too. */
 static bool may_tell(struct agent *agent, const Brood__ChildStatus *status)
@@ -410,6 +449,9 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
+    case EFFECT_ARM: carry_out_arm(agent, effect); break;
+    case EFFECT_DISARM: carry_out_disarm(agent, effect); break;
+    case EFFECT_RESTARTED: carry_out_restarted(agent, effect); break;
     case EFFECT_ASK_RUNNER: carry_out_ask_runner(agent, effect); break;
     case EFFECT_HANDOFF_ASK: agent_handoff_ask(agent, effect); break;
     case EFFECT_CONFLICT_ASK: agent_conflict_ask(agent, effect); break;
@@ -459,6 +501,12 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event)
     if (agent->warden_lost) return; /* left to the next agent */
     feed_one(agent, event);
     finish_turn(agent);
+}
+
+void agent_release_reserved(struct agent *agent)
+{
+    if (warden_has_told_restarts(WARDEN_LEASE_FD))
+        feed_one(agent, &(struct supervisor_event){.kind = EVENT_DISARMED});
 }
 
 static void finish_turn(struct agent *agent)

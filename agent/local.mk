@@ -61,6 +61,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/supervisor_handoff.c \
 	agent/decide/supervisor_internal.h \
 	agent/decide/supervisor_life.c agent/decide/supervisor_life.h \
+	agent/decide/supervisor_armed.c \
 	agent/decide/supervisor_questions.c \
 	agent/decide/supervisor_runner.c \
 	agent/logs/log_file.c agent/logs/log_file.h \

@@ -15,7 +15,6 @@
 #define EMPTY_LIMIT_MS 5000
 #define EMPTY_STEP_MS 10
 #define CGROUP_DEPTH 16
-#define TAKEN_PORT_MS 10000
 
 /* ---------------------------------------------------------------- what the warden says */
 
@@ -214,7 +213,6 @@ static void on_exited(const struct warden_exited *message, void *data)
     agent_feed(agent, &event);
 }
 
-/* A child that fails soon after its start may have found its port taken. */
 static char *find_taken_port(struct agent *agent, const struct warden_exited *message)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, message->identity.name);
@@ -238,6 +236,22 @@ static void on_empty(const struct warden_exited *message, void *data)
     agent_feed(agent, &event);
     logs_notify(agent->logs, message->identity.name); /* followers of its log may be done */
     forget_end(agent, &message->identity);
+}
+
+static void on_restarted(const struct warden_exited *message, const int output[2], void *data)
+{
+    struct agent *agent = data;
+    const struct warden_identity *identity = &message->identity;
+    if (agent->ready) warden_take_announcement(WARDEN_LEASE_FD);
+    else attach(agent, identity, output, -1, true); /* it was announced to another agent */
+    child_checks_drain(agent->checks, identity);
+    channels_end(agent->channels, identity->name, identity->epoch, identity->incarnation);
+    g_autofree char *last_words =
+        logs_last_words(agent->logs, identity->name, identity->epoch, identity->incarnation);
+    struct supervisor_event event = event_about(EVENT_RESTARTED, identity);
+    event.exit = exit_of(message);
+    event.exit.last_words = last_words;
+    agent_feed(agent, &event);
 }
 
 static void on_fenced(void *data)
@@ -283,6 +297,7 @@ const struct warden_link_hooks agent_warden_hooks = {
     .not_started = on_not_started,
     .exited = on_exited,
     .empty = on_empty,
+    .restarted = on_restarted,
     .fenced = on_fenced,
     .unkillable = on_unkillable,
     .output_lost = on_output_lost,

@@ -2,8 +2,8 @@
 pkglibexec_PROGRAMS += brood-warden
 brood_warden_SOURCES = $(WARDEN_SOURCES)
 WARDEN_SOURCES = base/trace.c libbrood/notify.c libbrood/brood.h \
+	agent/warden/armed.c agent/warden/armed.h \
 	agent/warden/cgroup.c agent/warden/cgroup.h \
-	agent/warden/dispatch.c agent/warden/dispatch.h \
 	agent/warden/fence.c agent/warden/fence.h \
 	agent/warden/files.c agent/warden/files.h \
 	agent/warden/guardian.c agent/warden/guardian.h \

@@ -1,4 +1,5 @@
 #include "agent/warden/process.h"
+#include "agent/warden/armed.h"
 #include "agent/warden/cgroup.h"
 #include "agent/warden/limits.h"
 #include "agent/warden/link.h"
@@ -83,6 +84,11 @@ static void become_ended(struct process *process)
     live_count--;
     process_close_one(&process->events);
     limits_remove(process);
+}
+
+static void tell_ended(struct process *process)
+{
+    armed_cancel(&process->identity);
     if (process->failed_step != 0) {
         process_fail(process, process->failed_step, process->end->failed_error);
         return;
@@ -130,13 +136,17 @@ static void settle(struct process *process)
     }
     if (!empty) stop_rest(process);
     output_count(process);
-    if (process->failed_step == 0) link_tell(process, NEWS_EXITED);
     if (empty) become_ended(process);
+    if (empty && armed_restart(process)) return;
+    if (process->failed_step == 0) link_tell(process, NEWS_EXITED);
+    if (empty) tell_ended(process);
 }
 
 void process_on_events(struct process *process)
 {
-    if (process->state == PROCESS_EXITED && has_emptied(process)) become_ended(process);
+    if (process->state != PROCESS_EXITED || !has_emptied(process)) return;
+    become_ended(process);
+    tell_ended(process);
 }
 
 bool process_on_end(pid_t pid, int code, int signal)
@@ -218,7 +228,9 @@ void process_kill(struct process *process)
 void process_forget(const struct warden_identity *identity)
 {
     struct process *process = table_find(identity);
+    armed_forget(identity);
     if (process == NULL || process->state != PROCESS_ENDED) return;
+    armed_release(process);
     process_close(process);
     table_remove(process);
 }

@@ -10,6 +10,7 @@
  *   (protocol.h, dispatch.c, link.c).
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c).
+ * - It restarts a child that crashes, if the agent has decided that ahead (armed.c).
  * - It holds the children's pipes and sockets, and passes copies to each new agent (output.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
  * - Children die with it (guardian.c), and a new warden first kills any leftovers (cgroup.c).
@@ -18,7 +19,6 @@
  * seconds, or if the agent dies, the warden stops the rest itself, each with its own time limit.
  * SIGUSR1 restarts the agent from the program now installed, and touches no child. */
 #include "agent/warden/cgroup.h"
-#include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/files.h"
 #include "agent/warden/guardian.h"

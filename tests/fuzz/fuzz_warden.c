@@ -4,7 +4,6 @@
  *
  * An input is a row of events: one byte says which, two how long the message is that follows. */
 #include "agent/warden/cgroup.h"
-#include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/limits.h"
@@ -17,6 +16,7 @@
 #include "agent/warden/spawn.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
+#include "agent/warden/worker.h"
 #include "tests/fuzz/fuzz.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -172,6 +172,11 @@ bool output_waits(const struct process *child)
 const char *cgroup_path(void)
 {
     return "/nowhere";
+}
+
+bool worker_announce_restart(void)
+{
+    return true;
 }
 
 void guardian_set_deadline(uint64_t deadline_ms)

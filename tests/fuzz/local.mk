@@ -57,7 +57,7 @@ endif
 # The warden's own files but for those that ask the kernel for processes and cgroups.
 check_PROGRAMS += tests/fuzz/fuzz_warden
 tests_fuzz_fuzz_warden_SOURCES = tests/fuzz/fuzz_warden.c $(FUZZ_DRIVER) \
-	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/loop.c agent/warden/dispatch.c \
+	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/loop.c agent/warden/armed.c \
 	agent/warden/request.c agent/warden/start.c base/trace.c agent/warden/fence.c agent/warden/stop.c agent/warden/table.c libbrood/notify.c
 tests_fuzz_fuzz_warden_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_warden_LDADD = $(GLIB_LIBS)

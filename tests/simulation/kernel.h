@@ -46,5 +46,7 @@ void kernel_forget_messages(struct kernel *kernel);
 
 /* From now on no process ends by itself. */
 void kernel_calm(bool calm);
+/* The count of WARDEN_RESTARTING that the agent has not read. */
+unsigned *kernel_announcements(struct kernel *kernel);
 
 #endif

@@ -15,6 +15,7 @@
 #include "agent/warden/spawn.h"
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
+#include "agent/warden/worker.h"
 #include "base/trace.h"
 #include <stdarg.h>
 #include <stdlib.h>
@@ -23,7 +24,6 @@
 #define WARDEN_PID 7
 
 static struct warden_kernel kernel;
-static struct request_strings strings;
 static bool shutdown_asked;
 static int last_outcome = -1; /* of the child that is being cloned */
 
@@ -289,6 +289,15 @@ void guardian_set_deadline(uint64_t deadline_ms)
     kernel.guard_at(kernel.machine, deadline_ms);
 }
 
+/* ---- worker.h */
+
+bool worker_announce_restart(void)
+{
+    struct warden_header message = warden_header(WARDEN_RESTARTING, sizeof message);
+    kernel.send(kernel.machine, &message, sizeof message);
+    return true;
+}
+
 /* ---- in the place of warden.c */
 
 static void core_begin(const struct warden_kernel *given, uint64_t lease_ms)
@@ -300,22 +309,9 @@ static void core_begin(const struct warden_kernel *given, uint64_t lease_ms)
 
 static void carry_out(void *message, size_t size)
 {
-    const char *fault = request_check(message, size, &strings);
-    if (fault != NULL) {
-        log_line("refused: %s", fault);
-        return;
-    }
-    switch (((const struct warden_header *)message)->kind) {
-    case WARDEN_START: start_child(message, &strings); break;
-    case WARDEN_SIGNAL: stop_signal(message); break;
-    case WARDEN_STOP: stop_child(message); break;
-    case WARDEN_LEASE: fence_extend(message); break;
-    case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
-    case WARDEN_SHUTDOWN:
-        shutdown_asked = true;
-        start_refuse_all();
-        break;
-    }
+    if (dispatch(message, size) != WARDEN_SHUTDOWN) return;
+    shutdown_asked = true;
+    start_refuse_all();
 }
 
 static void core_agent_spoke(void)

@@ -1,0 +1,123 @@
+#include "agent/warden/armed.h"
+#include "agent/warden/fence.h"
+#include "agent/warden/link.h"
+#include "agent/warden/process.h"
+#include "agent/warden/start.h"
+#include "agent/warden/worker.h"
+#include <string.h>
+
+struct place {
+    bool is_used; /* the start has happened, and `predecessor` is valid */
+    struct predecessor predecessor;
+    union {
+        struct warden_start start;
+        char bytes[WARDEN_ARM_SIZE_MAX];
+    };
+};
+
+static struct place places[WARDEN_ARMED_MAX];
+/* Whose each place is; 0: free. Apart from them, so that a search touches one page. */
+static uint32_t slots[WARDEN_ARMED_MAX];
+
+static struct place *find_slot(uint32_t slot)
+{
+    for (size_t i = 0; i < WARDEN_ARMED_MAX; i++)
+        if (slots[i] == slot) return &places[i];
+    return NULL;
+}
+
+static struct place *place_of(const struct process *process)
+{
+    return process != NULL ? find_slot(process->identity.slot) : NULL;
+}
+
+static struct process *find_incarnation(struct warden_identity identity, uint32_t incarnation)
+{
+    identity.incarnation = incarnation;
+    return table_find(&identity);
+}
+
+static void release(struct place *place)
+{
+    if (place->is_used) {
+        process_close_one(&place->predecessor.output[0]);
+        process_close_one(&place->predecessor.output[1]);
+    }
+    memset(place, 0, sizeof *place); /* its variables may be secrets */
+    slots[place - places] = 0;
+}
+
+void armed_release(const struct process *process)
+{
+    struct place *place = place_of(process);
+    if (place != NULL) release(place);
+}
+
+void armed_keep(const struct warden_start *start)
+{
+    struct process *process = find_incarnation(start->identity, start->identity.incarnation - 1);
+    if (process == NULL || process->state != PROCESS_RUNNING) return; /* its end has crossed this */
+    armed_release(process);
+    struct place *place = find_slot(0);
+    if (place == NULL || start->header.size > sizeof place->bytes) return;
+    memcpy(place->bytes, start, start->header.size);
+    slots[place - places] = process->identity.slot;
+}
+
+void armed_cancel(const struct warden_identity *identity)
+{
+    struct place *place = place_of(table_find(identity));
+    if (place != NULL && !place->is_used) release(place);
+}
+
+void armed_forget(const struct warden_identity *identity)
+{
+    struct place *place = place_of(find_incarnation(*identity, identity->incarnation + 1));
+    if (place != NULL && place->is_used) release(place);
+}
+
+void armed_on_new_agent(void)
+{
+    for (size_t i = 0; i < WARDEN_ARMED_MAX; i++) {
+        if (slots[i] == 0) continue;
+        if (places[i].is_used) places[i].predecessor.unsent = true;
+        else release(&places[i]);
+    }
+}
+
+struct predecessor *armed_predecessor(const struct process *process)
+{
+    struct place *place = place_of(process);
+    return place != NULL && place->is_used ? &place->predecessor : NULL;
+}
+
+static bool has_crashed(const struct process *process)
+{
+    return process->end->code != 0 && !process->stopping && !process->fenced;
+}
+
+/* Its entry is about to be reused, with all that it still had to say. */
+static bool is_all_told(const struct process *process)
+{
+    return link_is_open() && process->unsent == 0 && process->end->lost == 0;
+}
+
+bool armed_restart(struct process *process)
+{
+    struct place *place = place_of(process);
+    if (place == NULL || place->is_used) return false;
+    if (!has_crashed(process) || !is_all_told(process) || start_refuses_all()) return false;
+    if (!fence_allows_start(place->start.ends_with_lease, place->start.shutdown_ms)) return false;
+    if (!worker_announce_restart()) return false;
+    place->is_used = true;
+    place->predecessor = (struct predecessor){
+        .message = link_describe_exit(process, WARDEN_RESTARTED),
+        .output = {process->output[0], process->output[1]},
+        .unsent = true,
+    };
+    process->output[0] = process->output[1] = -1;
+    start_in_place_of(process, &place->start);
+    /* Only now: the agent that this wakes may take our processor. */
+    link_tell(process, NEWS_NONE);
+    return true;
+}
