@@ -338,9 +338,7 @@ static void carry_out_arm(struct agent *agent, const struct supervisor_effect *e
     if (!agent_save_record(agent, effect->name, NULL)) return;
     if (!launch_prepare(agent->launch, assignment, &next, NULL, &order, &failure)) return;
     order.arms = true;
-    if (warden_link_start(agent->link, &order, NULL))
-        log_info("armed name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
-                 next.incarnation);
+    warden_link_start(agent->link, &order, NULL);
     launch_order_clear(&order);
 }
 

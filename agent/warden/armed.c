@@ -1,6 +1,7 @@
 #include "agent/warden/armed.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/link.h"
+#include "agent/warden/log.h"
 #include "agent/warden/process.h"
 #include "agent/warden/start.h"
 #include "agent/warden/worker.h"
@@ -62,6 +63,7 @@ void armed_keep(const struct warden_start *start)
     if (place == NULL || start->header.size > sizeof place->bytes) return;
     memcpy(place->bytes, start, start->header.size);
     slots[place - places] = process->identity.slot;
+    log_about(&start->identity, "armed");
 }
 
 void armed_cancel(const struct warden_identity *identity)

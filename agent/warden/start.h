@@ -1,4 +1,5 @@
-/* start.h — a child's start: admitted, cloned, and watched until its exec. */
+/* start.h — takes the agent's messages. A start is admitted, cloned, and watched until its exec
+ * here; the others are passed on. */
 #ifndef BROOD_AGENT_WARDEN_START_H
 #define BROOD_AGENT_WARDEN_START_H
 

@@ -7,7 +7,7 @@
  * network, no disk after its start.
  *
  * - It runs the agent, and restarts it when it dies (worker.c). They talk over a socket
- *   (protocol.h, dispatch.c, link.c).
+ *   (protocol.h, start.c, link.c).
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c).
  * - It restarts a child that crashes, if the agent has decided that ahead (armed.c).

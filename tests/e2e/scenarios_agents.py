@@ -43,6 +43,36 @@ def killing_an_agent_changes_no_child(cluster):
     expect(all(node["state"] == "ready" for node in cluster.nodes()), f"a node is not ready: {cluster.nodes()}")
 
 
+@scenario(alone=True, lease_ms=10000, seconds=60)
+def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
+    node = cluster.put(cluster.witness_spec("web", "beat=0", backoff={"initial_ms": 0}))["node"]
+    log = pathlib.Path(cluster.data, f"agent-{node}.log")
+
+    def running(restarts):
+        child = wait_until(f"it runs after {restarts} restarts", lambda: (
+            lambda now: now["state"] == "running" and now["restarts"] >= restarts and now)(cluster.child("web")), 10 * cluster.slow)
+        expect_equal(child["restarts"], restarts, "its restarts")
+        wait_until("it has recorded its start", lambda: len(cluster.starts("web")) == restarts + 1, 10 * cluster.slow)
+        return child
+
+    def armed(restarts):
+        child = running(restarts)
+        line = f"web {child['epoch']}/{restarts + 2}: armed"
+        wait_until(line, lambda: line in log.read_text(), 10 * cluster.slow)
+        return child["pid"]
+
+    os.kill(armed(0), signal.SIGKILL)
+    armed(1)
+    cluster.kill(f"warden-{node}")  # the incarnation that it held is not lost
+    pid = armed(2)
+    cluster.kill(f"agent-{node}", signal.SIGSTOP)
+    os.kill(pid, signal.SIGUSR1)
+    pid = wait_until("it starts without the agent", lambda: cluster.starts("web")[3:], 5 * cluster.slow)[0][2]
+    cluster.kill(f"agent-{node}")
+    child = running(3)
+    expect_equal((child["pid"], child["last_exit"]["signal"]), (pid, "USR1"), "what the next agent reports")
+
+
 @scenario(alone=True, seconds=60)
 def killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
     children = witnesses(cluster, 12, "beat=100", "fork")

@@ -32,6 +32,7 @@ enum event {
     EVENT_TICK,
     EVENT_LATE_TICK,
     EVENT_NEW_AGENT,
+    EVENT_EXECUTED,
     EVENTS
 };
 
@@ -263,6 +264,10 @@ static void happen(unsigned event, uint8_t *message, size_t size)
         populated = size % 2 != 0;
         end_one((unsigned)size);
         break;
+    case EVENT_EXECUTED:
+        TABLE_EACH (process)
+            start_on_outcome(process, true);
+        break;
     case EVENT_EMPTY: empty_all(); break;
     case EVENT_TICK:
         stop_on_tick(now_ms);
@@ -357,6 +362,12 @@ static void add_start(GByteArray *input, const char *name, bool fence, bool chan
     memcpy(bytes, &message.start, sizeof message.start);
     memcpy(bytes + sizeof message.start, strings, sizeof strings);
     add(input, EVENT_MESSAGE, bytes, size);
+    if (runner) return;
+    add(input, EVENT_EXECUTED, NULL, 0);
+    message.start.header.kind = WARDEN_ARM;
+    message.start.identity.incarnation += 1;
+    memcpy(bytes, &message.start, sizeof message.start);
+    add(input, EVENT_MESSAGE, bytes, size);
 }
 
 static void add_stop(GByteArray *input, const char *name, int number)
@@ -388,6 +399,7 @@ void fuzz_seed(GPtrArray *corpus)
         add_lease(input, UINT64_MAX / 2);
         add_start(input, "web", i % 2 == 0, i > 1);
         add_start(input, "db", true, i == 3);
+        if (i % 2 == 1) add(input, EVENT_END, "xx", 2);
         struct warden_ask_runner ask = {.header = {WARDEN_ASK_RUNNER, sizeof ask},
                                         .identity = identity_of("runner"),
                                         .request = RUNNER_RELOAD};

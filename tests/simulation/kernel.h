@@ -44,6 +44,8 @@ void kernel_on_agent_message(struct kernel *kernel,
 /* One end was closed: messages in flight to it are lost. */
 void kernel_forget_messages(struct kernel *kernel);
 
+/* The main process of that child ends with code 1, and leaves nothing. */
+void kernel_crash(struct kernel *kernel, const char *name);
 /* From now on no process ends by itself. */
 void kernel_calm(bool calm);
 /* The count of WARDEN_RESTARTING that the agent has not read. */

@@ -156,6 +156,18 @@ static void crash(void *data)
     g_free(event);
 }
 
+void kernel_crash(struct kernel *kernel, const char *name)
+{
+    for (guint i = 0; i < kernel->cgroups->len; i++) {
+        const struct cgroup *cgroup = kernel->cgroups->pdata[i];
+        if (strcmp(cgroup->identity.name, name) != 0) continue;
+        for (guint j = 0; j < cgroup->tasks->len; j++) {
+            checks_will_end(cgroup->tasks->pdata[j]);
+            end_task_in(kernel, cgroup->tasks->pdata[j], 0, 1, 0);
+        }
+    }
+}
+
 struct descriptor *kernel_descriptor(const struct kernel *kernel, int number)
 {
     return g_hash_table_lookup(kernel->descriptors, GINT_TO_POINTER(number));

@@ -124,6 +124,12 @@ static char *check_one(char **words)
     if (count >= 2 && strcmp(words[1], "runs") == 0) return check_runs(words[0], words + 2);
     if (count == 2 && strcmp(words[1], "stands") == 0)
         return checks_lives(words[0], &epoch, &node) ? g_strdup_printf("%s lives", words[0]) : NULL;
+    if (count == 3 && strcmp(words[1], "restarts") == 0) {
+        const struct child_record *child = child_of(words[0]);
+        unsigned restarts = child != NULL ? child_restarts(child) : 0;
+        if (restarts == g_ascii_strtoull(words[2], NULL, 10)) return NULL;
+        return g_strdup_printf("%s is shown with %u restarts", words[0], restarts);
+    }
     if (count == 3 && strcmp(words[1], "starts") == 0) {
         unsigned starts = checks_starts(words[0]);
         if (starts == g_ascii_strtoull(words[2], NULL, 10)) return NULL;
@@ -191,6 +197,8 @@ static bool do_event(char **words)
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
     } else if (strcmp(verb, "fault") == 0) {
         begin_fault(words);
+    } else if (strcmp(verb, "crash") == 0) {
+        kernel_crash(node_get(node_where(name))->kernel, name);
     } else if (strcmp(verb, "clock") == 0) {
         set_clock(words);
     } else if (name != NULL && (int)request_kind(verb) >= 0) {
