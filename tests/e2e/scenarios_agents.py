@@ -70,7 +70,7 @@ def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
     pid = wait_until("it starts without the agent", lambda: cluster.starts("web")[3:], 5 * cluster.slow)[0][2]
     cluster.kill(f"agent-{node}")
     child = running(3)
-    expect_equal((child["pid"], child["last_exit"]["signal"]), (pid, "USR1"), "what the next agent reports")
+    expect_equal((child["pid"], child["last_exit"]["signal"]), (pid, "SIGUSR1"), "what the next agent reports")
 
 
 @scenario(alone=True, seconds=60)

@@ -77,8 +77,8 @@ END_TEST
 START_TEST(a_stop_that_crosses_a_restart_is_repeated)
 {
     armed("web");
-    want_down(s, "web"), expect(s, "stop web TERM 5000; report web stopping");
-    restarted(s, "web", 1), expect(s, "restarted web 1.2; stop web TERM 5000");
+    want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
+    restarted(s, "web", 1), expect(s, "restarted web 1.2; stop web SIGTERM 5000");
     started(s, "web", 72), exited(s, "web", 0), expect(s, "report web stopped ended");
 }
 END_TEST
