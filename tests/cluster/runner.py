@@ -7,6 +7,7 @@ import importlib
 import multiprocessing.connection
 import os
 import shutil
+import signal
 import sys
 import tempfile
 import time
@@ -83,8 +84,10 @@ class Job:
         self.deadline = self.began + limit
 
         def child():
-            for descriptor in () if through else (1, 2):
-                os.dup2(self.output.fileno(), descriptor)
+            if not through:
+                os.setsid()  # Linux shares the processors by session (autogroups), and each program under test has its own
+                os.dup2(self.output.fileno(), 1)
+                os.dup2(self.output.fileno(), 2)
             faulthandler.dump_traceback_later(limit - 5)  # shows where it hangs
             sys.exit(0 if run(name, self.directory) else 1)
         self.process = multiprocessing.get_context("fork").Process(target=child)
@@ -93,14 +96,24 @@ class Job:
     def left(self):
         return max(0, self.deadline - time.monotonic())
 
-    def finish(self, keep, clean_up):
-        """Waits for it, prints its result, and calls `clean_up(directory)`. Returns whether it held."""
+    def interrupt(self):
+        """Gives it a few seconds to stop its cluster."""
+        self.process.terminate()
+        self.deadline = time.monotonic() + 5
+
+    def end(self, clean_up):
+        """Waits for it, kills what is left and calls `clean_up(directory)`. Returns its seconds, and whether it had to be killed."""
         self.process.join(self.left())
         took, late = time.monotonic() - self.began, self.process.is_alive()
         self.process.kill()
         self.process.join()
         harness.kill_all(harness.processes_of(self.directory))
         clean_up(self.directory)
+        return took, late
+
+    def finish(self, keep, clean_up):
+        """Ends it and prints its result. Returns whether it held."""
+        took, late = self.end(clean_up)
         held = self.process.exitcode == 0
         with self.output:
             self.output.seek(0)
@@ -129,22 +142,57 @@ def show(name, held, took, output, directory):
             print("".join(f"       {line}" for line in tail), end="", flush=True)
 
 
-def run_all(run, options, together, alone=(), clean_up=lambda directory: None):
-    """Runs a Job for each name in `together`, `options.jobs` at a time and the longest time limit first; then for each in `alone`,
-    one at a time. Returns the exit code."""
+class Processors:
+    """How busy the machine is."""
+
+    PERIOD_S = 0.3
+
+    def __init__(self):
+        self.at, self.idle, self.total = 0, 0, 0
+
+    def have_room(self):
+        """Whether they were idle for a quarter of the last period. True at most once for each period."""
+        if time.monotonic() < self.at + self.PERIOD_S:
+            return False
+        with open("/proc/stat", encoding="ascii") as file:
+            ticks = [int(word) for word in file.readline().split()[1:9]]
+        idle, total = ticks[3], sum(ticks)
+        room = idle - self.idle > (total - self.total) / 4
+        self.at, self.idle, self.total = time.monotonic(), idle, total
+        return room
+
+
+def interrupt_once(*_):
+    """For SIGINT and SIGTERM. A SIGTERM that follows must not cut short the cleaning up."""
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    raise KeyboardInterrupt
+
+
+def run_all(run, options, together, alone=(), clean_up=lambda directory: None, up_to=0):
+    """Runs a Job for each name in `together`, the longest time limit first: `options.jobs` at a time, and `up_to` while the processors
+    have room. Then for each in `alone`, one at a time. Returns the exit code. When interrupted it leaves nothing behind."""
     def limit(name):
         return harness.SCENARIOS[name]["seconds"] * options.slow + 60
 
-    held, jobs = [], []
-    for names, most in ((together, max(1, options.jobs)), (alone, 1)):
-        waiting = sorted(names, key=limit, reverse=True)
-        while waiting or jobs:
-            while waiting and len(jobs) < most:
-                name = waiting.pop(0)
-                jobs.append(Job(run, name, limit(name)))
-            ended = multiprocessing.connection.wait([job.process.sentinel for job in jobs], min(job.left() for job in jobs))
-            for job in [job for job in jobs if job.process.sentinel in ended or job.left() == 0]:
-                jobs.remove(job)
-                held.append(job.finish(options.keep, clean_up))
+    signal.signal(signal.SIGINT, interrupt_once)
+    signal.signal(signal.SIGTERM, interrupt_once)
+    held, jobs, processors = [], [], Processors()
+    try:
+        for names, least, most in ((together, max(1, options.jobs), up_to), (alone, 1, 1)):
+            waiting = sorted(names, key=limit, reverse=True)
+            while waiting or jobs:
+                while waiting and (len(jobs) < least or (processors.have_room() and len(jobs) < most)):
+                    name = waiting.pop(0)
+                    jobs.append(Job(run, name, limit(name)))
+                ended = multiprocessing.connection.wait([job.process.sentinel for job in jobs], Processors.PERIOD_S)
+                for job in [job for job in jobs if job.process.sentinel in ended or job.left() == 0]:
+                    held.append(job.finish(options.keep, clean_up))
+                    jobs.remove(job)
+    finally:
+        for job in jobs:
+            job.interrupt()
+        for job in jobs:
+            job.end(clean_up)
+            shutil.rmtree(job.directory, ignore_errors=True)
     print(f"{held.count(True)} scenarios held, {held.count(False)} failed")
     return 0 if all(held) else 1
