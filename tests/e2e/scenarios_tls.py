@@ -14,7 +14,7 @@ import threading
 import time
 
 from closed import Authority
-from harness import call, expect, expect_equal, free_port, remark, scenario, wait_until
+from harness import call, expect, expect_equal, free_port, isolate_mounts, remark, scenario, wait_until
 from programs import Program, Server, connect, exchange
 from writer import NOWHERE
 
@@ -207,6 +207,20 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     waiting += [begin_handshake(cluster, address) for address in (cluster.address(), agent_address(cluster, "n1"))]
     for program in reversed(cluster.programs.values()):
         expect_equal(program.stop(), 0, f"exit code of {program.name}, with a handshake under way")
+
+
+@scenario(closed=True, servers=1, agents=0)
+def who_is_given_a_ca_trusts_none_of_the_systems(cluster):
+    if not isolate_mounts():
+        remark("not tried: replacing the system's CAs needs root")
+        return
+    call("mount", "-t", "tmpfs", "none", "/etc/ssl/certs")
+    call("cp", cluster.authority.ca, "/etc/ssl/certs/ca-certificates.crt")
+    del cluster.environment["BROOD_CACERT"]
+    expect_equal(cluster.run("ps").returncode, 0, "exit code with the system's CAs")
+    cluster.environment["BROOD_CACERT"] = Authority(cluster.brood, os.path.join(cluster.directory, "foreign")).ca
+    done = cluster.run("ps")
+    expect(done.returncode != 0 and "its certificate is not" in done.stderr, f"with another CA: exit code {done.returncode}: {done.stderr}")
 
 
 @scenario(servers=1, agents=1)
