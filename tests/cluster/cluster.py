@@ -11,7 +11,7 @@ import threading
 import time
 import urllib.parse
 
-from harness import Failure, expect, expect_equal, kill_all, process_lives, processes_of, wait_until
+from harness import Failure, expect, expect_equal, kill_all, process_lives, processes_of, remark, wait_until
 from programs import UNREACHABLE, Agent, Program, Server, connect, exchange, fetch
 
 
@@ -200,7 +200,13 @@ class Cluster:
 
     # ------------------------------------------------------------ children
 
+    def has_cgroups(self):
+        return all(node["containment"] != "weak" for node in self.nodes())
+
     def witness_spec(self, name, *options, **fields):
+        if "fork" in options and not self.has_cgroups():
+            remark("without grandchildren: only cgroups find them")
+            options = [option for option in options if option != "fork"]
         spec = {"name": name, "command": [self.witness, self.testimony, *options]}
         spec.update(fields)
         return spec

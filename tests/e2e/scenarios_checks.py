@@ -241,7 +241,8 @@ def a_port_counts_once_the_child_itself_listens_there(cluster):
     """A server that somebody forgot to stop answers for no child; nor does what it has at one address keep a child from another."""
     forgotten = socket.create_server(("127.0.0.1", 0))
     port = forgotten.getsockname()[1]
-    spec = {"name": "web", "command": ["/usr/bin/python3", "-c", LATE_SERVER, "127.0.0.1", str(port)], "shutdown_ms": 1000}
+    server = LATE_SERVER if cluster.has_cgroups() else LATE_SERVER.replace("os.setsid()", "")  # only a cgroup finds it in another session
+    spec = {"name": "web", "command": ["/usr/bin/python3", "-c", server, "127.0.0.1", str(port)], "shutdown_ms": 1000}
     cluster.put(dict(spec, ready={"type": "tcp", "port": port, "timeout_ms": 60000}), wait=None)
     again = dict(spec, name="again", ready={"type": "tcp", "port": port, "timeout_ms": 500}, restart="temporary")
     cluster.put(again, wait=None)

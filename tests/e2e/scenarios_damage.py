@@ -9,7 +9,7 @@ import time
 import urllib.error
 import urllib.request
 
-from harness import expect, expect_equal, remark, scenario, wait_until
+from harness import expect, expect_equal, isolate_mounts, remark, scenario, wait_until
 from scenarios_bootstrap import FirstServers, extra_server
 from scenarios_membership import Grown, Writers, cluster_of, names_at, roles, wait_leader, wait_voters
 
@@ -222,6 +222,13 @@ def a_server_that_waits_for_the_others_stops_cleanly(cluster):
 class SmallDisk:
     """A tmpfs of its own for a directory, and a file that fills it."""
 
+    @staticmethod
+    def possible():
+        """To be asked before the programs that use one are started: from then on, mounts go when the scenario ends."""
+        if not (isolated := isolate_mounts()):
+            remark("not tried: a small disk needs root")
+        return isolated
+
     def __init__(self, directory, megabytes):
         self.directory = directory
         os.makedirs(self.directory)
@@ -269,6 +276,8 @@ class OnSmallDisks(Grown):
 @scenario(servers=1, agents=1, seconds=150)
 def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
     """Reads and leases go on, the reason is said, and writes resume by themselves once there is room."""
+    if not SmallDisk.possible():
+        return
     with OnSmallDisks(cluster, "small", 96) as grown:
         writers = Writers(grown.servers, count=2)
         time.sleep(1)
@@ -309,6 +318,8 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
 @scenario(servers=1, agents=1, seconds=180)
 def a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
     """The others go on; it stops acknowledging, says why, and catches up once there is room. Then the leader's."""
+    if not SmallDisk.possible():
+        return
     with OnSmallDisks(cluster, "small", 64) as grown:
         writers = Writers(grown.servers)
         leader = wait_leader(grown.servers[0])

@@ -192,6 +192,9 @@ def who_waits_for_a_child_hears_nothing_of_the_node_that_lacks_its_program(clust
 @scenario(servers=1, agents=2, lease_ms=2000, seconds=120)
 def the_names_of_a_warden_that_stays_halted_run_again_without_it(cluster):
     """Its agent renews all the time, so the leader moves nothing; its guardian fences them, then ends it, and the agent takes its place."""
+    if not cluster.has_cgroups():
+        remark("not tried: a guardian needs cgroups")
+        return
     cluster.put(cluster.witness_spec("web", "beat=50"))
     before = cluster.child("web")
     node = before["node"]
