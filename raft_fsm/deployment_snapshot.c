@@ -31,7 +31,7 @@ static void fill_step(Brood__SnapshotDeployment__Step *message, const struct ste
 }
 
 void deployment_append(GByteArray *bytes, const struct deployment *deployment,
-                       const struct child_map *children)
+                       const struct name_set *children)
 {
     size_t count = deployment->step_count;
     g_autofree Brood__SnapshotDeployment__Step *steps = g_malloc_n(count, sizeof *steps);

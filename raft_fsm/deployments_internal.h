@@ -59,7 +59,7 @@ void deployments_note_child(struct state *state, const struct child_record *old,
 /* deployment_snapshot.c. `children` are those of the same snapshot, and are restored first. The
  * other two return what is wrong, or NULL. */
 void deployment_append(GByteArray *bytes, const struct deployment *deployment,
-                       const struct child_map *children);
+                       const struct name_set *children);
 const char *deployment_restore(struct state *state, const Brood__SnapshotDeployment *message);
 const char *deployments_check_invariants(const struct state *state);
 

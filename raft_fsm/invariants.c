@@ -66,7 +66,7 @@ static bool audit_child(const struct child_record *child, void *data)
 {
     struct audit *audit = data;
     const struct state *state = audit->state;
-    const struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
+    const struct child_slot *slot = state_child_slot(state, child->name);
     const struct supervisor_slot *supervisor =
         state_supervisor_slot(state, child->spec->supervisor);
     audit->broken = child_check_invariants(child);
@@ -75,7 +75,7 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->broken = "a child's name does not lead to it";
     } else if (supervisor == NULL) {
         audit->broken = "a child belongs to a supervisor that is not there";
-    } else if (g_tree_lookup(supervisor->children, child->name) != slot) {
+    } else if (name_set_get(supervisor->children, child->name) != slot->name) {
         audit->broken = "a supervisor's children are not the state's";
     } else if (child->ordered != supervisor_is_ordered(supervisor->record)) {
         audit->broken = "a child does not know its supervisor's strategy";
@@ -142,7 +142,7 @@ static bool audit_supervisor(const struct supervisor_record *record, void *data)
     size_t counted = 0;
     for (size_t i = 0; i < CHILD_STATES; i++)
         counted += slot->by_state[i];
-    if (counted != (size_t)g_tree_nnodes(slot->children))
+    if (counted != name_set_count(slot->children))
         audit->broken = "a supervisor's counts are wrong";
     struct tally tally = {0};
     state_each_supervised(audit->state, record->name, tally_child, &tally);

@@ -15,6 +15,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/groups.c \
 	raft_fsm/history.c raft_fsm/history.h \
 	raft_fsm/invariants.c \
+	raft_fsm/name_set.c raft_fsm/name_set.h \
 	raft_fsm/penalties.c raft_fsm/penalties.h \
 	raft_fsm/records.c raft_fsm/records.h \
 	raft_fsm/snapshot.c raft_fsm/snapshot.h \

@@ -23,7 +23,7 @@ struct snapshot {
     Brood__SnapshotDescription description; /* only for a snapshot file */
     Brood__SnapshotEra era;                 /* only after a recovery */
     GPtrArray *strays;                      /* Brood__Stray *, of the era */
-    struct child_map *children;
+    struct name_set *children;
     GPtrArray *deployments;
     GPtrArray *servers, *supervisors, *tokens, *events;
     GPtrArray *blobs; /* Brood__Blob * */
@@ -163,7 +163,7 @@ struct snapshot *snapshot_take(const struct state *state)
     snapshot->strays = g_ptr_array_new_with_free_func(message_free);
     snapshot->supervisors = g_ptr_array_new_with_free_func((GDestroyNotify)supervisor_unref);
     snapshot->nodes = g_array_new(FALSE, FALSE, sizeof(struct kept_node));
-    snapshot->children = child_map_copy(state->children);
+    snapshot->children = name_set_copy(state->children);
     snapshot->deployments = g_ptr_array_new_with_free_func((GDestroyNotify)deployment_unref);
     state_each_deployment(state, UINT64_MAX, keep_deployment, snapshot->deployments);
     snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
@@ -236,7 +236,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_array_unref(snapshot->proposers);
     g_array_unref(snapshot->names);
     g_ptr_array_unref(snapshot->supervisors);
-    child_map_free(snapshot->children);
+    name_set_free(snapshot->children);
     g_ptr_array_unref(snapshot->deployments);
     g_ptr_array_unref(snapshot->events);
     g_ptr_array_unref(snapshot->idempotency);
@@ -514,7 +514,7 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
     case PART_SUPERVISORS: return snapshot->supervisors->len;
     case PART_TOKENS: return snapshot->tokens->len;
     case PART_NODES: return snapshot->nodes->len;
-    case PART_CHILDREN: return child_map_count(snapshot->children);
+    case PART_CHILDREN: return name_set_count(snapshot->children);
     case PART_DEPLOYMENTS: return snapshot->deployments->len;
     case PART_NAMES: return snapshot->names->len;
     case PART_EVENTS: return snapshot->events->len;
@@ -622,7 +622,7 @@ bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *plac
 GByteArray *snapshot_serialise(const struct snapshot *snapshot)
 {
     GByteArray *bytes =
-        g_byte_array_sized_new((guint)(4096 + child_map_count(snapshot->children) * 512));
+        g_byte_array_sized_new((guint)(4096 + name_set_count(snapshot->children) * 512));
     struct snapshot_place place = {0};
     snapshot_write(snapshot, &place, bytes, SIZE_MAX);
     return bytes;
@@ -637,7 +637,7 @@ void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *
     MESSAGE_SET(saved, server_id, origin->server_id);
     saved->cluster_id = snapshot->header.cluster_id;
     MESSAGE_SET(saved, revision, snapshot->header.revision);
-    MESSAGE_SET(saved, children, child_map_count(snapshot->children));
+    MESSAGE_SET(saved, children, name_set_count(snapshot->children));
     MESSAGE_SET(saved, supervisors, snapshot->supervisors->len);
     MESSAGE_SET(saved, nodes, snapshot->nodes->len);
     MESSAGE_SET(saved, names, snapshot->names->len);

@@ -10,6 +10,16 @@
 #include <glib.h>
 #include <string.h>
 
+static struct child_slot *child_slot_of(const char *name)
+{
+    return (void *)(name - offsetof(struct child_slot, name));
+}
+
+static void child_slot_free(void *name)
+{
+    g_free(child_slot_of(name));
+}
+
 static void node_slot_free(void *data)
 {
     struct node_slot *slot = data;
@@ -22,7 +32,7 @@ static void node_slot_free(void *data)
 static void supervisor_slot_free(void *data)
 {
     struct supervisor_slot *slot = data;
-    g_tree_unref(slot->children);
+    name_set_free(slot->children);
     g_tree_unref(slot->by_node);
     supervisor_unref(slot->record);
     g_free(slot);
@@ -46,7 +56,7 @@ struct state *state_new(void)
 {
     struct state *state = g_new0(struct state, 1);
     state->children = child_map_new();
-    state->names = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
+    state->names = g_hash_table_new_full(g_str_hash, g_str_equal, child_slot_free, NULL);
     state->nodes = g_tree_new_full(compare_keys, NULL, NULL, node_slot_free);
     state->node_names = g_hash_table_new(g_str_hash, g_str_equal);
     state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
@@ -92,7 +102,7 @@ void state_free(struct state *state)
     tokens_free(state->tokens);
     external_names_free(state->external);
     g_hash_table_unref(state->names);
-    child_map_free(state->children);
+    name_set_free(state->children);
     events_free(state->events);
     string_cache_free(state->strings);
     g_free(state->cluster_id);
@@ -126,9 +136,15 @@ const struct events *state_events(const struct state *state)
     return state->events;
 }
 
+struct child_slot *state_child_slot(const struct state *state, const char *name)
+{
+    const char *found = g_hash_table_lookup(state->names, name);
+    return found != NULL ? child_slot_of(found) : NULL;
+}
+
 const struct child_record *state_child(const struct state *state, const char *name)
 {
-    const struct child_slot *slot = g_hash_table_lookup(state->names, name);
+    const struct child_slot *slot = state_child_slot(state, name);
     return slot != NULL ? slot->record : NULL;
 }
 
@@ -181,11 +197,23 @@ void state_each_owned(const struct state *state, const char *owner, child_visito
     }
 }
 
+struct slot_walk {
+    child_visitor visit;
+    void *data;
+};
+
+static bool visit_slot(const char *name, void *data)
+{
+    const struct slot_walk *walk = data;
+    return walk->visit(child_slot_of(name)->record, walk->data);
+}
+
 void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,
                            void *data)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
-    if (slot != NULL) each_child(slot->children, NULL, visit, data);
+    if (slot != NULL)
+        name_set_each(slot->children, NULL, visit_slot, &(struct slot_walk){visit, data});
 }
 
 void state_each_assigned(const struct state *state, const char *node, uint64_t after,
@@ -248,7 +276,7 @@ void state_each_supervisor(const struct state *state, const char *after, supervi
 
 size_t state_child_count(const struct state *state)
 {
-    return child_map_count(state->children);
+    return name_set_count(state->children);
 }
 
 size_t state_node_count(const struct state *state)
@@ -289,7 +317,7 @@ struct supervisor_counts state_supervisor_counts(const struct state *state, cons
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
     struct supervisor_counts counts = {0};
     if (slot == NULL) return counts;
-    counts.specs = (uint32_t)g_tree_nnodes(slot->children);
+    counts.specs = (uint32_t)name_set_count(slot->children);
     counts.active =
         slot->by_state[BROOD__CHILD_STATE__STARTING] + slot->by_state[BROOD__CHILD_STATE__RUNNING] +
         slot->by_state[BROOD__CHILD_STATE__STOPPING] + slot->by_state[BROOD__CHILD_STATE__UNKNOWN];

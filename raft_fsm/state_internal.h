@@ -11,8 +11,8 @@
 
 #define PROPOSERS_MAX 32 /* runs of servers whose last sequence is remembered */
 
-/* The trees point to this slot, which lives as long as the name. So replacing a child's record
- * touches no tree, unless its supervisor or its assignment changes. */
+/* The indexes point to this slot, which lives as long as the name. So replacing a child's record
+ * touches no index, unless its supervisor or its assignment changes. */
 struct child_slot {
     struct child_record *record; /* borrowed from state->children */
     char name[];
@@ -30,8 +30,8 @@ struct node_slot {
 
 struct supervisor_slot {
     struct supervisor_record *record;
-    GTree *children; /* name → child_slot */
-    GTree *by_node;  /* name → how many of its children are assigned there */
+    struct name_set *children; /* the names inside their child_slot */
+    GTree *by_node;            /* name → how many of its children are assigned there */
     uint32_t by_state[CHILD_STATES];
     uint32_t waiting; /* children that have a turn */
 };
@@ -98,8 +98,8 @@ struct state {
     uint64_t stamp_ms;  /* of the last command, as it came */
     uint64_t steady_ms; /* grows with the stamps, by no more than LIMIT_STEADY_STEP_MS at once */
     uint64_t children_index, cluster_index, specs_index;
-    struct child_map *children; /* in the order of names; shared with snapshots */
-    GHashTable *names;          /* name → child_slot; its iteration order is never used */
+    struct name_set *children;  /* a child_map; shared with snapshots */
+    GHashTable *names;          /* set of child_slot.name; its iteration order is never used */
     GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */
     GHashTable *node_names;     /* name → node_slot, for look-ups */
     size_t overlapping;         /* children that may live twice */
@@ -134,6 +134,7 @@ struct state {
     GTree *strays; /* struct stray, in the order of names */
 };
 
+struct child_slot *state_child_slot(const struct state *state, const char *name);
 struct node_slot *state_node_slot(const struct state *state, const char *name);
 struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name);
 /* The children of an owner, by name. */

@@ -72,7 +72,7 @@ static void unindex_child(struct state *state, struct child_slot *slot)
     struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
     count_child(state, supervisor, child, false);
     count_on_node(supervisor, child->node, false);
-    g_tree_remove(supervisor->children, slot->name);
+    name_set_remove(supervisor->children, slot->name);
     groups_remove(state->groups, child);
     if (child->node != NULL) g_tree_remove(state_node_slot(state, child->node)->assigned, slot);
 }
@@ -92,7 +92,7 @@ static void index_child(struct state *state, struct child_slot *slot)
     struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
     count_child(state, supervisor, child, true);
     count_on_node(supervisor, child->node, true);
-    g_tree_insert(supervisor->children, slot->name, slot);
+    name_set_put(supervisor->children, slot->name);
     groups_add(state->groups, child);
     index_assignment(state, slot);
 }
@@ -103,7 +103,7 @@ static void add_slot(struct state *state, struct child_record *child)
     struct child_slot *slot = g_malloc(sizeof *slot + size);
     slot->record = child;
     memcpy(slot->name, child->name, size);
-    g_hash_table_insert(state->names, slot->name, slot);
+    g_hash_table_add(state->names, slot->name);
     index_child(state, slot);
 }
 
@@ -135,7 +135,7 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
 
 void state_load_child(struct state *state, struct child_record *child)
 {
-    struct child_slot *slot = g_hash_table_lookup(state->names, child->name);
+    struct child_slot *slot = state_child_slot(state, child->name);
     child_compact(child, state->strings);
     blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
     if (slot == NULL) add_slot(state, child);
@@ -235,13 +235,13 @@ void state_remove_child(struct state *state, const char *name)
     state->specs_index = state->revision;
     add_child_event(state, "removed", old, NULL, NULL);
     deployments_note_child(state, old, NULL);
-    unindex_child(state, g_hash_table_lookup(state->names, old->name));
+    unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);
-    child_map_remove(state->children, old->name);
+    name_set_remove(state->children, old->name);
     penalties_forget(state, name);
     if (state->apart > 0) place_touch(state, old->node, PLACE_NEIGHBOURS);
     child_unref(old);
-    if (slot->record->removing && g_tree_nnodes(slot->children) == 0)
+    if (slot->record->removing && name_set_count(slot->children) == 0)
         state_remove_supervisor(state, slot->record->name);
 }
 
@@ -325,7 +325,7 @@ void state_load_supervisor(struct state *state, struct supervisor_record *superv
     struct supervisor_slot *slot = state_supervisor_slot(state, supervisor->name);
     if (slot == NULL) {
         slot = g_new0(struct supervisor_slot, 1);
-        slot->children = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+        slot->children = name_set_new(NULL, NULL);
         slot->by_node = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     } else {
         g_tree_steal(state->supervisors, supervisor->name); /* the key belongs to the old record */

@@ -24,8 +24,8 @@ bool check_supervisor_room(const struct state *state, const struct room_request 
                          request->supervisor);
     if (is_removing(slot, "/supervisor", fault)) return false;
     const Brood__SupervisorSpec *spec = request->spec != NULL ? request->spec : slot->record->spec;
-    size_t count = (slot != NULL ? (size_t)g_tree_nnodes(slot->children) : 0) + request->joining -
-                   request->leaving;
+    size_t count =
+        (slot != NULL ? name_set_count(slot->children) : 0) + request->joining - request->leaving;
     if (!spec->has_max_children || request->joining == 0 || count <= spec->max_children)
         return true;
     return fault_set(fault, FAULT_LIMIT, request->field,
@@ -129,7 +129,7 @@ void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor 
 {
     if (!check_delete_supervisor(state, command, result) || !result->changed) return;
     const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
-    if (g_tree_nnodes(slot->children) == 0) {
+    if (name_set_count(slot->children) == 0) {
         state_remove_supervisor(state, command->name);
         return;
     }

@@ -9,7 +9,8 @@ tests_unit_base_test_base_SOURCES = \
 	tests/unit/base/test_little_endian.c \
 	tests/unit/base/test_main.c \
 	tests/unit/base/test_message.c \
-	tests/unit/base/test_new_file.c
+	tests/unit/base/test_new_file.c \
+	tests/unit/base/test_shared_string.c
 tests_unit_base_test_base_LDADD = $(MODEL_LIBS) $(UV_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/base/test_trace

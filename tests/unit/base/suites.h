@@ -10,5 +10,6 @@ TCase *hash_tests(void);
 TCase *little_endian_tests(void);
 TCase *message_tests(void);
 TCase *new_file_tests(void);
+TCase *shared_string_tests(void);
 
 #endif

@@ -53,7 +53,7 @@ static bool walk_child(const struct child_record *child, void *data)
 START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
 {
     struct state *state = state_of_many(NAMES);
-    struct child_map *map = child_map_new();
+    struct name_set *map = child_map_new();
     bool there[NAMES] = {false};
     size_t count = 0;
     uint32_t random = 12345;
@@ -64,10 +64,10 @@ START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
         bool put = (random >> 28) < (step / 5000 % 2 == 0 ? 12 : 2);
         struct child_record *child = child_of(state, number);
         if (put) child_map_put(map, child_ref(child));
-        else child_map_remove(map, child->name);
+        else name_set_remove(map, child->name);
         count += (size_t)put - (size_t)there[number];
         there[number] = put;
-        ck_assert_uint_eq(child_map_count(map), count);
+        ck_assert_uint_eq(name_set_count(map), count);
         if (step % 500 == 0) {
             struct walk all = {.count = 0}, rest = {.last = child->name};
             size_t after = 0;
@@ -80,7 +80,7 @@ START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
         }
         child_unref(child);
     }
-    child_map_free(map);
+    name_set_free(map);
     state_free(state);
 }
 END_TEST
@@ -88,14 +88,14 @@ END_TEST
 START_TEST(a_copy_keeps_what_the_original_gives_up)
 {
     struct state *state = state_of_many(300);
-    struct child_map *map = child_map_new();
+    struct name_set *map = child_map_new();
     struct walk copied = {.count = 0}, left = {.count = 0};
     for (unsigned i = 0; i < 300; i++)
         child_map_put(map, child_of(state, i));
-    struct child_map *copy = child_map_copy(map);
+    struct name_set *copy = name_set_copy(map);
     for (unsigned i = 0; i < 300; i += 2) {
         struct child_record *child = child_of(state, i);
-        child_map_remove(map, child->name);
+        name_set_remove(map, child->name);
         child_unref(child);
     }
     state_free(state);
@@ -103,11 +103,11 @@ START_TEST(a_copy_keeps_what_the_original_gives_up)
     child_map_each(copy, NULL, walk_child, &copied);
     ck_assert_uint_eq(left.count, 150);
     ck_assert_uint_eq(copied.count, 300);
-    child_map_free(map);
+    name_set_free(map);
     copied = (struct walk){.count = 0};
     child_map_each(copy, NULL, walk_child, &copied); /* it outlives the original */
     ck_assert_uint_eq(copied.count, 300);
-    child_map_free(copy);
+    name_set_free(copy);
 }
 END_TEST
 

@@ -29,6 +29,20 @@ START_TEST(a_new_child_waits_for_a_place)
 }
 END_TEST
 
+START_TEST(running_children_share_what_they_have_in_common_until_one_differs)
+{
+    run_child(state, "web", "n1");
+    run_child(state, "db", "n1");
+    const struct child_record *db = state_child(state, "db");
+    ck_assert_ptr_eq(state_child(state, "web")->node, db->node);
+    ck_assert_ptr_eq(state_child(state, "web")->rare, db->rare);
+    struct apply_result result = apply(state, child_request("web", KIND(SIGNAL), NULL));
+    ck_assert_str_eq(result.child->rare->signal, "SIGHUP");
+    ck_assert_ptr_null(db->rare->signal);
+    apply_result_clear(&result);
+}
+END_TEST
+
 /* Its record has no reason by then. */
 START_TEST(the_event_of_a_child_that_runs_again_says_how_it_ended)
 {
@@ -279,6 +293,7 @@ Suite *suite_children(void)
     tcase_add_test(tests, a_spent_budget_waits_longer_each_time);
     tcase_add_test(tests, the_event_of_a_child_that_runs_again_says_how_it_ended);
     tcase_add_test(tests, what_a_child_says_of_itself_is_kept_until_it_ends);
+    tcase_add_test(tests, running_children_share_what_they_have_in_common_until_one_differs);
     suite_add_tcase(suite, tests);
     return suite;
 }
