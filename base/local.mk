@@ -9,6 +9,7 @@ base_libbase_a_SOURCES = \
 	base/disk_room.h \
 	base/fail_errno.c base/fail_errno.h \
 	base/hash.h \
+	base/heap_trim.c base/heap_trim.h \
 	base/hex.h \
 	base/little_endian.h \
 	base/message.c base/message.h \

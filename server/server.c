@@ -1,4 +1,5 @@
 #include "server/server.h"
+#include "base/heap_trim.h"
 #include "base/trace.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_node.h"
@@ -23,6 +24,7 @@ struct server {
     uv_timer_t quiesce;
     struct loop_watch *watch;
     struct disk_watch *disk;
+    struct heap_trim trim;
     struct snapshot_copies *copies;
     struct controlplane *plane;
     struct raft_node *node;
@@ -132,6 +134,7 @@ struct server *server_open(const struct server_options *options, GError **error)
     if (server->plane == NULL) goto close_watch;
     if (!write_pid_file(options->pid_file, error)) goto close_plane;
     open_signals(server);
+    heap_trim_open(&server->trim, &server->loop);
     uv_async_init(&server->loop, &server->transfer, on_transfer);
     uv_async_init(&server->loop, &server->removed, on_removed);
     server->transfer.data = server->removed.data = server;
@@ -291,6 +294,7 @@ void server_close(struct server *server)
     uv_close((uv_handle_t *)&server->transfer, NULL);
     uv_close((uv_handle_t *)&server->removed, NULL);
     snapshot_copies_close(server->copies);
+    heap_trim_close(&server->trim);
     disk_watch_close(server->disk);
     controlplane_close(server->plane);
     loop_watch_close(server->watch);
