@@ -52,7 +52,7 @@ struct log_writer {
 
 static void queue_free(struct log_queue *queue)
 {
-    log_file_free(queue->file);
+    g_clear_pointer(&queue->file, log_file_free);
     g_free(queue->name);
     g_free(queue);
 }
@@ -61,6 +61,10 @@ static void queue_free(struct log_queue *queue)
 static int write_text(struct log_queue *queue, uint64_t max_bytes, unsigned keep,
                       const GString *text)
 {
+    if (queue->file == NULL) {
+        g_autofree char *directory = g_build_filename(queue->writer->directory, queue->name, NULL);
+        queue->file = log_file_new(directory);
+    }
     if (queue->refused > 0) {
         g_autoptr(GString) note = g_string_new(NULL);
         struct log_line line = {.epoch = 0};
@@ -224,11 +228,9 @@ struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)
     g_mutex_lock(&writer->lock);
     struct log_queue *queue = g_hash_table_lookup(writer->by_name, name);
     if (queue == NULL) {
-        g_autofree char *directory = g_build_filename(writer->directory, name, NULL);
         queue = g_new0(struct log_queue, 1);
         queue->writer = writer;
         queue->name = g_strdup(name);
-        queue->file = log_file_new(directory);
         queue->max_bytes = UINT64_MAX; /* no rotation until the limits are known */
         g_hash_table_insert(writer->by_name, queue->name, queue);
     }

@@ -46,7 +46,7 @@ struct words {
     struct stream *stream; /* NULL: closed */
     uint64_t epoch;
     uint32_t incarnation;
-    struct last_words last;
+    struct last_words *last; /* NULL until it writes there */
 };
 
 struct logs_watch {
@@ -106,6 +106,13 @@ static void keep(struct stream *stream, const char *bytes, size_t size)
     log_queue_write(stream->queue, text->str, text->len);
 }
 
+static void words_free(void *data)
+{
+    struct words *words = data;
+    g_free(words->last);
+    g_free(words);
+}
+
 /* NULL: this is not the stderr of the newest process of its name. */
 static struct words *words_of(const struct stream *stream)
 {
@@ -116,7 +123,8 @@ static struct words *words_of(const struct stream *stream)
 static void take(struct stream *stream, enum log_room room, const char *bytes, size_t size)
 {
     struct words *words = words_of(stream);
-    if (words != NULL) last_words_add(&words->last, bytes, size);
+    if (words != NULL && words->last == NULL) words->last = g_new0(struct last_words, 1);
+    if (words != NULL) last_words_add(words->last, bytes, size);
     if (room == LOG_ROOM_NEVER) {
         stream->lost += size;
         complain(stream->logs, stream->queue, "the disk takes nothing");
@@ -269,7 +277,7 @@ char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint3
     struct words *words = g_hash_table_lookup(logs->words, name);
     if (words == NULL || words->epoch != epoch || words->incarnation != incarnation) return NULL;
     if (words->stream != NULL) stream_read_rest(words->stream);
-    char *line = last_words_line(&words->last);
+    char *line = words->last != NULL ? last_words_line(words->last) : NULL;
     g_hash_table_remove(logs->words, name);
     return line;
 }
@@ -290,7 +298,7 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
     logs->waiting = g_ptr_array_new();
     deadline_open(&logs->recheck, loop, resume_streams, logs);
     logs->streams = g_hash_table_new(NULL, NULL);
-    logs->words = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    logs->words = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, words_free);
     logs->watches = g_ptr_array_new();
     logs->text = g_string_new(NULL);
     return logs;
