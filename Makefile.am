@@ -2,12 +2,12 @@
 ACLOCAL_AMFLAGS = -I build-aux/m4
 # The same flags for every file, so that each is compiled once; tests/check_arrows says who may use what.
 LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(UV_CFLAGS) $(CURL_CFLAGS) $(ARCHIVE_CFLAGS) \
-	$(MHD_CFLAGS) $(GNUTLS_CFLAGS) $(YAML_CFLAGS) $(LDNS_CFLAGS) $(CHECK_CFLAGS)
+	$(MHD_CFLAGS) $(GNUTLS_CFLAGS) $(YAML_CFLAGS) $(LDNS_CFLAGS) $(ZLIB_CFLAGS) $(CHECK_CFLAGS)
 AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
 	-DGLIB_VERSION_MIN_REQUIRED=GLIB_VERSION_2_70 -DGLIB_VERSION_MAX_ALLOWED=GLIB_VERSION_2_70 \
 	-DBROOD_LIBEXECDIR='"$(pkglibexecdir)"'
 AM_CFLAGS = -std=gnu11 $(WARNING_FLAGS) $(SANITIZER_FLAGS) $(PRECOMPILED)
-AM_LDFLAGS = $(SANITIZER_FLAGS)
+AM_LDFLAGS = $(COMPACT_LDFLAGS) $(SANITIZER_FLAGS)
 # A relative path, as it has one, is seen from three folders further down.
 AM_DISTCHECK_CONFIGURE_FLAGS = --with-libraft=$(if $(filter /%,$(LIBRAFT_PREFIX)),,../../../)$(LIBRAFT_PREFIX)
 

@@ -76,6 +76,7 @@ PKG_CHECK_MODULES([PROTOBUF_C], [libprotobuf-c >= 1.4.0])
 PKG_CHECK_MODULES([GLIB], [glib-2.0 >= 2.70])
 PKG_CHECK_MODULES([CURL], [libcurl >= 7.88])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
+PKG_CHECK_MODULES([ZLIB], [zlib])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
@@ -101,6 +102,20 @@ AS_IF([test "x$enable_sanitizers" = xno], [
     LDFLAGS=$saved_LDFLAGS
 ])
 AC_SUBST([STATIC_LDFLAGS])
+
+# Smaller programs (docs/decisions/0023-memory.md). Linker and loader must agree on packed relocations, so a program is run.
+COMPACT_LDFLAGS=
+AS_IF([test "x$enable_sanitizers" = xno], [
+    for flag in -Wl,--gc-sections -Wl,-z,pack-relative-relocs; do
+        AC_MSG_CHECKING([whether $flag works])
+        saved_LDFLAGS=$LDFLAGS
+        LDFLAGS="$LDFLAGS -Wl,--fatal-warnings $flag"
+        AC_RUN_IFELSE([AC_LANG_PROGRAM([], [])],
+            [COMPACT_LDFLAGS="$COMPACT_LDFLAGS $flag"; AC_MSG_RESULT([yes])], [AC_MSG_RESULT([no])], [AC_MSG_RESULT([unknown])])
+        LDFLAGS=$saved_LDFLAGS
+    done
+])
+AC_SUBST([COMPACT_LDFLAGS])
 
 AC_ARG_ENABLE([werror], [AS_HELP_STRING([--enable-werror], [warnings are errors (for CI)])], [], [enable_werror=no])
 WARNING_FLAGS="-Wall -Wextra -Wconversion -Wno-sign-conversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes"

@@ -46,13 +46,4 @@ http_libhttp_a_SOURCES = \
 	http/api/snapshot.c \
 	http/api/supervisors.c \
 	http/api/tokens.c
-http_libhttp_a_SOURCES += docs/openapi.h
-nodist_http_libhttp_a_SOURCES = docs/openapi.c
 HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(CONTROLPLANE_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)
-
-CLEANFILES += docs/openapi.c
-EXTRA_DIST += docs/openapi.sh docs/openapi_json.awk
-
-docs/openapi.c: $(top_srcdir)/docs/openapi.yaml $(top_srcdir)/docs/openapi.sh $(top_srcdir)/docs/openapi_json.awk
-	$(AM_V_GEN)$(MKDIR_P) docs && AWK='$(AWK)' sh $(top_srcdir)/docs/openapi.sh $(top_srcdir)/docs/openapi.yaml \
-		$(top_srcdir)/docs/openapi_json.awk > $@.new && mv $@.new $@

@@ -33,6 +33,8 @@ model_libmodel_a_SOURCES = \
 	model/variables.c model/variables.h \
 	model/spec_form.c
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
+# Most of the generated functions are never called: so the linker can drop them.
+%.pb-c.o: private AM_CFLAGS += -ffunction-sections -fdata-sections
 MODEL_LIBS = model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) -lm
 
 BUILT_SOURCES += model/brood.pb-c.c model/brood.pb-c.h

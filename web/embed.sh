@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints a C file that holds the given files as the table of web_files.h. Needs nothing but a POSIX shell, awk, od and cksum.
+# Prints a C file that holds the given files as the table of web_files.h. Needs nothing but a POSIX shell, awk, od, cksum and gzip.
 # usage: embed.sh FILE...
 set -eu
 LC_ALL=C
@@ -10,6 +10,7 @@ content_type() {
     *.html) echo 'text/html; charset=utf-8' ;;
     *.js) echo 'text/javascript; charset=utf-8' ;;
     *.css) echo 'text/css; charset=utf-8' ;;
+    *.json) echo 'application/json' ;;
     *.svg) echo 'image/svg+xml' ;;
     *)
         echo "embed.sh: what type of content is '$1'?" >&2
@@ -31,9 +32,9 @@ for file in "$@"; do
     if [ "$name" = index.html ]; then path=/; fi
     printf 'static const unsigned char file_%d[] = { /* %s */\n' "$number" "$name"
     # A number a byte; od -v prints repeated lines too.
-    od -A n -v -t u1 "$file" | awk '{ for (i = 1; i <= NF; i++) printf "%s,", $i; print "" }'
+    gzip -9n <"$file" | od -A n -v -t u1 | awk '{ for (i = 1; i <= NF; i++) printf "%s,", $i; print "" }'
     echo '};'
-    table="$table    { \"$path\", \"$type\", file_$number, $size, \"\\\\\"$checksum\\\\\"\" },
+    table="$table    { \"$path\", \"$type\", file_$number, sizeof file_$number, $size, \"\\\\\"$checksum\\\\\"\" },
 "
     number=$((number + 1))
 done

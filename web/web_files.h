@@ -1,4 +1,4 @@
-/* web_files.h — the dashboard's files, compiled into the program.
+/* web_files.h — the dashboard's files and the API's description, compiled into the program.
  * The table is made from web/ at build time by embed.sh. Everything in it is constant and lives as
  * long as the program; any thread may read it. */
 #ifndef BROOD_WEB_WEB_FILES_H
@@ -9,8 +9,9 @@
 struct web_file {
     const char *path; /* of the URL: "/" is the page itself, others are such as "/app.js" */
     const char *type; /* for Content-Type, with its charset where it has one */
-    const unsigned char *bytes;
-    size_t size;
+    const unsigned char *compressed; /* by gzip */
+    size_t compressed_size;
+    size_t size; /* of the content */
     const char
         *etag; /* a checksum of the content, in its double quotes, as the ETag header wants it */
 };
@@ -22,5 +23,10 @@ struct web_file {
 
 extern const struct web_file web_files[];
 extern const size_t web_file_count;
+
+/* The file whose path is "/" and `name`, or NULL. */
+const struct web_file *web_file_find(const char *name);
+/* Its `size` bytes. The first call decompresses them, and they are never freed. */
+const void *web_file_content(const struct web_file *file);
 
 #endif

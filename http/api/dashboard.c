@@ -1,21 +1,19 @@
 /* dashboard.c — the dashboard's files and the API's description, both compiled in. */
-#include "docs/openapi.h"
 #include "http/api/handlers.h"
 #include "http/response.h"
 #include "web/web_files.h"
 
 #include <string.h>
 
-static void answer_file(struct request *request, const char *type, const unsigned char *bytes,
-                        size_t size, const char *etag)
+static void answer_file(struct request *request, const struct web_file *file)
 {
     const char *known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
-    bool same = known != NULL && strstr(known, etag) != NULL;
-    struct MHD_Response *response =
-        MHD_create_response_from_buffer(same ? 0 : size, (void *)bytes, MHD_RESPMEM_PERSISTENT);
+    bool same = known != NULL && strstr(known, file->etag) != NULL;
+    struct MHD_Response *response = MHD_create_response_from_buffer(
+        same ? 0 : file->size, (void *)web_file_content(file), MHD_RESPMEM_PERSISTENT);
 
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
-    MHD_add_response_header(response, MHD_HTTP_HEADER_ETAG, etag);
+    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, file->type);
+    MHD_add_response_header(response, MHD_HTTP_HEADER_ETAG, file->etag);
     response_add_headers(request, response);
     MHD_del_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-cache");
@@ -29,18 +27,13 @@ static void answer_file(struct request *request, const char *type, const unsigne
 void dashboard_file(struct request *request)
 {
     const char *name = request->arguments[0] != NULL ? request->arguments[0] : "";
+    const struct web_file *file = web_file_find(name);
 
-    for (size_t i = 0; i < web_file_count; i++) {
-        const struct web_file *file = &web_files[i];
-        if (strcmp(file->path + 1, name) == 0) {
-            answer_file(request, file->type, file->bytes, file->size, file->etag);
-            return;
-        }
-    }
-    response_problem(request, FAULT_NOT_FOUND, "", "there is no route '/%s'", name);
+    if (file != NULL) answer_file(request, file);
+    else response_problem(request, FAULT_NOT_FOUND, "", "there is no route '/%s'", name);
 }
 
 void dashboard_openapi(struct request *request)
 {
-    answer_file(request, "application/json", openapi_json, openapi_json_size, openapi_json_etag);
+    answer_file(request, web_file_find("openapi.json"));
 }

@@ -1,9 +1,9 @@
 /* The description says what is there: every route is in it, and every operation in it is asked
  * of a real server, with its example, and answers as it says. */
-#include "docs/openapi.h"
 #include "http/routes.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
+#include "web/web_files.h"
 
 #include <glib.h>
 #include <string.h>
@@ -12,7 +12,8 @@ static cJSON *description;
 
 static void set_up(void)
 {
-    description = cJSON_ParseWithLength((const char *)openapi_json, openapi_json_size);
+    const struct web_file *file = web_file_find("openapi.json");
+    description = cJSON_ParseWithLength(web_file_content(file), file->size);
     ck_assert_ptr_nonnull(description);
 }
 
