@@ -4,6 +4,7 @@
 #include "agent/stop_signal.h"
 #include "base/clock.h"
 #include "base/descriptor_table.h"
+#include "base/heap_trim.h"
 #include "base/message.h"
 #include "base/trace.h"
 #include "client/endpoints.h"
@@ -525,6 +526,7 @@ void agent_outlive_warden(struct agent *agent)
 int agent_main(const struct agent_options *options)
 {
     struct agent agent = {.ready = false};
+    struct heap_trim trim;
     g_autoptr(GError) error = NULL;
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* at the file size limit, fail the write and keep running */
@@ -534,7 +536,9 @@ int agent_main(const struct agent_options *options)
     bool opened = agent_open(&agent, options, &error);
     if (opened && warden_link_serving(agent.link, &error)) {
         log_info("agent of node=%s http=%s", options->name, agent_http_address(agent.http));
+        heap_trim_open(&trim, &agent.loop);
         uv_run(&agent.loop, UV_RUN_DEFAULT);
+        heap_trim_close(&trim);
     } else {
         log_warning("start the agent: %s", error->message);
     }

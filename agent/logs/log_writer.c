@@ -11,7 +11,6 @@
 
 struct log_queue {
     struct log_writer *writer;
-    char *name;
     struct log_file *file; /* this and the next two belong to the thread */
     uint64_t refused;      /* bytes of failed writes that the file does not mention yet */
     int refused_error;     /* … and why */
@@ -26,6 +25,7 @@ struct log_queue {
     int error;            /* errno of the last write, or 0 */
     uint64_t max_bytes;
     unsigned keep;
+    char name[];
 };
 
 struct log_writer {
@@ -53,7 +53,6 @@ struct log_writer {
 static void queue_free(struct log_queue *queue)
 {
     g_clear_pointer(&queue->file, log_file_free);
-    g_free(queue->name);
     g_free(queue);
 }
 
@@ -228,9 +227,9 @@ struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)
     g_mutex_lock(&writer->lock);
     struct log_queue *queue = g_hash_table_lookup(writer->by_name, name);
     if (queue == NULL) {
-        queue = g_new0(struct log_queue, 1);
+        queue = g_malloc0(sizeof *queue + strlen(name) + 1);
         queue->writer = writer;
-        queue->name = g_strdup(name);
+        strcpy(queue->name, name);
         queue->max_bytes = UINT64_MAX; /* no rotation until the limits are known */
         g_hash_table_insert(writer->by_name, queue->name, queue);
     }

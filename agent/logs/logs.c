@@ -47,6 +47,7 @@ struct words {
     uint64_t epoch;
     uint32_t incarnation;
     struct last_words *last; /* NULL until it writes there */
+    char name[];
 };
 
 struct logs_watch {
@@ -255,9 +256,9 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
         set_limits(stream->queue, spec != NULL ? spec->logs : NULL);
         g_hash_table_add(logs->streams, stream);
         if (i == 1) {
-            struct words *words = g_new0(struct words, 1);
+            struct words *words = g_malloc(sizeof *words + strlen(name) + 1);
             *words = (struct words){.stream = stream, .epoch = epoch, .incarnation = incarnation};
-            g_hash_table_replace(logs->words, g_strdup(name), words);
+            g_hash_table_replace(logs->words, strcpy(words->name, name), words);
         }
         uv_poll_start(&stream->poll, UV_READABLE, on_readable);
     }
@@ -298,7 +299,7 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
     logs->waiting = g_ptr_array_new();
     deadline_open(&logs->recheck, loop, resume_streams, logs);
     logs->streams = g_hash_table_new(NULL, NULL);
-    logs->words = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, words_free);
+    logs->words = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, words_free);
     logs->watches = g_ptr_array_new();
     logs->text = g_string_new(NULL);
     return logs;
