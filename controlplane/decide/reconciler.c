@@ -23,7 +23,7 @@ struct reconciler {
     GQueue list;          /* the same, oldest first; keys of `listed` */
     GTree *due;           /* struct due → itself: children that wait for a time */
     GHashTable *due_of;   /* name → its struct due */
-    GHashTable *unplaced; /* names that fit nowhere; retried when room may have appeared */
+    GHashTable *unplaced; /* records that fit nowhere; retried when room may have appeared */
     bool freed;           /* such a retry was put off */
     uint64_t looked_ms;   /* the last delayed retry */
     GPtrArray *reasons;   /* Brood__Assign__Item *: why they fit nowhere, not yet proposed */
@@ -46,13 +46,25 @@ static void due_free(void *data)
     g_free(due);
 }
 
+static guint hash_name(const void *child)
+{
+    return g_str_hash(((const struct child_record *)child)->name);
+}
+
+static gboolean has_same_name(const void *a, const void *b)
+{
+    const struct child_record *left = a, *right = b;
+    return strcmp(left->name, right->name) == 0;
+}
+
 struct reconciler *reconciler_new(void)
 {
     struct reconciler *reconciler = g_new0(struct reconciler, 1);
     reconciler->listed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     reconciler->due = g_tree_new_full(compare_due, NULL, due_free, NULL);
     reconciler->due_of = g_hash_table_new(g_str_hash, g_str_equal);
-    reconciler->unplaced = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    reconciler->unplaced =
+        g_hash_table_new_full(hash_name, has_same_name, (GDestroyNotify)child_unref, NULL);
     reconciler->reasons = g_ptr_array_new_with_free_func(message_free);
     reconciler->lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_queue_init(&reconciler->list);
@@ -136,10 +148,10 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
 static void list_unplaced(struct reconciler *reconciler)
 {
     GHashTableIter iterator;
-    void *name;
+    void *child;
     g_hash_table_iter_init(&iterator, reconciler->unplaced);
-    while (g_hash_table_iter_next(&iterator, &name, NULL))
-        list_child(reconciler, name);
+    while (g_hash_table_iter_next(&iterator, &child, NULL))
+        list_child(reconciler, ((const struct child_record *)child)->name);
 }
 
 /* A child has left a node, or may have left a group that others keep apart from. */
@@ -224,7 +236,7 @@ static void decide_placement(struct round *round, const struct child_record *chi
     }
     const struct node_record *node = choose(round, child, reason, sizeof reason);
     if (node == NULL) {
-        g_hash_table_add(round->reconciler->unplaced, g_strdup(child->name));
+        g_hash_table_add(round->reconciler->unplaced, child_ref(child));
         if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
             return;
     }
@@ -256,7 +268,7 @@ static void decide_forget(struct round *round, const struct child_record *child,
 static void decide(struct round *round, const char *name)
 {
     const struct child_record *child = state_child(round->state, name);
-    g_hash_table_remove(round->reconciler->unplaced, name);
+    g_hash_table_remove(round->reconciler->unplaced, &(struct child_record){.name = (char *)name});
     forget_due(round->reconciler, name);
     if (child == NULL) return;
     if (wants_placement(child)) decide_placement(round, child);
