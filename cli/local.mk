@@ -8,6 +8,7 @@ cli_libcli_a_SOURCES = \
 	cli/exit_code.c cli/exit_code.h \
 	cli/human.c cli/human.h \
 	cli/job.c cli/job.h \
+	cli/libexec.c cli/libexec.h \
 	cli/log_follower.c cli/log_follower.h \
 	cli/manifest_file.c cli/manifest_file.h \
 	cli/manifest_set.c cli/manifest_set.h \
@@ -86,6 +87,7 @@ brood_SOURCES = cli/main.c \
 	cli/commands/server_recover.c \
 	cli/commands/snapshot.c \
 	cli/commands/token.c
+brood_LDFLAGS = $(AM_LDFLAGS) $(DNS_MODULE_IMPORTS)
 brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
 # The program says itself what its man pages have, and what a shell may complete.

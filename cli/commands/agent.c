@@ -5,6 +5,7 @@
 #include "base/address.h"
 #include "cli/command.h"
 #include "cli/config_file.h"
+#include "cli/libexec.h"
 #include "cli/node_join.h"
 #include "cli/secrets.h"
 #include "client/endpoints.h"
@@ -204,25 +205,13 @@ static bool parse(int argc, char **argv, int *exit_code)
     return true;
 }
 
-/* Tries BROOD_WARDEN, this program's directory, the build tree, a relocated installation, and the
- * configured one, in this order. */
-static char *find_warden(const char *program, GError **error)
+static char *find_warden(GError **error)
 {
     const char *given = g_getenv("BROOD_WARDEN");
     if (given != NULL && *given != '\0') return g_canonicalize_filename(given, NULL);
-    g_autofree char *directory = g_path_get_dirname(program);
-    static const char *const places[] = {"brood-warden", "agent/warden/brood-warden",
-                                         "../libexec/brood/brood-warden",
-                                         BROOD_LIBEXECDIR "/brood-warden"};
-    for (size_t i = 0; i < G_N_ELEMENTS(places); i++) {
-        char *path = g_canonicalize_filename(places[i], directory);
-        if (access(path, X_OK) == 0) return path;
-        g_free(path);
-    }
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT,
-                "brood-warden is neither in %s nor in %s; BROOD_WARDEN may name it", directory,
-                BROOD_LIBEXECDIR);
-    return NULL;
+    char *path = libexec_find("brood-warden", error);
+    if (path == NULL) g_prefix_error(error, "BROOD_WARDEN is not set, and ");
+    return path;
 }
 
 static void add(GPtrArray *arguments, const char *option, const char *value)
@@ -272,7 +261,7 @@ static bool make_warden_arguments(char ***arguments)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *program = g_file_read_link("/proc/self/exe", &error);
-    g_autofree char *warden = program == NULL ? NULL : find_warden(program, &error);
+    g_autofree char *warden = program == NULL ? NULL : find_warden(&error);
     if (warden == NULL) {
         command_fail(EXIT_FAILED, "%s", error->message);
         return false;
