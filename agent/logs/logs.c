@@ -6,19 +6,27 @@
 #include "agent/logs/log_writer.h"
 #include "base/clock.h"
 #include "base/deadline.h"
+#include "base/fail_errno.h"
 #include "model/limits.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #define READ_BYTES (64u * 1024) /* for one child in one turn of the loop */
-#define READS_AT_END 16         /* to drain a pipe, which holds at most a mebibyte */
-#define COMPLAIN_MS 60000       /* between two warnings about lost output */
-#define RECHECK_MS 100          /* between two attempts to resume paused streams */
+#define STREAMS_A_TURN 256
+#define READS_AT_END 16   /* to drain a pipe, which holds at most a mebibyte */
+#define COMPLAIN_MS 60000 /* between two warnings about lost output */
+#define RECHECK_MS 100    /* between two attempts to resume paused streams */
 
 struct logs {
-    uv_loop_t *loop;
+    /* The pipes have an epoll instance of their own: a uv_poll_t for each would take three times
+     * the memory and the system calls. */
+    int pipes;
+    uv_poll_t poll; /* of `pipes`; active while there are streams */
+    unsigned open_handles;
     char *directory;
     struct log_writer *writer;
     GHashTable *streams;     /* set of struct stream */
@@ -31,7 +39,6 @@ struct logs {
 };
 
 struct stream {
-    uv_poll_t poll;
     struct logs *logs;
     struct log_queue *queue;
     struct secret_mask *mask; /* NULL: its child has no secrets */
@@ -155,12 +162,15 @@ static enum stream_read stream_read(struct stream *stream, enum log_room room, s
     return STREAM_READ;
 }
 
-static void stream_freed(uv_handle_t *handle)
+static bool stream_watch(struct stream *stream)
 {
-    struct stream *stream = handle->data;
-    close(stream->fd);
-    secret_mask_free(stream->mask);
-    g_free(stream);
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = stream};
+    return epoll_ctl(stream->logs->pipes, EPOLL_CTL_ADD, stream->fd, &event) == 0;
+}
+
+static void stream_unwatch(const struct stream *stream)
+{
+    epoll_ctl(stream->logs->pipes, EPOLL_CTL_DEL, stream->fd, NULL);
 }
 
 static void stream_close(struct stream *stream)
@@ -170,30 +180,41 @@ static void stream_close(struct stream *stream)
     if (stream->mask != NULL) take_masked(stream, log_queue_room(stream->queue), "", 0);
     if (words != NULL) words->stream = NULL;
     if (stream->waits) g_ptr_array_remove_fast(logs->waiting, stream);
+    else stream_unwatch(stream); /* close would not, since the warden has the pipe too */
     g_hash_table_remove(logs->streams, stream);
-    uv_poll_stop(&stream->poll);
-    uv_close((uv_handle_t *)&stream->poll, stream_freed);
+    if (g_hash_table_size(logs->streams) == 0) uv_poll_stop(&logs->poll);
     write_stream_lost(stream);
     logs_notify(logs, log_queue_name(stream->queue));
     log_queue_release(stream->queue);
+    close(stream->fd);
+    secret_mask_free(stream->mask);
+    g_free(stream);
 }
 
-static void on_readable(uv_poll_t *poll, int status, int events)
+static void stream_serve(struct stream *stream)
 {
-    struct stream *stream = poll->data;
     struct logs *logs = stream->logs;
     enum log_room room = log_queue_room(stream->queue);
     /* The prefixes of short lines multiply what is read by up to thirty. */
     size_t most = room == LOG_ROOM_LITTLE ? LIMIT_OUTPUT_SHARE_BYTES / 32 : READ_BYTES;
-    (void)events;
     if (room == LOG_ROOM_SOON) {
-        uv_poll_stop(poll);
+        stream_unwatch(stream);
         stream->waits = true;
         g_ptr_array_add(logs->waiting, stream);
         if (logs->waiting->len == 1) deadline_set(&logs->recheck, clock_boot_ms() + RECHECK_MS);
-    } else if (status < 0 || stream_read(stream, room, most) == STREAM_ENDED) {
+    } else if (stream_read(stream, room, most) == STREAM_ENDED) {
         stream_close(stream);
     }
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    struct logs *logs = poll->data;
+    struct epoll_event ready[STREAMS_A_TURN];
+    (void)status, (void)events;
+    int count = epoll_wait(logs->pipes, ready, STREAMS_A_TURN, 0);
+    for (int i = 0; i < count; i++)
+        stream_serve(ready[i].data.ptr); /* closes no stream but its own */
 }
 
 /* Resumes the streams that have room now, or have waited too long for it. */
@@ -202,10 +223,9 @@ static void resume_streams(void *data)
     struct logs *logs = data;
     for (guint i = logs->waiting->len; i > 0; i--) {
         struct stream *stream = g_ptr_array_index(logs->waiting, i - 1);
-        if (log_queue_room(stream->queue) == LOG_ROOM_SOON) continue;
+        if (log_queue_room(stream->queue) == LOG_ROOM_SOON || !stream_watch(stream)) continue;
         stream->waits = false;
         g_ptr_array_remove_index_fast(logs->waiting, i - 1);
-        uv_poll_start(&stream->poll, UV_READABLE, on_readable);
     }
     deadline_set(&logs->recheck,
                  logs->waiting->len > 0 ? clock_boot_ms() + RECHECK_MS : UINT64_MAX);
@@ -240,16 +260,15 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
     for (int i = 0; i < 2; i++) {
         if (output[i] < 0) continue;
         struct stream *stream = g_new0(struct stream, 1);
-        if (uv_poll_init(logs->loop, &stream->poll, output[i]) != 0) {
+        stream->logs = logs;
+        stream->fd = output[i];
+        if (ioctl(stream->fd, FIONBIO, &(int){1}) != 0 || !stream_watch(stream)) {
             log_warning("output cannot be read name=%s", name);
             close(output[i]);
             g_free(stream);
             continue;
         }
-        stream->poll.data = stream;
-        stream->logs = logs;
         stream->queue = log_writer_queue(logs->writer, name);
-        stream->fd = output[i];
         stream->line =
             (struct log_line){.stream = streams[i], .epoch = epoch, .incarnation = incarnation};
         stream->mask = secret_mask_new(spec);
@@ -260,7 +279,8 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
             *words = (struct words){.stream = stream, .epoch = epoch, .incarnation = incarnation};
             g_hash_table_replace(logs->words, strcpy(words->name, name), words);
         }
-        uv_poll_start(&stream->poll, UV_READABLE, on_readable);
+        if (g_hash_table_size(logs->streams) == 1)
+            uv_poll_start(&logs->poll, UV_READABLE, on_readable);
     }
 }
 
@@ -293,7 +313,14 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
         return NULL;
     }
     struct logs *logs = g_new0(struct logs, 1);
-    logs->loop = loop;
+    logs->pipes = epoll_create1(EPOLL_CLOEXEC);
+    if (logs->pipes < 0 || uv_poll_init(loop, &logs->poll, logs->pipes) != 0) {
+        fail_errno(error, "watch the output for", directory);
+        if (logs->pipes >= 0) close(logs->pipes);
+        g_free(logs);
+        return NULL;
+    }
+    logs->poll.data = logs;
     logs->directory = g_strdup(directory);
     logs->writer = log_writer_open(loop, directory, on_written, logs);
     logs->waiting = g_ptr_array_new();
@@ -305,10 +332,10 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
     return logs;
 }
 
-static void on_closed(uv_handle_t *timer)
+static void on_closed(uv_handle_t *handle)
 {
-    const struct deadline *recheck = timer->data;
-    g_free(recheck->data); /* the struct logs, which contains the timer */
+    struct logs *logs = handle->data;
+    if (--logs->open_handles == 0) g_free(logs);
 }
 
 void logs_detach_all(struct logs *logs)
@@ -333,7 +360,11 @@ void logs_close(struct logs *logs)
     g_ptr_array_free(logs->watches, TRUE);
     g_string_free(logs->text, TRUE);
     g_free(logs->directory);
+    logs->open_handles = 2;
+    logs->recheck.timer.data = logs;
     uv_close((uv_handle_t *)&logs->recheck.timer, on_closed);
+    uv_close((uv_handle_t *)&logs->poll, on_closed);
+    close(logs->pipes);
 }
 
 char *logs_child_directory(const struct logs *logs, const char *name)
