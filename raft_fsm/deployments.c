@@ -147,6 +147,17 @@ static int compare_ends(const void *a, const void *b, void *data)
     return left != right ? (left > right) - (left < right) : compare_numbers(a, b, data);
 }
 
+static guint hash_name(const void *step)
+{
+    return g_str_hash(((const struct step *)step)->name);
+}
+
+static gboolean has_same_name(const void *a, const void *b)
+{
+    const struct step *left = a, *right = b;
+    return strcmp(left->name, right->name) == 0;
+}
+
 struct deployments *deployments_new(void)
 {
     struct deployments *store = g_new0(struct deployments, 1);
@@ -155,7 +166,7 @@ struct deployments *deployments_new(void)
     store->blocked = g_tree_new_with_data(compare_numbers, NULL);
     store->touched = g_tree_new_with_data(compare_numbers, NULL);
     store->ended = g_tree_new_with_data(compare_ends, NULL);
-    store->steps = g_hash_table_new(g_str_hash, g_str_equal);
+    store->steps = g_hash_table_new(hash_name, has_same_name);
     return store;
 }
 
@@ -198,7 +209,7 @@ static void add_to_indexes(struct state *state, struct deployment *deployment)
     store->gradual += deployment->gradual;
     blobs_count_deployment(state->blobs, deployment, 1);
     for (size_t i = 0; i < deployment->step_count; i++)
-        g_hash_table_replace(store->steps, deployment->steps[i].name, &deployment->steps[i]);
+        g_hash_table_add(store->steps, &deployment->steps[i]);
 }
 
 static void remove_from_indexes(struct state *state, const struct deployment *deployment)
@@ -215,7 +226,7 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
     store->gradual -= deployment->gradual;
     blobs_count_deployment(state->blobs, deployment, -1);
     for (size_t i = 0; i < deployment->step_count; i++)
-        g_hash_table_remove(store->steps, deployment->steps[i].name);
+        g_hash_table_remove(store->steps, &deployment->steps[i]);
 }
 
 void state_load_deployment(struct state *state, struct deployment *deployment)
@@ -325,10 +336,11 @@ void state_each_active_deployment(const struct state *state, deployment_visitor 
 
 const struct step *state_step(const struct state *state, const char *name)
 {
-    const struct step *step = g_hash_table_lookup(state->deployments->steps, name);
+    const struct step *step =
+        g_hash_table_lookup(state->deployments->steps, &(struct step){.name = (char *)name});
     if (step != NULL || !g_str_has_suffix(name, STAND_IN_SUFFIX)) return step;
     g_autofree char *covered = g_strndup(name, strlen(name) - strlen(STAND_IN_SUFFIX));
-    step = g_hash_table_lookup(state->deployments->steps, covered);
+    step = g_hash_table_lookup(state->deployments->steps, &(struct step){.name = covered});
     return step != NULL && step->stand_in != STAND_IN_NONE ? step : NULL;
 }
 

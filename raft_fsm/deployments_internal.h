@@ -11,7 +11,7 @@ struct deployments {
     GTree *active, *blocked;
     GTree *ended;      /* this one by the time of their end */
     GTree *touched;    /* those that the command under way may have allowed to advance */
-    GHashTable *steps; /* name → its step in an active one; the iteration order is never used */
+    GHashTable *steps; /* of active ones, hashed by name; the iteration order is never used */
     size_t gradual;    /* active ones */
     size_t ended_bytes;
     uint64_t acting; /* the one that is changing children just now; 0: none */
