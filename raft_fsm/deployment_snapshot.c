@@ -80,7 +80,7 @@ static bool restore_step(const struct state *state, struct deployment *deploymen
                                             .generation = message->generation,
                                             .since_index = message->since_index,
                                             .failures = message->failures,
-                                            .rule = message->rule,
+                                            .rule = (uint16_t)message->rule,
                                             .stand_in = (enum stand_in)message->stand_in,
                                             .disrupts = message->disrupts,
                                         });

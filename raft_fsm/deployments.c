@@ -8,6 +8,8 @@
 /* What a step or a spec costs beside its bytes. No sizeof: all servers must count alike. */
 #define OVERHEAD_BYTES 192
 
+G_STATIC_ASSERT(LIMIT_MANIFEST_CHILDREN <= UINT16_MAX); /* step->rule */
+
 /* ------------------------------------------------------------------ records */
 
 struct deployment *deployment_new(Brood__Deployment *head, Brood__RolloutRule *const *rules,

@@ -12,7 +12,7 @@
 #define STEP_ACTION(action) BROOD__DEPLOYMENT_STEP__ACTION__##action
 
 /* With start_first, a second child serves while the first is replaced (decision 14). */
-enum stand_in {
+enum __attribute__((packed)) stand_in {
     STAND_IN_NONE,
     STAND_IN_STARTS, /* the step's state is that of the stand-in */
     STAND_IN_SERVES, /* it has passed */
@@ -28,11 +28,11 @@ struct step {
     uint64_t since_index; /* when it entered its state */
     Brood__DeploymentStep__Action action;
     Brood__DeploymentStep__State state;
-    enum stand_in stand_in;
     uint32_t failures; /* of processes that run `target` */
-    uint32_t rule;     /* its position in the rules, plus 1; 0: it has none */
-    bool disrupts;     /* the change can take the child out of service */
-    bool touched;      /* its child has changed in the command under way */
+    uint16_t rule;     /* its position in the rules, plus 1; 0: it has none */
+    enum stand_in stand_in;
+    bool disrupts : 1; /* the change can take the child out of service */
+    bool touched : 1;  /* its child has changed in the command under way */
 };
 
 /* Unlike other records it is changed in place, unless a snapshot shares it. */

@@ -108,7 +108,7 @@ static void add_steps(const struct state *state, struct deployment *deployment,
             continue;
         struct step *step = add_step(state, deployment, planned,
                                      i < command->n_children ? command->children[i] : NULL);
-        step->rule = GPOINTER_TO_UINT(g_hash_table_lookup(rules, step->name));
+        step->rule = (uint16_t)GPOINTER_TO_UINT(g_hash_table_lookup(rules, step->name));
     }
 }
 

@@ -45,13 +45,12 @@ def say_memory(cluster, children):
     warden = memory_kib(cluster.pid("warden-n1"))
     for kind, size in zip(("rss", "pss", "private"), warden):
         say(f"warden_{kind}_{children}_children", size, "KiB")
-    say(f"agent_rss_{children}_children", memory_kib(cluster.pid("agent-n1"))[0], "KiB")
     return warden[2]
 
 
 @group
 def start_figures(bench):
-    """1000 children in one apply, on three nodes and on one, and the memory of warden and agent."""
+    """1000 children in one apply, on three nodes and on one, and the memory of the warden."""
     cluster = bench.cluster(servers=3, agents=3)
     try:
         applied, took = start_all(cluster, "3_agents")
