@@ -34,7 +34,7 @@ static struct {
     uint64_t acknowledged; /* the highest revision acknowledged to an operator */
     unsigned excused[NODES_MAX + 1];
     uint64_t excused_overlaps;
-    bool recovered;
+    moment recovered_at; /* the last time; 0: never */
 } checks;
 
 void checks_open(const struct checks_options *options)
@@ -132,7 +132,7 @@ static void check_fence_grows(const struct task *task)
                      (task->epoch == past->epoch && task->incarnation > past->incarnation);
         /* A recovery may make the older of two overlapping epochs current again: docs/RECOVERY.md.
          */
-        bool revived = checks.recovered && process_may_overlap(task->name) &&
+        bool revived = checks.recovered_at != 0 && process_may_overlap(task->name) &&
                        task->epoch < past->epoch && task->incarnation > 1;
         if (!grows && !revived) {
             world_fail("the fence of %s does not grow: %" G_GUINT64_FORMAT
@@ -256,9 +256,11 @@ void checks_acknowledged(uint64_t revision)
     checks.acknowledged = MAX(checks.acknowledged, revision);
 }
 
-void checks_forget_history(void)
+void checks_forget_history(moment copied_at, uint64_t era_index)
 {
-    checks.recovered = true;
+    /* A copy that has missed a recovery may begin below that one's era: docs/RECOVERY.md. */
+    if (copied_at < checks.recovered_at) checks.acknowledged = MIN(checks.acknowledged, era_index);
+    checks.recovered_at = world_now();
     g_hash_table_remove_all(checks.entries);
     g_hash_table_remove_all(checks.digests);
 }

@@ -35,7 +35,7 @@ unsigned checks_starts(const char *name);
 /* This write was acknowledged to an operator. */
 void checks_acknowledged(uint64_t revision);
 /* All servers go on from an older copy. Its last entries may be ones that were never committed. */
-void checks_forget_history(void);
+void checks_forget_history(moment copied_at, uint64_t era_index);
 
 /* After the last fault: returns the first thing that has not settled, for g_free, or NULL.
  * `waits` is set when that is a rollout, or a child which is delayed for exhausting its restart

@@ -8,6 +8,7 @@
 
 struct recovery {
     struct raft_disk disk;
+    moment copied_at;
     Brood__Command *era; /* NULL: there is no copy */
     void (*done)(void);
 };
@@ -24,6 +25,7 @@ struct recovery *recovery_copy(unsigned number, moment lasts)
         state_revision(state) < state_revision(server_state(leader)))
         return recovery;
     raft_disk_copy(&recovery->disk, &server->disk);
+    recovery->copied_at = world_now();
     recovery->era =
         era_command_new(state, state_at_ms(state) + (lasts + TAKES) / MILLISECOND, NULL);
     return recovery;
@@ -56,7 +58,7 @@ static void recover(void *data)
         server_kill(i); /* the end of another fault may have started it */
         term = MAX(term, server_get(i)->disk.term);
     }
-    checks_forget_history();
+    checks_forget_history(recovery->copied_at, recovery->era->begin_era->index);
     for (unsigned i = 1; i <= servers_count(); i++) {
         struct raft_disk *disk = &server_get(i)->disk;
         struct raft_directory_mark mark = disk->mark;
