@@ -6,6 +6,7 @@
 #include "agent/waits.h"
 #include "agent/warden_link.h"
 #include "base/clock.h"
+#include "base/hash.h"
 #include "base/message.h"
 #include "base/trace.h"
 
@@ -112,14 +113,16 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
     } else {
         lease_granted(&renewer->lease, now_ms, lease_ms, budget_ms);
     }
+    lease_keep_phase(&renewer->lease, hash_pair(renewer->node, ""));
     endpoints_answered(renewer->servers);
     trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(renewer->lease.end_ms - now_ms));
     exchange_cancel(&renewer->second);
     exchange_cancel(&renewer->first);
     warden_tell_lease(renewer->socket, renewer->lease.end_ms, renewer->lease.lease_ms);
     endpoints_update(renewer->servers, (const char *const *)grant->servers, grant->n_servers);
-    tell(renewer,
-         (struct news){.grant = grant, .server = g_strdup(endpoints_current(renewer->servers))});
+    char *server = g_strdup(endpoints_current(renewer->servers));
+    endpoints_follow(renewer->servers, grant->leader); /* forwarding would triple the cost */
+    tell(renewer, (struct news){.grant = grant, .server = server});
 }
 
 /* No retry is scheduled while the other request is still in flight. */

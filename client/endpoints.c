@@ -15,6 +15,8 @@ struct endpoints {
     char *who;           /* the key of endpoints_spread, or NULL */
     guint failed_in_row; /* since the last answer */
     uint64_t wait_ms;    /* before the next round; 0: no round has failed */
+    char *tried;         /* a leader that was followed and has not answered, or NULL */
+    guint named;         /* how often it has been named since */
 };
 
 static bool host_is_valid(const char *host, size_t length)
@@ -99,6 +101,7 @@ void endpoints_free(struct endpoints *endpoints)
     g_ptr_array_unref(endpoints->urls);
     g_ptr_array_unref(endpoints->given);
     g_free(endpoints->who);
+    g_free(endpoints->tried);
     g_free(endpoints);
 }
 
@@ -193,6 +196,25 @@ static bool is_unchanged(const struct endpoints *endpoints, const char *const *a
     for (size_t i = 0; same && i < count; i++)
         same = g_strcmp0((char *)endpoints->urls->pdata[i] + scheme_length, addresses[i]) == 0;
     return same;
+}
+
+void endpoints_follow(struct endpoints *endpoints, const char *leader)
+{
+    GPtrArray *urls = endpoints->urls;
+    guint at = 0;
+    while (at < urls->len &&
+           g_strcmp0((char *)urls->pdata[at] + strlen(endpoints->scheme), leader) != 0)
+        at++;
+    if (at == urls->len) return;
+    bool in_vain = at != endpoints->current && g_strcmp0(endpoints->tried, leader) == 0;
+    if (in_vain && ++endpoints->named < ENDPOINTS_FOLLOW_AGAIN) return;
+    g_clear_pointer(&endpoints->tried, g_free);
+    if (at == endpoints->current) return;
+    endpoints->tried = g_strdup(leader);
+    endpoints->named = 0;
+    char *url = g_ptr_array_steal_index(urls, at);
+    if (at < endpoints->current) endpoints->current -= 1;
+    g_ptr_array_insert(urls, (gint)endpoints->current, url);
 }
 
 void endpoints_update(struct endpoints *endpoints, const char *const *addresses, size_t count)

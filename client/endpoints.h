@@ -31,6 +31,11 @@ uint64_t endpoints_failed(struct endpoints *endpoints);
 void endpoints_answered(struct endpoints *endpoints);
 /* Makes `url` (from endpoints_current) current, if it is in the list. */
 void endpoints_select(struct endpoints *endpoints, const char *url);
+/* The current one has answered, and names `leader` ("host:port"; may be NULL). If that is in the
+ * list it becomes current, and the one that answered comes next. A leader that did not answer this
+ * client itself is tried again only at every ENDPOINTS_FOLLOW_AGAIN-th call. */
+#define ENDPOINTS_FOLLOW_AGAIN 30
+void endpoints_follow(struct endpoints *endpoints, const char *leader);
 /* Appends an address, unless it is malformed or already there. */
 void endpoints_add(struct endpoints *endpoints, const char *address);
 /* Picks the current address by hashing `who`, now and whenever the list changes. Many clients then

@@ -3121,6 +3121,7 @@ components:
         lease_ms: {"type": "integer"}
         kill_budget_ms: {"type": "integer"}
         assignments_index: {"type": "integer"}
+        leader: {"type": "string", "description": "The one of the servers that has granted it"}
         servers: {"type": "array", "items": {"type": "string"}}
     Assignments:
       type: object

@@ -49,6 +49,12 @@ void lease_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms, uint
     lease->sent_ms = lease->second_ms = 0;
 }
 
+void lease_keep_phase(struct lease *lease, uint64_t phase)
+{
+    uint64_t period_ms = lease->lease_ms / 5;
+    if (period_ms > 0) lease->renew_at_ms -= (lease->renew_at_ms - phase % period_ms) % period_ms;
+}
+
 void lease_failed(struct lease *lease, uint64_t now_ms, uint64_t wait_ms)
 {
     uint64_t most_ms = lease->lease_ms / 50; /* find a new leader soon after its election */

@@ -26,6 +26,9 @@ void lease_sent(struct lease *lease, uint64_t now_ms);
 /* It was granted: the end moves to (when it was sent) + T, never back. */
 void lease_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
                    uint64_t kill_budget_ms);
+/* After a grant: brings the next renewal forward to a time that is `phase` modulo T/5. Agents with
+ * different phases then do not stay in step after they have waited for the same election. */
+void lease_keep_phase(struct lease *lease, uint64_t phase);
 /* It was not: ask again after `wait_ms`, at most T/50. */
 void lease_failed(struct lease *lease, uint64_t now_ms, uint64_t wait_ms);
 

@@ -78,6 +78,9 @@ static char *granted_text(const struct server *server, const struct operation *o
     grant.lease_ms = operation->lease_ms;
     grant.kill_budget_ms = operation->kill_budget_ms;
     grant.assignments_index = operation->assignments_index;
+    struct server_status status;
+    server_status_get(server->plane->status, &status);
+    grant.leader = status.leader_http;
     grant.servers = addresses;
     grant.n_servers = g_strv_length(addresses);
     return json_encode_text(&grant.base, &size);

@@ -108,6 +108,20 @@ START_TEST(a_machine_that_slept_is_not_taken_for_a_loop_that_has_stopped)
 }
 END_TEST
 
+START_TEST(renewals_return_to_their_phase_and_are_never_put_off_for_it)
+{
+    static const uint64_t sent_ms[] = {1000, 2300, 4307, 8299},
+                          next_ms[] = {2300, 4300, 6300, 8300};
+    struct lease lease = {0};
+    for (size_t i = 0; i < 4; i++) {
+        lease_sent(&lease, sent_ms[i]);
+        lease_granted(&lease, sent_ms[i] + 1, 10000, 500);
+        lease_keep_phase(&lease, 1000300);
+        ck_assert_uint_eq(lease_renew_at_ms(&lease), next_ms[i]);
+    }
+}
+END_TEST
+
 Suite *suite_lease(void)
 {
     Suite *suite = suite_create("lease");
@@ -115,6 +129,7 @@ Suite *suite_lease(void)
     tcase_add_test(lease, it_counts_from_when_the_request_was_sent);
     tcase_add_test(lease, a_late_grant_is_renewed_at_once);
     tcase_add_test(lease, a_second_server_is_asked_before_the_first_has_failed);
+    tcase_add_test(lease, renewals_return_to_their_phase_and_are_never_put_off_for_it);
     tcase_add_test(lease, it_never_moves_back);
     tcase_add_test(lease, a_failure_is_tried_again_after_the_wait);
     tcase_add_test(lease, nothing_is_started_near_the_end);

@@ -17,6 +17,7 @@ struct control_plane {
     char *last_report;
     _Atomic bool holds_renewals, holds_assignments; /* it answers none for now */
     const char *other;                              /* another server's address, or NULL */
+    const char *leader;                             /* that its grants name, or NULL */
 };
 
 static uv_loop_t loop;
@@ -71,8 +72,8 @@ static struct fake_answer renew(struct control_plane *p)
     p->renewals += 1;
     return answer_with(200,
                        "{\"lease_ms\":%u,\"kill_budget_ms\":500,\"assignments_index\":1,"
-                       "\"servers\":[]}",
-                       lease_ms);
+                       "\"servers\":[],\"leader\":\"%s\"}",
+                       lease_ms, p->leader != NULL ? p->leader : "");
 }
 
 static struct fake_answer assignments(struct control_plane *p)
@@ -223,7 +224,7 @@ START_TEST(it_registers_renews_and_fetches)
     ck_assert(g_str_has_prefix(heard->str, "registered 10; "));
     ck_assert_uint_ge(lease_end_ms, before_ms + 4000);
     ck_assert_uint_le(lease_end_ms, clock_boot_ms() + 4000);
-    UNTIL(plane.renewals >= 2); /* after a fifth of the lease */
+    UNTIL(plane.renewals >= 3); /* at once, at its phase, and a fifth of the lease later */
     ck_assert_uint_ge(clock_boot_ms() - before_ms, 800);
     ck_assert_ptr_nonnull(strstr(known_servers, "127.0.0.1:")); /* to be kept for its next start */
 }
@@ -282,6 +283,17 @@ START_TEST(a_slow_renewal_is_sent_to_a_second_server_as_well)
     lease_end_ms = 0;
     UNTIL(lease_end_ms != 0);
     ck_assert_uint_ge(pair.other->renewals, 2);
+    pair_close(&pair);
+}
+END_TEST
+
+START_TEST(renewals_go_to_the_leader_that_a_grant_names)
+{
+    struct pair pair;
+    pair_open(&pair, 0);
+    pair.first_asked->leader = pair.other->leader = fake_server_address(pair.other->server);
+    open_session(pair.servers);
+    UNTIL(pair.other->renewals > pair.first_asked->renewals);
     pair_close(&pair);
 }
 END_TEST
@@ -445,6 +457,7 @@ Suite *suite_session(void)
     tcase_add_checked_fixture(servers, set_up, tear_down);
     tcase_add_test(servers, it_registers_renews_and_fetches);
     tcase_add_test(servers, a_slow_renewal_is_sent_to_a_second_server_as_well);
+    tcase_add_test(servers, renewals_go_to_the_leader_that_a_grant_names);
     tcase_add_test(servers, a_mute_server_is_not_waited_for_until_all_assignments_could_have_come);
     tcase_add_test(servers, a_refused_name_is_asked_for_again);
     tcase_add_test(servers, a_server_that_does_not_answer_is_passed_over);

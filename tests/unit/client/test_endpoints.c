@@ -155,6 +155,31 @@ START_TEST(an_empty_or_malformed_list_changes_nothing)
 }
 END_TEST
 
+START_TEST(a_leader_out_of_reach_costs_one_try_and_is_tried_rarely)
+{
+    struct endpoints *endpoints = endpoints_new("a:1,b:1,c:1,d:1,e:1");
+    endpoints_select(endpoints, "http://c:1");
+    endpoints_follow(endpoints, NULL);
+    endpoints_follow(endpoints, "stranger:1");
+    for (unsigned i = 0; i <= ENDPOINTS_FOLLOW_AGAIN; i++) {
+        ck_assert_str_eq(endpoints_current(endpoints), "http://c:1");
+        endpoints_answered(endpoints);
+        endpoints_follow(endpoints, "a:1");
+        if (i % ENDPOINTS_FOLLOW_AGAIN != 0) continue;
+        ck_assert_str_eq(endpoints_current(endpoints), "http://a:1");
+        ck_assert_uint_eq(endpoints_failed(endpoints), 0);
+    }
+    for (unsigned i = 0; i < 2; i++) { /* another leader, and then one that had answered */
+        endpoints_follow(endpoints, "e:1");
+        ck_assert_str_eq(endpoints_current(endpoints), "http://e:1");
+        endpoints_follow(endpoints, "e:1");
+        endpoints_failed(endpoints);
+        ck_assert_str_eq(endpoints_current(endpoints), "http://c:1");
+    }
+    endpoints_free(endpoints);
+}
+END_TEST
+
 Suite *endpoints_suite(void)
 {
     Suite *suite = suite_create("endpoints");
@@ -164,6 +189,7 @@ Suite *endpoints_suite(void)
     tcase_add_test(all, many_share_the_servers_and_one_more_takes_its_share_alone);
     tcase_add_test(all, the_current_one_stays_while_it_answers);
     tcase_add_test(all, a_failure_moves_on_at_once_and_a_whole_round_waits);
+    tcase_add_test(all, a_leader_out_of_reach_costs_one_try_and_is_tried_rarely);
     tcase_add_test(all, one_alone_waits_after_each_failure);
     tcase_add_test(all, a_new_list_keeps_the_current_one_where_it_is_still_in_it);
     tcase_add_test(all, those_that_were_given_are_asked_again_when_no_other_answers);
