@@ -12,8 +12,9 @@
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 
-#define LOOK_MS 100 /* between two looks at the leases */
-#define ROUND_MS 20 /* of decisions in one turn: elections and renewals wait behind them */
+#define LOOK_MS 100       /* between two looks at the leases */
+#define ROUND_MS 20       /* of decisions in one turn: elections and renewals wait behind them */
+#define JUDGE_MAX_MS 1000 /* between two searches for bad nodes */
 #define KILL_BUDGET_MS 500
 
 struct leader_loop {
@@ -38,6 +39,7 @@ struct leader_loop {
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight;
     uint64_t wall_ms;       /* at the last look */
+    uint64_t judged_ms;     /* the last search for bad nodes */
     uint64_t held_until_ms; /* moves, as last published */
 };
 
@@ -258,6 +260,7 @@ bool leader_loop_leads(const struct leader_loop *loop)
 static void on_event(struct leader_loop *loop, const struct event *event)
 {
     reconciler_observe(loop->reconciler, event);
+    if (event->assignment) raft_node_hasten_commit(loop->node); /* its agent may ask a follower */
     if (event->topic != BROOD__EVENT__TOPIC__NODE) return;
     g_message("node %s: %s%s%s", event->name, event->type, event->reason != NULL ? ": " : "",
               event->reason != NULL ? event->reason : "");
@@ -362,6 +365,16 @@ static void look_at_rollouts(struct leader_loop *loop, const struct state *state
     propose_all(loop, commands, &loop->rollouts_in_flight);
 }
 
+/* It visits every node, so each node adds a millisecond to the time between two searches. */
+static void look_for_bad_nodes(struct leader_loop *loop, const struct state *state,
+                               GPtrArray *commands)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms < loop->judged_ms + MIN(state_node_count(state), JUDGE_MAX_MS)) return;
+    loop->judged_ms = now_ms;
+    bad_nodes_judge(state, loop->leases, clock_wall_ms(), commands);
+}
+
 static void on_look(uv_timer_t *timer)
 {
     struct leader_loop *loop = timer->data;
@@ -383,7 +396,7 @@ static void on_look(uv_timer_t *timer)
         shared_state_lock(loop->state);
         reconciler_watch_nodes(loop->reconciler, state, loop->leases, clock_boot_ms(), commands);
         shared_state_unlock(loop->state);
-        bad_nodes_judge(state, loop->leases, clock_wall_ms(), commands);
+        look_for_bad_nodes(loop, state, commands);
         publish_hold(loop, reconciler_held_until_ms(loop->reconciler));
         propose_all(loop, commands, &loop->nodes_in_flight);
     }

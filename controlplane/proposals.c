@@ -9,8 +9,9 @@
 
 #define PROPOSALS_ERROR g_quark_from_static_string("brood-proposals")
 #define BATCH_MAX 512 /* entries */
-/* Unless one entry is larger. A batch is one message, and heartbeats wait behind it. */
-#define BATCH_BYTES_MAX (1024 * 1024)
+/* Unless one entry is larger. A batch is one message, and is applied in one turn: heartbeats wait
+ * behind both. */
+#define BATCH_BYTES_MAX (128 * 1024)
 #define QUORUM_TIMEOUT_MS 10000
 #define LEASE_BARRIER_GAP_MS 50 /* renewals alone cost a log entry at most this often */
 
@@ -19,9 +20,11 @@
 #define STOPPING "this server is stopping; nothing has happened"
 
 struct proposals {
-    pthread_mutex_t mutex; /* guards the next two; the rest is the loop's */
+    pthread_mutex_t mutex; /* guards the next four; the rest is the loop's */
     GQueue incoming;
     size_t collected; /* the length of `writes`, for other threads */
+    bool woken;       /* for what is in `incoming` */
+    bool in_gap;      /* `gap` will wake the loop, which is soon enough for a renewal */
 
     struct raft_node *node;
     struct status_board *board;
@@ -49,10 +52,11 @@ static void enqueue(struct proposals *proposals, struct operation *operation)
     operation->link = (GList){.data = operation};
     operation->queued_ms = clock_boot_ms();
     pthread_mutex_lock(&proposals->mutex);
-    bool first = proposals->incoming.length == 0;
+    bool wakes = !proposals->woken && !(proposals->in_gap && operation->kind == OPERATION_RENEWAL);
+    if (wakes) proposals->woken = true;
     g_queue_push_tail_link(&proposals->incoming, &operation->link);
     pthread_mutex_unlock(&proposals->mutex);
-    if (first) uv_async_send(&proposals->wake);
+    if (wakes) uv_async_send(&proposals->wake);
 }
 
 static void note_command(struct operation *operation, const Brood__Command *command)
@@ -192,6 +196,8 @@ void proposals_collect(struct proposals *proposals)
     pthread_mutex_lock(&proposals->mutex);
     GQueue incoming = proposals->incoming;
     g_queue_init(&proposals->incoming);
+    proposals->woken = false;
+    proposals->in_gap = uv_is_active((uv_handle_t *)&proposals->gap);
     proposals->collected = proposals->writes.length;
     pthread_mutex_unlock(&proposals->mutex);
     if (incoming.length == 0) return;

@@ -83,6 +83,8 @@ bool raft_node_is_damage(const GError *error);
 bool raft_node_propose(struct raft_node *node, uint8_t **entries, const size_t *sizes,
                        size_t count);
 bool raft_node_batch_in_flight(const struct raft_node *node);
+/* Tells the followers what is committed in the next turn, without waiting for another batch. */
+void raft_node_hasten_commit(struct raft_node *node);
 /* Memory for an entry: at least `size` bytes, from any thread; free with raft_node_entry_free when
  * it is not proposed. */
 uint8_t *raft_node_entry_new(size_t size);

@@ -70,3 +70,8 @@ void raft_node_announce_commit(struct raft_node *node)
 {
     uv_timer_start(&node->idle_timer, on_idle, IDLE_MS, 0);
 }
+
+void raft_node_hasten_commit(struct raft_node *node)
+{
+    if (!node->closing) uv_timer_start(&node->idle_timer, on_idle, 0, 0);
+}

@@ -93,6 +93,7 @@ static void judge(struct judgement *judgement, const struct node_record *node)
         return;
     }
     if (2 * (judgement->aside + judgement->bad) > judgement->ready) return;
+    if (judgement->bad == 0) return;
     g_autoptr(GString) names = g_string_new(NULL);
     unsigned children = count_evidence(judgement, node, names);
     if (children < BAD_NODE_CHILDREN) return;
@@ -110,12 +111,14 @@ void bad_nodes_judge(const struct state *state, const struct leases *leases, uin
         .state = state, .leases = leases, .at_ms = at_ms, .commands = commands};
     judgement.failed = g_hash_table_new(g_str_hash, g_str_equal);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        state_each_penalty(state, at.node->name, at_ms, count_failure, &judgement);
+        if (at.has_penalties)
+            state_each_penalty(state, at.node->name, at_ms, count_failure, &judgement);
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         if (at.node->state != BROOD__NODE_STATE__NODE_READY) continue;
         judgement.ready += 1;
         if (at.node->aside_reason != NULL) judgement.aside += 1;
-        else judgement.bad += count_evidence(&judgement, at.node, NULL) >= BAD_NODE_CHILDREN;
+        else if (at.has_penalties)
+            judgement.bad += count_evidence(&judgement, at.node, NULL) >= BAD_NODE_CHILDREN;
     }
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         judge(&judgement, at.node);

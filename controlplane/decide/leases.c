@@ -17,6 +17,7 @@ struct leases {
     GHashTable *by_node;
     int64_t lease_ms, kill_budget_ms;
     uint64_t looked_ms;
+    uint64_t first_silence_ms; /* no lease turns silent before */
 };
 
 static void lease_free(void *data)
@@ -52,12 +53,18 @@ void leases_clear(struct leases *leases)
 {
     g_hash_table_remove_all(leases->by_node);
     g_ptr_array_set_size(leases->items, 0);
-    leases->looked_ms = 0;
+    leases->looked_ms = leases->first_silence_ms = 0;
 }
 
 static struct lease *find(const struct leases *leases, const char *node)
 {
     return g_hash_table_lookup(leases->by_node, node);
+}
+
+/* By then two renewals, a fifth apart each, have not come. */
+static uint64_t silence_ms(const struct lease *lease)
+{
+    return lease->granted_ms + (uint64_t)(lease->lease_ms * 3 / 5);
 }
 
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
@@ -80,6 +87,7 @@ void leases_grant(struct leases *leases, const char *node, uint64_t session, uin
     lease->granted_ms = now_ms;
     lease->lease_ms = leases->lease_ms;
     if (old_end > now_ms + (uint64_t)lease->lease_ms) lease->lease_ms = (int64_t)(old_end - now_ms);
+    leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
 }
 
 bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
@@ -148,10 +156,9 @@ uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t s
     return lease != NULL && lease->session == session ? end_ms(leases, lease) : 0;
 }
 
-/* Two renewals, a fifth apart each, have not come. */
 static bool is_silent(const struct lease *lease, uint64_t now_ms)
 {
-    return now_ms >= lease->granted_ms + (uint64_t)(lease->lease_ms * 3 / 5);
+    return now_ms >= silence_ms(lease);
 }
 
 bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
@@ -176,6 +183,7 @@ void leases_tick(struct leases *leases, uint64_t now_ms)
 void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data)
 {
     leases_tick(leases, now_ms);
+    leases->first_silence_ms = UINT64_MAX;
     for (guint i = 0; i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
         enum lease_state state = LEASE_RUNS;
@@ -185,6 +193,12 @@ void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, vo
         } else if (is_silent(lease, now_ms)) {
             state = LEASE_SILENT;
         }
+        leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
         visit(lease->node, lease->session, state, data);
     }
+}
+
+bool leases_all_run(const struct leases *leases, uint64_t now_ms)
+{
+    return now_ms < leases->first_silence_ms;
 }

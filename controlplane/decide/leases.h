@@ -67,5 +67,7 @@ typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_sta
 void leases_tick(struct leases *leases, uint64_t now_ms);
 /* Tells the state of every lease at `now_ms`. It is a tick too. */
 void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);
+/* True only if every lease ran at the last leases_look, and still runs. O(1). */
+bool leases_all_run(const struct leases *leases, uint64_t now_ms);
 
 #endif

@@ -12,6 +12,7 @@
  * they are retried once a second. */
 #define LOOKED_AT_ONCE 64
 #define LOOK_AGAIN_MS 1000
+#define ROUND_ITEMS_MAX 1000 /* every server applies a round's commands in one turn */
 
 struct due {
     uint64_t at_ms;
@@ -29,6 +30,7 @@ struct reconciler {
     GPtrArray *reasons;   /* Brood__Assign__Item *: why they fit nowhere, not yet proposed */
     GHashTable *lost;     /* node → when it was called lost (uint64_t *), for one lease */
     struct brake brake;
+    bool all_ready; /* every node with a lease was ready at the last look, and none has changed */
 };
 
 static int compare_due(const void *a, const void *b, void *data)
@@ -142,6 +144,7 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
     g_ptr_array_set_size(reconciler->reasons, 0);
     g_hash_table_remove_all(reconciler->due_of);
     g_tree_remove_all(reconciler->due);
+    reconciler->all_ready = false;
     state_each_child(state, NULL, rebuild_child, reconciler);
 }
 
@@ -175,6 +178,7 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
         else reconciler->freed = true;
     } else if (event->topic == BROOD__EVENT__TOPIC__NODE ||
                event->topic == BROOD__EVENT__TOPIC__CLUSTER) {
+        reconciler->all_ready = false;
         list_unplaced(reconciler);
     }
 }
@@ -324,7 +328,8 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
         const char *name = g_queue_pop_head(&reconciler->list);
         decide(&round, name);
         g_hash_table_remove(reconciler->listed, name); /* frees the name */
-    } while (!g_queue_is_empty(&reconciler->list) && (is_time_up == NULL || !is_time_up(data)));
+    } while (!g_queue_is_empty(&reconciler->list) && assign->len + forget->len < ROUND_ITEMS_MAX &&
+             (is_time_up == NULL || !is_time_up(data)));
     scheduler_free(round.scheduler);
     add_assign(assign, commands);
     add_forget(forget, commands);
@@ -383,6 +388,7 @@ static void watch_lease(const char *name, uint64_t session, enum lease_state lea
     const struct node_record *node = find_alive(watch, name, session);
     Brood__NodeChange__Kind kind;
     if (node == NULL) return;
+    if (node->state != BROOD__NODE_STATE__NODE_READY) watch->reconciler->all_ready = false;
     if (lease == LEASE_OVER && !watch->held) {
         kind = BROOD__NODE_CHANGE__KIND__LOST;
         uint64_t *lost_ms = g_new(uint64_t, 1);
@@ -404,6 +410,11 @@ void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *s
 {
     struct watch watch = {
         .reconciler = reconciler, .state = state, .now_ms = now_ms, .commands = commands};
+    bool waits = reconciler->freed || reconciler->brake.until_ms != 0 ||
+                 g_hash_table_size(reconciler->lost) > 0;
+    leases_tick(leases, now_ms);
+    if (!waits && reconciler->all_ready && leases_all_run(leases, now_ms)) return;
+    reconciler->all_ready = true;
     leases_look(leases, now_ms, count_lease, &watch);
     count_lost(&watch, (uint64_t)state_settings(state).lease_ms);
     bool was_held = reconciler->brake.until_ms != 0;

@@ -21,9 +21,9 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
 void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *command);
 
 /* Works through the work list and the children due at `at_ms` (wall clock), and appends commands
- * (commands.h). Stops when the list is empty or `is_time_up`, which is called after each child and
- * may be NULL. The cost per child grows with the nodes, so only the caller's clock can bound a
- * round. */
+ * (commands.h). Stops when the list is empty, the commands are full, or `is_time_up`, which is
+ * called after each child and may be NULL. The cost per child grows with the nodes, so only the
+ * caller's clock can bound a round. */
 void reconciler_step(struct reconciler *reconciler, const struct state *state, uint64_t at_ms,
                      bool (*is_time_up)(void *data), void *data, GPtrArray *commands);
 

@@ -16,7 +16,7 @@ struct candidate {
     const char *refusal;    /* of the present choice; NULL: fits */
     const char *constraint; /* that it does not meet; NULL: it is refused for something else */
     unsigned preferred;
-    bool penalised;      /* for any child: looked up once a round, not once a child */
+    bool penalised;      /* some child may have a penalty there */
     uint32_t penalty;    /* this child's penalty there */
     GSequenceIter *rank; /* in by_load; NULL: it is not there */
 };
@@ -38,13 +38,12 @@ struct scheduler *scheduler_new(const struct state *state)
 {
     struct scheduler *scheduler = g_new0(struct scheduler, 1);
     scheduler->state = state;
-    scheduler->candidates = g_array_new(FALSE, FALSE, sizeof(struct candidate));
+    scheduler->candidates =
+        g_array_sized_new(FALSE, FALSE, sizeof(struct candidate), (guint)state_node_count(state));
     scheduler->chosen = g_array_new(FALSE, FALSE, sizeof(struct chosen));
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
-        struct candidate candidate = {.node = at.node,
-                                      .children = state_node_child_count(state, at.node->name)};
-        candidate.penalised =
-            state_node_penalty(state, at.node->name, NULL, state_at_ms(state)) > 0;
+        struct candidate candidate = {
+            .node = at.node, .children = at.children, .penalised = at.has_penalties};
         g_array_append_val(scheduler->candidates, candidate);
     }
     return scheduler;

@@ -113,6 +113,21 @@ START_TEST(a_shorter_setting_does_not_shorten_what_was_granted)
 }
 END_TEST
 
+START_TEST(no_look_is_needed_before_the_first_lease_can_be_silent)
+{
+    struct leases *leases = leases_new();
+    leases_configure(leases, 10000, 500);
+    leases_grant(leases, "n1", 1, 1000);
+    ck_assert(!leases_all_run(leases, 1000));
+    look(leases, 1000);
+    ck_assert(leases_all_run(leases, 6999) && !leases_all_run(leases, 7000));
+    leases_configure(leases, 2000, 500);
+    leases_grant(leases, "n2", 2, 2000);
+    ck_assert(leases_all_run(leases, 3199) && !leases_all_run(leases, 3200));
+    leases_free(leases);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leases");
@@ -123,6 +138,7 @@ int main(void)
     tcase_add_test(tests, a_clock_that_jumped_takes_nobodys_lease);
     tcase_add_test(tests, a_loop_that_waits_for_a_commit_lengthens_nobodys_lease);
     tcase_add_test(tests, a_shorter_setting_does_not_shorten_what_was_granted);
+    tcase_add_test(tests, no_look_is_needed_before_the_first_lease_can_be_silent);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
