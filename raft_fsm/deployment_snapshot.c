@@ -118,12 +118,21 @@ static const char *check_step(const struct state *state, const struct step *step
 {
     g_autofree char *subject = step_subject(step);
     if (state_step(state, step->name) != step) return "a child is in two active deployments";
+    if (step->touched) return "a step has not been judged";
     if (step->state == STEP(WATCHING) && !child_is_up(state_child(state, subject)))
         return "a child that is not ready counts as stable";
     if (step->stand_in != STAND_IN_NONE &&
         (step->state == STEP(DONE) || step->state == STEP(SKIPPED)))
         return "a stand-in has outlived its step";
     return NULL;
+}
+
+static bool has_true_counts(const struct deployment *deployment)
+{
+    size_t counts[G_N_ELEMENTS(deployment->by_state)] = {0};
+    for (size_t i = 0; i < deployment->step_count; i++)
+        counts[deployment->steps[i].state] += 1;
+    return memcmp(counts, deployment->by_state, sizeof counts) == 0;
 }
 
 const char *deployments_check_invariants(const struct state *state)
@@ -137,6 +146,7 @@ const char *deployments_check_invariants(const struct state *state)
         if (head->create_index > head->modify_index || head->modify_index > state->revision)
             return "a deployment is newer than the state";
         if (head->n_failing > LIMIT_FAILING) return "a deployment names too many failing children";
+        if (!has_true_counts(deployment)) return "a deployment miscounts its steps";
         for (size_t i = 0; deployment_is_active(deployment) && i < deployment->step_count; i++) {
             const char *broken = check_step(state, &deployment->steps[i]);
             if (broken != NULL) return broken;

@@ -234,6 +234,9 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
 void state_load_deployment(struct state *state, struct deployment *deployment)
 {
     deployment->steps = g_renew(struct step, deployment->steps, deployment->step_count);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        deployment->by_state[deployment->steps[i].state] += 1;
+    deployment->touched_end = deployment->step_count;
     g_tree_replace(state->deployments->all, deployment, deployment);
     add_to_indexes(state, deployment);
 }
@@ -254,6 +257,22 @@ struct step *step_edit(struct state *state, const struct step *step)
 {
     ptrdiff_t position = step - step->deployment->steps;
     return &deployment_edit(state, step->deployment)->steps[position];
+}
+
+void step_set_state(struct step *step, Brood__DeploymentStep__State next)
+{
+    step->deployment->by_state[step->state] -= 1;
+    step->deployment->by_state[next] += 1;
+    step->state = next;
+}
+
+void step_touch(struct step *step)
+{
+    struct deployment *deployment = step->deployment;
+    size_t position = (size_t)(step - deployment->steps);
+    deployment->touched_first = MIN(deployment->touched_first, position);
+    deployment->touched_end = MAX(deployment->touched_end, position + 1);
+    step->touched = true;
 }
 
 void deployment_announce(struct state *state, struct deployment *deployment, const char *type)
@@ -431,7 +450,8 @@ void deployments_note_child(struct state *state, const struct child_record *old,
     if (found == NULL) return;
     struct step *step = step_edit(state, found);
     struct deployment *deployment = step->deployment;
-    step->touched = deployment->changed = true;
+    step_touch(step);
+    deployment->changed = true;
     if (state->deployments->acting != deployment->head->create_index && is_write(old, next)) {
         g_free(deployment->head->reason);
         deployment->head->reason = g_strdup_printf("'%s' was changed by another request", name);
@@ -443,5 +463,5 @@ void deployments_note_child(struct state *state, const struct child_record *old,
     if (cuts_trial_short(step, old, next)) step->failures = deployment->head->update->max_failures;
     if (step->state == STEP(WATCHING) &&
         (!child_is_up(next) || child_fencing_token(old) != child_fencing_token(next)))
-        step->state = STEP(STARTING);
+        step_set_state(step, STEP(STARTING));
 }

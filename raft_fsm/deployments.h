@@ -41,7 +41,9 @@ struct deployment {
     Brood__Deployment *head; /* without done, total and children */
     size_t step_count, rule_count;
     struct step *steps;
-    GStringChunk *names; /* of the steps */
+    GStringChunk *names;                /* of the steps */
+    size_t by_state[STEP(SKIPPED) + 1]; /* how many steps are in each state */
+    size_t touched_first, touched_end;  /* no step outside of these positions is touched */
     Brood__RolloutRule **rules;
     Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
     uint64_t digest;                          /* of its manifest */

@@ -34,6 +34,9 @@ void state_load_deployment(struct state *state, struct deployment *deployment);
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment);
 /* The same for one of its steps. */
 struct step *step_edit(struct state *state, const struct step *step);
+/* For a step of a stored deployment: they keep its counts and its range of touched steps. */
+void step_set_state(struct step *step, Brood__DeploymentStep__State next);
+void step_touch(struct step *step);
 /* Stamps modify_index and adds an event. */
 void deployment_announce(struct state *state, struct deployment *deployment, const char *type);
 /* Changes state and reason, with an event named after the state. */

@@ -15,9 +15,9 @@
 
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
 {
-    step->state = next;
+    step_set_state(step, next);
     step->since_index = state->revision;
-    step->touched = true;
+    step_touch(step);
     deployment_edit(state, step->deployment)->changed = true;
 }
 
@@ -334,7 +334,7 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
         remove_stand_in(state, step);
         /* Its node says so again, and prefetch_take_status decides who may stop it. */
         if (fetched_child(state, step) != NULL) prefetch_again(state, fetched_child(state, step));
-        if (step->state == STEP(WAITING)) step->state = STEP(SKIPPED);
+        if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
         /* A release is good as a whole, or a later rollback would leave a mix of two. */
         if (step->state == STEP(DONE) &&
             (end == DEPLOYMENT(SUCCEEDED) || end == DEPLOYMENT(ROLLED_BACK)))
@@ -445,19 +445,27 @@ static void handle_failure(struct state *state, struct deployment *deployment, b
     else begin_steps(state, deployment);
 }
 
+/* Judging may touch more steps. Those before the present one are left for the next call. */
+static void judge_touched(struct state *state, struct deployment *deployment)
+{
+    size_t first = deployment->touched_first, end = deployment->touched_end;
+    deployment->touched_first = deployment->step_count;
+    deployment->touched_end = 0;
+    for (size_t i = first; i < MAX(end, deployment->touched_end); i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->touched) judge(state, step);
+        step->touched = false;
+    }
+}
+
 static void advance(struct state *state, struct deployment *deployment)
 {
-    size_t counts[STEP(SKIPPED) + 1] = {0};
+    const size_t *counts = deployment->by_state;
     if (deployment->head->superseded_by != NULL) {
         rollout_end(state, deployment, DEPLOYMENT(ABORTED), deployment->head->reason);
         return;
     }
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        struct step *step = &deployment->steps[i];
-        if (step->touched) judge(state, step);
-        step->touched = false;
-        counts[step->state] += 1;
-    }
+    judge_touched(state, deployment);
     if (deployment->head->state == DEPLOYMENT(PAUSED)) return;
     bool has_open_steps =
         counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
