@@ -5,7 +5,13 @@
 
 #include <arpa/inet.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
+
+static int descriptor_of(struct MHD_Connection *handle)
+{
+    return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
 
 void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
                         enum MHD_ConnectionNotificationCode code)
@@ -17,9 +23,10 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
         connection = g_new0(struct connection, 1);
         connection->handle = handle;
         connection->tls = tls_connection_open(thread->tls, handle);
-        connection->next = thread->connections;
-        if (connection->next != NULL) connection->next->previous = connection;
-        thread->connections = connection;
+        struct epoll_event hang_up = {.events = EPOLLRDHUP, .data.ptr = connection};
+        if (epoll_ctl(thread->hang_ups, EPOLL_CTL_ADD, descriptor_of(handle), &hang_up) != 0)
+            shutdown(descriptor_of(handle), SHUT_RDWR); /* unwatched, it might stay for ever */
+        thread->connection_count += 1;
         *context = connection;
         return;
     }
@@ -29,9 +36,8 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
         void *state = connection->request;
         request_completed(thread, handle, &state, MHD_REQUEST_TERMINATED_READ_ERROR);
     }
-    if (connection->next != NULL) connection->next->previous = connection->previous;
-    if (connection->previous != NULL) connection->previous->next = connection->next;
-    else thread->connections = connection->next;
+    epoll_ctl(thread->hang_ups, EPOLL_CTL_DEL, descriptor_of(handle), NULL);
+    thread->connection_count -= 1;
     *context = NULL;
     tls_connection_close(connection->tls);
     g_free(connection);
@@ -40,11 +46,6 @@ void connections_notify(void *cls, struct MHD_Connection *handle, void **context
 struct connection *connections_find(struct MHD_Connection *handle)
 {
     return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
-}
-
-static int descriptor_of(struct MHD_Connection *handle)
-{
-    return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
 static void format_address(const void *address, char text[INET6_ADDRSTRLEN])
@@ -80,13 +81,13 @@ bool connections_is_local(struct MHD_Connection *handle)
 
 void connections_sweep(struct http_thread *thread)
 {
-    uint64_t waiting = 0;
+    if (thread->connection_count == 0) return;
+    g_autofree struct epoll_event *events = g_new(struct epoll_event, thread->connection_count);
+    int count = epoll_wait(thread->hang_ups, events, (int)thread->connection_count, 0);
 
-    for (struct connection *connection = thread->connections, *next = NULL; connection != NULL;
-         connection = next) {
+    for (int i = 0; i < count; i++) {
+        const struct connection *connection = events[i].data.ptr;
         struct request *request = connection->request;
-        next = connection->next;
-        waiting += request != NULL && request->suspended;
         if (!tls_port_client_is_gone(connection->handle)) continue;
         if (request != NULL && request->begun) {
             request_client_gone(request);
@@ -95,5 +96,4 @@ void connections_sweep(struct http_thread *thread)
             shutdown(descriptor_of(connection->handle), SHUT_RDWR);
         }
     }
-    metrics_set_waiting(&thread->metrics, waiting);
 }

@@ -2,7 +2,8 @@
  * thread only.
  *
  * libmicrohttpd 0.9.75 uses edge-triggered epoll. If a client's close arrives with its last bytes,
- * no further event follows, and the connection would stay until the idle timeout. */
+ * no further event follows, and the connection would stay until the idle timeout. Nor does it watch
+ * a suspended connection. So each is also in an epoll set of ours, which reports only hang-ups. */
 #ifndef BROOD_HTTP_CONNECTIONS_H
 #define BROOD_HTTP_CONNECTIONS_H
 
@@ -13,14 +14,13 @@
 struct request;
 
 struct connection {
-    struct connection *previous, *next;
     struct MHD_Connection *handle;
     char address[INET6_ADDRSTRLEN]; /* the client's; "" until it is asked for */
     struct tls_connection *tls;     /* NULL: plain HTTP */
     struct request *request;        /* the one that is being read or answered; NULL: none */
 };
 
-/* libmicrohttpd's callback; `cls` is the thread, whose list of connections it keeps. */
+/* libmicrohttpd's callback; `cls` is the thread. */
 void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
                         enum MHD_ConnectionNotificationCode code);
 struct connection *connections_find(struct MHD_Connection *handle);

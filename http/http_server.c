@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define BACKLOG 1024
+#define BACKLOG 4096 /* all agents turn to a new leader at once */
 
 /* ------------------------------------------------------------------ listening */
 

@@ -5,11 +5,12 @@
 #include "model/limits.h"
 
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #define TURNS_MAX 8 /* runs of libmicrohttpd per wake-up, so that it does not starve the loop */
-#define CONNECTIONS_MAX 4096u /* each may hold CONNECTION_BYTES */
+#define CONNECTIONS_MAX (3u * LIMIT_NODES + 4096) /* each may hold CONNECTION_BYTES */
 #define CONNECTIONS_MIN 16u
 #define DESCRIPTORS_KEPT 256u                /* for the log, snapshots and other servers */
 #define CONNECTION_BYTES ((size_t)16 * 1024) /* wiped after each request */
@@ -201,6 +202,10 @@ static void tell_waiters(struct http_thread *thread)
 static void on_sweep_timer(uv_timer_t *timer)
 {
     struct http_thread *thread = timer->data;
+    uint64_t waiting = 0;
+    for (const struct request *request = thread->requests; request != NULL; request = request->next)
+        waiting += request->suspended;
+    metrics_set_waiting(&thread->metrics, waiting);
     connections_sweep(thread);
     gate_review(thread); /* tokens expire, and children leave scopes */
     http_thread_arm_waiters(thread);
@@ -405,7 +410,8 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
     thread->request_prefix_size = strlen(thread->request_prefix);
     g_mutex_init(&thread->mutex);
     thread->waiters = waiters_new();
-    if (uv_loop_init(&thread->loop) != 0) {
+    thread->hang_ups = epoll_create1(EPOLL_CLOEXEC);
+    if (thread->hang_ups < 0 || uv_loop_init(&thread->loop) != 0) {
         g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "start an HTTP thread's loop");
         goto close_fd;
     }
@@ -436,6 +442,7 @@ close_loop:
     uv_run(&thread->loop, UV_RUN_DEFAULT);
     uv_loop_close(&thread->loop);
 close_fd:
+    if (thread->hang_ups >= 0) close(thread->hang_ups);
     if (listen_fd >= 0) close(listen_fd);
     waiters_free(thread->waiters);
     g_mutex_clear(&thread->mutex);
@@ -460,5 +467,6 @@ void http_thread_clear(struct http_thread *thread)
     tls_port_free(thread->tls);
     waiters_free(thread->waiters);
     uv_loop_close(&thread->loop);
+    close(thread->hang_ups);
     g_mutex_clear(&thread->mutex);
 }

@@ -5,6 +5,7 @@
 
 #include "client/client.h"
 #include "controlplane/controlplane.h"
+#include "controlplane/decide/agent_answers.h"
 #include "controlplane/decide/waiters.h"
 #include "http/agent_certificates.h"
 #include "http/http_server.h"
@@ -44,8 +45,9 @@ struct http_thread {
     uint64_t events_position;         /* in the ring: what waiters have been told */
     const struct events *events_ring; /* never dereferenced */
     uint64_t told_cluster_index, told_leader, told_tokens_index;
-    struct connection *connections; /* all that are open */
-    struct request *requests;       /* all that exist */
+    int hang_ups; /* an epoll descriptor with all open connections */
+    unsigned connection_count;
+    struct request *requests; /* all that exist */
     bool closing, turning, turn_wanted;
 
     struct server_status status;
@@ -61,6 +63,8 @@ struct http_thread {
     size_t request_prefix_size;
 
     unsigned deliveries; /* messages to children that are under way */
+    unsigned event_streams;
+    struct answer_budget assignment_budget;
 
     struct metrics metrics;
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define WAIT_DEFAULT_MS 30000
+#define GRID_MS 50
 
 /* ------------------------------------------------------------------ an index that was lost */
 
@@ -27,10 +28,25 @@ bool reading_refuses_lost(struct request *request, uint64_t index, const char *f
 
 /* ------------------------------------------------------------------ blocking queries */
 
-/* Adds up to 1/16, so that clients that asked together do not all ask again together. */
-static uint64_t with_jitter(const struct request *request, uint64_t wait_ms)
+/* Adds up to 1/16, so that clients that asked together do not all ask again together. Within that,
+ * long waits end on a grid: libmicrohttpd walks all suspended connections whenever one is resumed.
+ */
+static uint64_t deadline_ms_of(struct request *request)
 {
-    return wait_ms + wait_ms / 16 * (g_str_hash(request->id) % 256) / 256;
+    uint64_t spread_ms = request->wait_ms / 16;
+    uint64_t end_ms = http_thread_now_ms(request->thread) + request->wait_ms;
+    uint64_t share = g_str_hash(request->id) % 256;
+    if (spread_ms < 2 * GRID_MS) return end_ms + spread_ms * share / 256;
+    end_ms += (spread_ms - GRID_MS) * share / 256;
+    return end_ms + GRID_MS - end_ms % GRID_MS;
+}
+
+void reading_pause(struct request *request, uint64_t pause_ms,
+                   void (*then)(struct request *request, enum wake_reason reason))
+{
+    request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + pause_ms;
+    request_wait(request, then);
 }
 
 static void show(struct request *request, enum wake_reason reason)
@@ -158,8 +174,7 @@ static void block_after_index(struct request *request)
         return;
     }
     request->waiter.after = request->index;
-    request->waiter.deadline_ms =
-        http_thread_now_ms(request->thread) + with_jitter(request, request->wait_ms);
+    request->waiter.deadline_ms = deadline_ms_of(request);
     request_wait(request, show);
 }
 

@@ -9,6 +9,9 @@
 /* Waits as the parameters ask, then calls the route's handler; or forwards the read; or answers
  * with a problem. */
 void reading_begin(struct request *request);
+/* Calls `then` after `pause_ms`; sooner if the client goes, or events are missed. */
+void reading_pause(struct request *request, uint64_t pause_ms,
+                   void (*then)(struct request *request, enum wake_reason reason));
 /* Calls its handler once this server has reached a revision, which the leader has named. */
 void reading_reach(struct request *request, uint64_t revision);
 

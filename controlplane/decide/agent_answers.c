@@ -83,3 +83,11 @@ Brood__Assignments *agent_assignments_answer(const struct agent_assignments *tak
         answer->assignments[i] = assignment_of(taken->children->pdata[i]);
     return answer;
 }
+
+uint64_t answer_budget_spend(struct answer_budget *budget, uint64_t now_ms, uint64_t max_ms)
+{
+    uint64_t free_until_ms = now_ms + ANSWER_BURST * ANSWER_GAP_MS;
+    uint64_t full_at_ms = MAX(budget->full_at_ms, now_ms) + ANSWER_GAP_MS;
+    budget->full_at_ms = MIN(full_at_ms, free_until_ms + max_ms);
+    return budget->full_at_ms > free_until_ms ? budget->full_at_ms - free_until_ms : 0;
+}

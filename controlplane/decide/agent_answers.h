@@ -17,4 +17,15 @@ void agent_assignments_clear(struct agent_assignments *taken);
 /* The answer, with all defaults of the specs filled in. For message_free. */
 Brood__Assignments *agent_assignments_answer(const struct agent_assignments *taken);
 
+/* A server sends new assignments at once, until it has used up a burst of answers. From then on
+ * they are spaced, so that each answer, and the report that follows it, carries several children.
+ */
+#define ANSWER_BURST 1000
+#define ANSWER_GAP_MS 2
+struct answer_budget {
+    uint64_t full_at_ms; /* when the whole burst is available again */
+};
+/* Counts one answer, and returns for how long to hold it back: at most `max_ms`. */
+uint64_t answer_budget_spend(struct answer_budget *budget, uint64_t now_ms, uint64_t max_ms);
+
 #endif

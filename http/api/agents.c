@@ -4,6 +4,7 @@
 #include "controlplane/decide/agent_answers.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
+#include "http/reading.h"
 #include "http/response.h"
 #include "model/constraint.h"
 #include "model/json.h"
@@ -15,6 +16,7 @@
 #include <string.h>
 
 #define KEY_DIGEST_SIZE 44
+#define HELD_MAX_MS 500 /* an agent waits at least a second longer than it has asked us to */
 
 static bool check_name(struct request *request)
 {
@@ -161,9 +163,10 @@ static void answer_with_secrets(struct request *request, Brood__Assignments *ans
     response_json(request, MHD_HTTP_OK, text, size);
 }
 
-void agents_assignments(struct request *request)
+static void answer_assignments(struct request *request, enum wake_reason reason)
 {
     struct agent_assignments taken;
+    (void)reason;
 
     agent_assignments_take(&taken, request_read_lock(request), request->arguments[0],
                            request->index);
@@ -177,6 +180,24 @@ void agents_assignments(struct request *request)
                          request->arguments[0]);
     }
     agent_assignments_clear(&taken);
+}
+
+/* For how long the answer may gather more changes: at most a tenth of the poll's wait. */
+static uint64_t hold_ms_of(struct request *request)
+{
+    uint64_t newest = state_node_wanted_index(request_read_lock(request), request->arguments[0]);
+    request_read_unlock(request);
+    if (request->index == 0 || newest <= request->index) return 0;
+    return answer_budget_spend(&request->thread->assignment_budget,
+                               http_thread_now_ms(request->thread),
+                               MIN(request->wait_ms / 10, HELD_MAX_MS));
+}
+
+void agents_assignments(struct request *request)
+{
+    uint64_t hold_ms = hold_ms_of(request);
+    if (hold_ms > 0) reading_pause(request, hold_ms, answer_assignments);
+    else answer_assignments(request, WAKE_EVENT);
 }
 
 /* ------------------------------------------------------------------ reports */

@@ -17,8 +17,13 @@
 #define HEARTBEAT_MS 15000
 #define EVENTS_AT_ONCE 256
 #define BLOCK_BYTES 16384
+/* With more streams than this, each waits a moment before it sends. One write then carries a
+ * child's creation, placement and start, and its agent is not answered behind all the onlookers. */
+#define STREAMS_AT_ONCE 16
+#define GATHER_MS 20
 
 struct stream {
+    struct http_thread *thread;
     bool sse, follow, over;
     unsigned topics;
     const char *name;
@@ -89,11 +94,19 @@ static void fill(struct request *request, struct stream *stream)
     if (events->len == 0 && !stream->follow) stream->over = true;
 }
 
+static void stream_gathered(struct request *request, enum wake_reason reason)
+{
+    (void)reason;
+    request_resume(request);
+}
+
 static void stream_woken(struct request *request, enum wake_reason reason)
 {
     struct stream *stream = request->data;
     if (reason == WAKE_TIME && stream->sse) g_string_append(stream->out, ": still here\n\n");
-    request_resume(request);
+    if (reason == WAKE_EVENT && stream->thread->event_streams > STREAMS_AT_ONCE)
+        reading_pause(request, GATHER_MS, stream_gathered);
+    else request_resume(request);
 }
 
 static void wait_for_events(struct request *request, struct stream *stream)
@@ -181,6 +194,7 @@ static bool parse(struct request *request, struct stream *stream, uint64_t *afte
 static void free_stream(void *data)
 {
     struct stream *stream = data;
+    stream->thread->event_streams -= 1;
     g_string_free(stream->out, TRUE);
     g_free(stream);
 }
@@ -189,6 +203,8 @@ static void answer_stream(struct request *request, const struct stream *asked)
 {
     struct stream *stream = g_memdup2(asked, sizeof *asked);
 
+    stream->thread = request->thread;
+    stream->thread->event_streams += 1;
     stream->out = g_string_sized_new(1024);
     if (stream->sse) g_string_append(stream->out, "retry: 1000\n\n");
     request_set_data(request, stream, free_stream);

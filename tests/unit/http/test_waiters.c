@@ -1,3 +1,4 @@
+#include "controlplane/decide/agent_answers.h"
 #include "controlplane/decide/waiters.h"
 #include "tests/unit/http/suites.h"
 
@@ -210,6 +211,18 @@ START_TEST(removing_any_of_a_list_keeps_the_others)
 }
 END_TEST
 
+START_TEST(assignments_are_held_back_only_after_a_burst_and_not_for_long)
+{
+    struct answer_budget budget = {0};
+    for (uint64_t now_ms = 0; now_ms < 10000; now_ms += ANSWER_BURST * ANSWER_GAP_MS + 50) {
+        for (unsigned i = 0; i < ANSWER_BURST; i++)
+            ck_assert_uint_eq(answer_budget_spend(&budget, now_ms, 50), 0);
+        for (unsigned i = 1; i < 100; i++)
+            ck_assert_uint_eq(answer_budget_spend(&budget, now_ms, 50), MIN(i * ANSWER_GAP_MS, 50));
+    }
+}
+END_TEST
+
 TCase *waiters_tests(void)
 {
     TCase *tests = tcase_create("waiters");
@@ -223,5 +236,6 @@ TCase *waiters_tests(void)
     tcase_add_test(tests, a_revision_wakes_when_it_is_reached);
     tcase_add_test(tests, time_wakes_in_its_order);
     tcase_add_loop_test(tests, removing_any_of_a_list_keeps_the_others, 0, 5);
+    tcase_add_test(tests, assignments_are_held_back_only_after_a_burst_and_not_for_long);
     return tests;
 }
