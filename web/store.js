@@ -9,6 +9,9 @@ const history_span = 200; // revisions before the first load whose events are as
 const poll_ms = 2000;
 const poll_soon_ms = 400;
 const poll_hidden_ms = 15000;
+// The lists of a large cluster are costly, and while all is well only their leases and counts age.
+const large_nodes = 100;
+const large_lists_ms = 60000;
 const hidden_ms = 5 * 60000; // a tab hidden for this long closes its connection
 const batch_max = 64; // more changed children than this are read as a list
 const retry_min_ms = 1000;
@@ -38,6 +41,7 @@ export class Store extends EventTarget {
   #changes = new Set();
   #polledIndex = 0;
   #pollDue = 0;
+  #listsDue = 0; // before this, a poll leaves out the nodes and supervisors
   #polling = false;
   #pollAgain = false;
   #gone = false; // the last stream could not be resumed
@@ -61,8 +65,9 @@ export class Store extends EventTarget {
     this.#flushLater(50);
   }
 
-  touchNodes() {
-    this.#pollLater(50);
+  touchNodes(delayMs = 50) {
+    this.#listsDue = 0;
+    this.#pollLater(delayMs);
   }
 
   // ---- what has changed, told to listeners at most every 60 ms
@@ -174,17 +179,33 @@ export class Store extends EventTarget {
     // Another cluster at the same address: nothing that is known here holds for it.
     if (known && cluster.body.cluster_id && known !== cluster.body.cluster_id) location.reload();
     this.#leaderlessIs(cluster.stale || !cluster.body.leader?.id);
-    const nodes = [];
-    await readPages('/v1/nodes', (items) => nodes.push(...items));
-    this.nodes = nodes;
-    this.supervisors =
-        (await read('/v1/supervisors?limit=1000', {timeoutMs: 5000})).body.items ?? [];
+    if (this.#listsAreDue()) await this.#loadLists();
     this.#changed('cluster');
     // Without a stream the children are read again whenever the state has moved on.
     const moved = cluster.index > this.#polledIndex;
     this.#polledIndex = cluster.index;
     const blind = this.connection.state !== 'live' && this.connection.state !== 'paused';
     if (this.loaded && moved && blind) await this.#loadChildren();
+  }
+
+  #listsAreDue() {
+    return this.nodes.length <= large_nodes || Date.now() >= this.#listsDue ||
+        this.connection.state !== 'live' ||
+        this.nodes.some((node) => node.state === 'silent' || node.state === 'draining');
+  }
+
+  async #loadLists() {
+    this.#listsDue = Date.now() + large_lists_ms; // first: an event may come during the read
+    try {
+      const nodes = [];
+      await readPages('/v1/nodes', (items) => nodes.push(...items));
+      this.nodes = nodes;
+      this.supervisors =
+          (await read('/v1/supervisors?limit=1000', {timeoutMs: 5000})).body.items ?? [];
+    } catch (error) {
+      this.#listsDue = 0;
+      throw error;
+    }
   }
 
   // ---- the event stream
@@ -269,8 +290,10 @@ export class Store extends EventTarget {
     if (event.index <= this.#loadedIndex) return;
     if (event.topic === 'child') this.#childChanged(event);
     else if (event.topic === 'deployment') this.#changed('deployments');
-    else this.#pollLater(150);
-    if (placements.has(event.type)) this.#pollLater(poll_soon_ms); // the nodes' counts have changed
+    else if (event.topic === 'name') this.#pollLater(150);
+    else this.touchNodes(150);
+    if (placements.has(event.type) && this.#listsAreDue())
+      this.#pollLater(poll_soon_ms); // the nodes' counts have changed
   }
 
   // The row shows at once what the event says; the rest (restarts, exit, times) is fetched.
