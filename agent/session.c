@@ -37,6 +37,7 @@ struct session {
     uint64_t id;              /* of the session; 0: not registered */
     uint64_t index;           /* of the assignments that were taken; 0: none in this session */
     uint64_t min_index;       /* answers below it are old */
+    uint64_t polled_index;    /* min_index, as the last poll has stated it */
     uint64_t behind;          /* the newest assignment that we know of and have not got */
     uint64_t report_due_ms;   /* the earliest asked for during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
@@ -141,6 +142,19 @@ static bool is_usable(const struct session *session, const Brood__Assignments *a
            answer->index >= session->index;
 }
 
+static void poll_after_old_answer(struct session *session, uint64_t index)
+{
+    /* It was as new as asked for, and a report has overtaken it: no fault of its server. */
+    if (index >= session->polled_index && index < session->min_index) {
+        exchange_later(&session->polling, 0);
+        return;
+    }
+    log_info("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, index,
+             session->min_index);
+    endpoints_failed(session->poll_servers);
+    exchange_later(&session->polling, POLL_PAUSE_MS);
+}
+
 static void on_assignments(const struct client_answer *answer, void *data)
 {
     struct exchange *exchange = data;
@@ -159,10 +173,7 @@ static void on_assignments(const struct client_answer *answer, void *data)
         exchange_later(exchange,
                        clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
     } else if (!is_usable(session, assignments)) {
-        log_info("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, assignments->index,
-                 session->min_index);
-        endpoints_failed(exchange->endpoints);
-        exchange_later(exchange, POLL_PAUSE_MS);
+        poll_after_old_answer(session, assignments->index);
     } else {
         endpoints_answered(exchange->endpoints);
         take_assignments(session, assignments, whole);
@@ -196,6 +207,7 @@ static void session_poll(void *data)
         g_strdup_printf("/assignments?index=%" PRIu64 "&wait_ms=%" PRIu64 "&min_index=%" PRIu64,
                         session->index, wait_ms, session->min_index);
     session->polled_ms = clock_boot_ms();
+    session->polled_index = session->min_index;
     /* A full list may be slow to transfer, but must begin on time. */
     deadline_set(&session->poll_begins, session->polled_ms + wait_ms + slack_ms_of(session));
     exchange_send(exchange, "GET", path, NULL, wait_ms + slack_ms, on_assignments);

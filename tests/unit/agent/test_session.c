@@ -402,6 +402,25 @@ START_TEST(an_answer_that_is_older_than_a_report_is_not_taken)
 }
 END_TEST
 
+START_TEST(a_server_whose_answer_a_report_has_overtaken_is_asked_again)
+{
+    struct pair pair;
+    pair_open(&pair, 8);
+    pair.other->session = 10;
+    pair.first_asked->first_index = 5, pair.first_asked->next_index = 9;
+    pair.first_asked->holds_renewals = pair.first_asked->holds_assignments = true;
+    lease_ms = 20000;
+    open_session(pair.servers);
+    UNTIL(lease_end_ms != 0); /* from the other, which now gets the reports */
+    put("job", true);
+    UNTIL(has_heard("ended job")); /* applied at 6 */
+    pair.first_asked->holds_renewals = pair.first_asked->holds_assignments = false;
+    UNTIL(has_heard("all "));
+    ck_assert(has_heard("all 9"));
+    pair_close(&pair);
+}
+END_TEST
+
 START_TEST(a_leave_is_the_last_word)
 {
     open_session(fake_server_address(plane.server));
@@ -467,6 +486,7 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_refused_report_begins_a_new_session);
     tcase_add_test(servers, an_answer_that_is_older_than_the_registration_is_not_taken);
     tcase_add_test(servers, an_answer_that_is_older_than_a_report_is_not_taken);
+    tcase_add_test(servers, a_server_whose_answer_a_report_has_overtaken_is_asked_again);
     tcase_add_test(servers, a_leave_is_the_last_word);
     tcase_add_test(servers, nothing_follows_a_leave);
     tcase_add_test(servers, a_leave_that_nobody_hears_ends_at_its_limit);
