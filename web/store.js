@@ -355,7 +355,9 @@ export class Store extends EventTarget {
 
   async #fetchChild(name) {
     try {
-      const answer = await read(childPath(name));
+      // The server that has sent the event knows as much as the leader.
+      const here = this.connection.state === 'live' ? `?stale&min_index=${this.#index}` : '';
+      const answer = await read(childPath(name) + here);
       if ((this.#removedAt.get(name) ?? -1) < answer.body.modify_index)
         this.children.set(name, answer.body);
     } catch (error) {
