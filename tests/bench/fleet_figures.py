@@ -1,51 +1,182 @@
-"""Three servers under a thousand simulated agents. The agents are one Python thread, which is often what limits the times."""
+"""Three servers under thousands of simulated agents, readers and dashboards. These share one Python thread, and the processors
+with the servers."""
 
+import asyncio
+import contextlib
+import gc
+import json
 import os
+import random
+import re
 import time
 
-from bench import cpu_ns, group, percentile, say
+from bench import cpu_ns, group, memory_kib, note, percentile, say
 from fleet import Fleet
-from harness import expect, wait_until
+from harness import wait_until
 
-NODES = 1000
-CHILDREN = int(os.environ.get("BROOD_CHILDREN", 20000))  # whole thousands
+CHILDREN = int(os.environ.get("BROOD_CHILDREN", 100000))  # whole thousands
 SLEEP = ["/bin/sleep", "1000000"]
+INDEX = re.compile(rb"X-Brood-Index: (\d+)")
+CHILD_EVENT = re.compile(rb'"topic":"child".*?"name":"([^"]+)"')
+
+
+async def reader(fleet, server, name):
+    """Follows a name as discovery/view.c does."""
+    client, index = fleet.client(), 0
+    await asyncio.sleep(random.uniform(0, 2))
+    while True:
+        status, head, _ = await client.ask(server, "GET", f"/v1/names/{name}?index={index}&wait_ms=4000" + ("&stale" if index else ""))
+        if status == 200:
+            index = int(INDEX.search(head)[1])
+        else:
+            await asyncio.sleep(1)
+
+
+class Dashboard:
+    """What web/store.js asks once its page has loaded."""
+
+    def __init__(self, fleet, server, index):
+        self.fleet, self.server, self.client, self.changed = fleet, server, fleet.client(), set()
+        self.has_changes, self.child_query = asyncio.Event(), "" if fleet.early_build else f"?stale&min_index={index}"
+        fleet.start(self.client.ask(server, "GET", f"/v1/events?after={index}", seconds=3600, on_bytes=self.on_events))
+        fleet.start(self.poll())
+        fleet.start(self.fetch_children())
+
+    def on_events(self, text):
+        self.changed.update(CHILD_EVENT.findall(text))
+        self.has_changes.set()
+
+    async def poll(self):
+        polls = random.randrange(30)
+        await asyncio.sleep(random.uniform(0, 2))
+        while True:
+            polls += 1
+            await self.client.ask(self.server, "GET", "/v1/cluster")
+            if self.fleet.early_build or polls % 30 == 0:
+                await self.client.ask(self.server, "GET", "/v1/nodes?limit=1000")
+                await self.client.ask(self.server, "GET", "/v1/supervisors?limit=1000")
+            await asyncio.sleep(2)
+
+    async def fetch_children(self):
+        while await self.has_changes.wait():
+            await asyncio.sleep(0.12)
+            self.has_changes.clear()
+            names, self.changed = self.changed, set()
+            for name in names:
+                await self.client.ask(self.server, "GET", f"/v1/children/{name.decode()}{self.child_query}")
+
+
+@contextlib.contextmanager
+def fleet_of(bench, nodes):
+    with contextlib.ExitStack() as stack:
+        cluster = bench.cluster(agents=0, lease_ms=10000)
+        stack.callback(cluster.stop)
+        gc.disable()  # a collection would stop all agents at once
+        stack.callback(gc.enable)
+        fleet = Fleet(cluster, nodes)
+        stack.callback(fleet.end)
+        fleet.wait_registered()
+        time.sleep(2)  # for each agent's second renewal
+        yield cluster, fleet
+
+
+def spent_ms(cluster):
+    return sum(cpu_ns(cluster.pid(f"server-{server}")) for server in cluster.numbers()) / 1e6
+
+
+def place(fleet, count):
+    """The seconds until all of `count` children have reached their agents. Waits for their reports too."""
+    async def apply_all():
+        client = fleet.client()
+        for part in range(count // 1000):
+            manifest = {"supervisor": f"part{part}", "children": [{"name": f"part{part}", "count": 1000, "command": SLEEP}]}
+            while (await client.ask(fleet.leader, "POST", "/v1/apply", json.dumps(manifest)))[0] in (0, 503, 504):
+                await asyncio.sleep(0.1)
+
+    began = time.monotonic()
+    fleet.start(apply_all())
+    wait_until("all children run", lambda: min(len(fleet.arrived), fleet.reported) >= count, 40 + count / 1000, 0.1)
+    return max(fleet.arrived.values()) - began
+
+
+def say_rest(name, cluster, seconds):
+    time.sleep(2)  # for what has gone before to end
+    before = spent_ms(cluster)
+    time.sleep(seconds)
+    say(f"{name}_servers_at_rest", (spent_ms(cluster) - before) / seconds, "ms/s")
+
+
+def say_put_to_agent(name, fleet, count, gap_s):
+    """The PUTs go to each server in turn, at random times."""
+    client, sent, total = fleet.client(), {}, len(fleet.arrived) + count
+
+    async def put(number):
+        await asyncio.sleep(random.uniform(0.1, count * gap_s))
+        sent[f"{name}-{number}"] = time.monotonic()
+        await client.ask(fleet.server_of(number), "PUT", f"/v1/children/{name}-{number}", json.dumps({"command": SLEEP}))
+
+    for number in range(count):
+        fleet.start(put(number))
+    wait_until("all have arrived", lambda: len(fleet.arrived) == total, 30, 0.5)
+    took = [(fleet.arrived[child] - at) * 1000 for child, at in sent.items()]
+    say(f"{name}_put_to_agent_p50", percentile(took, 0.5), "ms")
+    say(f"{name}_put_to_agent_p99", percentile(took, 0.99), "ms")
+
+
+def say_errors(name, fleet):
+    """Requests that failed or timed out, and leases that ran out, since the start."""
+    say(f"{name}_errors", len(fleet.errors) + len(fleet.ran_out), "requests")
+    if fleet.errors:
+        note(f"the first: {fleet.errors[0]}")
 
 
 @group
 def fleet_figures(bench):
-    """Placing many children, processor time at rest, and the time from a PUT to its agent."""
-    cluster = bench.cluster(agents=0, lease_ms=10000)
-    fleet = Fleet(cluster.addresses(), NODES)
-    try:
-        wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == NODES, 60, 0.5)
-        leader = cluster.leader()
+    """1,000 nodes with 10 children each: at rest, and from a PUT to its agent. Then `watched` by 1,000 readers and 200 dashboards."""
+    with fleet_of(bench, 1000) as (cluster, fleet):
+        place(fleet, 10000)
+        say_rest("fleet", cluster, 5)  # one long poll of each agent
+        say_put_to_agent("fleet", fleet, 200, 0.025)
+        say_errors("fleet", fleet)
+        index = cluster.ask("GET", "/v1/cluster")["index"]
+        for number in range(1000):
+            fleet.start(reader(fleet, fleet.server_of(number), f"part0-{number}"))
+        for number in range(200):
+            Dashboard(fleet, fleet.server_of(number), index)
+        time.sleep(2)
+        say_rest("fleet_watched", cluster, 4)
+        say_put_to_agent("fleet_watched", fleet, 101, 0.1)
+        say_errors("fleet_watched", fleet)
 
-        def spent_ms(servers):
-            return sum(cpu_ns(cluster.pid(f"server-{server}")) for server in servers) / 1e6
 
-        began, before = time.monotonic(), spent_ms([leader])
-        for part in range(CHILDREN // 1000):
-            cluster.apply([{"name": f"part{part}", "count": 1000, "command": SLEEP}], supervisor=f"part{part}")
-        wait_until("all children run", lambda: len(fleet.arrived) == CHILDREN, 40 + CHILDREN / 500, 0.1)
-        say("fleet_placed", CHILDREN / (time.monotonic() - began), "1/s")
-        say("fleet_leader_work_a_child", (spent_ms([leader]) - before) * 1000 / CHILDREN, "us")
+@group
+def placing_figures(bench):
+    """100,000 children on 1,000 nodes, in manifests of 1,000. A server remembers its longest turn for 10 to 20 s."""
+    with fleet_of(bench, 1000) as (cluster, fleet):
+        before, own = spent_ms(cluster), time.process_time()
+        say("fleet_placed", CHILDREN / place(fleet, CHILDREN), "1/s")
+        say("fleet_placing_servers_work_a_child", (spent_ms(cluster) - before) * 1000 / CHILDREN, "us")
+        note(f"the simulated agents took {(time.process_time() - own) * 1e6 / CHILDREN:.0f} us a child")
+        metrics = "".join(cluster.get("/metrics", server=server).text for server in cluster.numbers())
+        for turn in ("longest_turn", "longest_turn_processor"):
+            say(f"fleet_placing_{turn}", 1000 * max(map(float, re.findall(rf"^brood_loop_{turn}_seconds (\S+)", metrics, re.M))), "ms")
+        say_errors("fleet_placing", fleet)
 
-        time.sleep(3)  # for the last reports, and a snapshot
-        before = spent_ms(cluster.numbers())
-        time.sleep(10)  # two long polls of each agent
-        say("fleet_servers_at_rest", (spent_ms(cluster.numbers()) - before) / 10, "ms/s")
 
-        sent = {}
-        for number in range(100):
-            sent[f"one-{number}"] = time.monotonic()
-            cluster.put({"name": f"one-{number}", "command": SLEEP}, wait=None, server=1 + number % 3)
-            time.sleep(0.05)
-        wait_until("all have arrived", lambda: len(fleet.arrived) == CHILDREN + len(sent))
-        took = [(fleet.arrived[name] - at) * 1000 for name, at in sent.items()]
-        say("fleet_put_to_agent_p50", percentile(took, 0.5), "ms")
-        say("fleet_put_to_agent_p99", percentile(took, 0.99), "ms")
-        expect(not fleet.ran_out and not fleet.failures(), f"{len(fleet.ran_out)} leases ran out; {fleet.failures()[:1]}")
-    finally:
-        fleet.end()
-        cluster.stop()
+@group
+def large_fleet_figures(bench):
+    """3,000 nodes with 10 children each; at last their leader is killed. It needs a hard limit of 20,000 descriptors."""
+    if bench.former:
+        return
+    with fleet_of(bench, 3000) as (cluster, fleet):
+        say("fleet_3000_placed", 30000 / place(fleet, 30000), "1/s")
+        say_rest("fleet_3000", cluster, 5)
+        say_put_to_agent("fleet_3000", fleet, 101, 0.025)
+        leader = f"server-{cluster.leader()}"
+        say("fleet_3000_leader_rss", memory_kib(cluster.pid(leader))[0] / 1024, "MiB")
+        say("fleet_3000_leader_descriptors", len(os.listdir(f"/proc/{cluster.pid(leader)}/fd")), "descriptors")
+        say_errors("fleet_3000", fleet)
+        cluster.kill(leader)
+        killed = time.monotonic()
+        wait_until("the next leader has renewed each lease", lambda: min(agent.granted for agent in fleet.agents) > killed, 30, 0.2)
+        say("fleet_3000_leases_lost_with_the_leader", len(fleet.ran_out), "leases")

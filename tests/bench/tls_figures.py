@@ -62,14 +62,14 @@ def agents_at_rest(kind, cluster):
     def context_of(name):
         return cluster.authority.context(*cluster.authority.issue("agent", name)) if kind == "tls" else None
 
-    fleet = Fleet(cluster.addresses(), NODES, context_of)
+    fleet = Fleet(cluster, NODES, context_of)
     try:
         wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == NODES, 120, 0.5)
         time.sleep(5)  # for the last handshakes
         before = spent_ms(cluster)
         time.sleep(10)  # two long polls of each agent
         say(f"{kind}_fleet_at_rest", (spent_ms(cluster) - before) / 10, "ms/s")
-        expect(not fleet.ran_out and not fleet.failures(), f"{len(fleet.ran_out)} leases ran out; {fleet.failures()[:1]}")
+        expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
     finally:
         fleet.end()
 

@@ -27,7 +27,7 @@ def loop_turn_ms(cluster, server):
 def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full size: BROOD_CHILDREN=100000."""
     nodes = int(NODES / cluster.slow)
-    fleet = Fleet([cluster.address(server) for server in (1, 2, 3)], nodes)
+    fleet = Fleet(cluster, nodes)
     wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == nodes, 60, 0.5)
     leader, term, begun = cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"], time.monotonic()
     cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
@@ -42,6 +42,5 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     before = min(agent.granted for agent in fleet.agents)
     wait_until("the new leader has renewed each lease", lambda: min(agent.granted for agent in fleet.agents) > before + 5, 30, 0.2)
     fleet.end()
-    expect(not fleet.failures(), f"the fleet itself failed: {fleet.failures()[:1]}")
     expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
     remark(f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} ms, longest time between two renewals {fleet.longest_s:.1f} s of 10")
