@@ -20,8 +20,8 @@ Brood__Assignments *agent_assignments_answer(const struct agent_assignments *tak
 /* A server sends new assignments at once, until it has used up a burst of answers. From then on
  * they are spaced, so that each answer, and the report that follows it, carries several children.
  */
-#define ANSWER_BURST 1000
-#define ANSWER_GAP_MS 2
+#define ANSWER_BURST 500
+#define ANSWER_GAP_MS 4
 struct answer_budget {
     uint64_t full_at_ms; /* when the whole burst is available again */
 };
