@@ -16,7 +16,7 @@
 #include <string.h>
 
 #define KEY_DIGEST_SIZE 44
-#define HELD_MAX_MS 500 /* an agent waits at least a second longer than it has asked us to */
+#define HELD_MAX_MS 1000
 
 static bool check_name(struct request *request)
 {
@@ -182,7 +182,8 @@ static void answer_assignments(struct request *request, enum wake_reason reason)
     agent_assignments_clear(&taken);
 }
 
-/* For how long the answer may gather more changes: at most a tenth of the poll's wait. */
+/* For how long the answer may gather more changes: at most a fifth of the poll's wait. The agent
+ * gives up after two fifths more than that wait. */
 static uint64_t hold_ms_of(struct request *request)
 {
     uint64_t newest = state_node_wanted_index(request_read_lock(request), request->arguments[0]);
@@ -190,7 +191,7 @@ static uint64_t hold_ms_of(struct request *request)
     if (request->index == 0 || newest <= request->index) return 0;
     return answer_budget_spend(&request->thread->assignment_budget,
                                http_thread_now_ms(request->thread),
-                               MIN(request->wait_ms / 10, HELD_MAX_MS));
+                               MIN(request->wait_ms / 5, HELD_MAX_MS));
 }
 
 void agents_assignments(struct request *request)

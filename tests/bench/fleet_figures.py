@@ -1,7 +1,6 @@
 """Three servers under thousands of simulated agents, readers and dashboards. These share one Python thread, and the processors
 with the servers."""
 
-import asyncio
 import contextlib
 import gc
 import json
@@ -23,13 +22,13 @@ CHILD_EVENT = re.compile(rb'"topic":"child".*?"name":"([^"]+)"')
 async def reader(fleet, server, name):
     """Follows a name as discovery/view.c does."""
     client, index = fleet.client(), 0
-    await asyncio.sleep(random.uniform(0, 2))
+    await fleet.loop.sleep(random.uniform(0, 2))
     while True:
         status, head, _ = await client.ask(server, "GET", f"/v1/names/{name}?index={index}&wait_ms=4000" + ("&stale" if index else ""))
         if status == 200:
             index = int(INDEX.search(head)[1])
         else:
-            await asyncio.sleep(1)
+            await fleet.loop.sleep(1)
 
 
 class Dashboard:
@@ -37,33 +36,32 @@ class Dashboard:
 
     def __init__(self, fleet, server, index):
         self.fleet, self.server, self.client, self.changed = fleet, server, fleet.client(), set()
-        self.has_changes, self.child_query = asyncio.Event(), "" if fleet.early_build else f"?stale&min_index={index}"
-        fleet.start(self.client.ask(server, "GET", f"/v1/events?after={index}", seconds=3600, on_bytes=self.on_events))
-        fleet.start(self.poll())
-        fleet.start(self.fetch_children())
+        self.child_query = "" if fleet.early_build else f"?stale&min_index={index}"
+        fleet.loop.start(self.client.ask(server, "GET", f"/v1/events?after={index}", seconds=3600, on_bytes=self.on_events))
+        fleet.loop.start(self.poll())
 
     def on_events(self, text):
+        if not self.changed:
+            self.fleet.loop.start(self.fetch_children())
         self.changed.update(CHILD_EVENT.findall(text))
-        self.has_changes.set()
 
     async def poll(self):
         polls = random.randrange(30)
-        await asyncio.sleep(random.uniform(0, 2))
+        await self.fleet.loop.sleep(random.uniform(0, 2))
         while True:
             polls += 1
             await self.client.ask(self.server, "GET", "/v1/cluster")
             if self.fleet.early_build or polls % 30 == 0:
                 await self.client.ask(self.server, "GET", "/v1/nodes?limit=1000")
                 await self.client.ask(self.server, "GET", "/v1/supervisors?limit=1000")
-            await asyncio.sleep(2)
+            await self.fleet.loop.sleep(2)
 
     async def fetch_children(self):
-        while await self.has_changes.wait():
-            await asyncio.sleep(0.12)
-            self.has_changes.clear()
-            names, self.changed = self.changed, set()
-            for name in names:
+        while self.changed:
+            await self.fleet.loop.sleep(0.12)
+            for name in list(self.changed):
                 await self.client.ask(self.server, "GET", f"/v1/children/{name.decode()}{self.child_query}")
+                self.changed.remove(name)
 
 
 @contextlib.contextmanager
@@ -91,10 +89,10 @@ def place(fleet, count):
         for part in range(count // 1000):
             manifest = {"supervisor": f"part{part}", "children": [{"name": f"part{part}", "count": 1000, "command": SLEEP}]}
             while (await client.ask(fleet.leader, "POST", "/v1/apply", json.dumps(manifest)))[0] in (0, 503, 504):
-                await asyncio.sleep(0.1)
+                await fleet.loop.sleep(0.1)
 
     began = time.monotonic()
-    fleet.start(apply_all())
+    fleet.loop.start(apply_all())
     wait_until("all children run", lambda: min(len(fleet.arrived), fleet.reported) >= count, 40 + count / 1000, 0.1)
     return max(fleet.arrived.values()) - began
 
@@ -111,12 +109,12 @@ def say_put_to_agent(name, fleet, count, gap_s):
     client, sent, total = fleet.client(), {}, len(fleet.arrived) + count
 
     async def put(number):
-        await asyncio.sleep(random.uniform(0.1, count * gap_s))
+        await fleet.loop.sleep(random.uniform(0.1, count * gap_s))
         sent[f"{name}-{number}"] = time.monotonic()
         await client.ask(fleet.server_of(number), "PUT", f"/v1/children/{name}-{number}", json.dumps({"command": SLEEP}))
 
     for number in range(count):
-        fleet.start(put(number))
+        fleet.loop.start(put(number))
     wait_until("all have arrived", lambda: len(fleet.arrived) == total, 30, 0.5)
     took = [(fleet.arrived[child] - at) * 1000 for child, at in sent.items()]
     say(f"{name}_put_to_agent_p50", percentile(took, 0.5), "ms")
@@ -140,7 +138,7 @@ def fleet_figures(bench):
         say_errors("fleet", fleet)
         index = cluster.ask("GET", "/v1/cluster")["index"]
         for number in range(1000):
-            fleet.start(reader(fleet, fleet.server_of(number), f"part0-{number}"))
+            fleet.loop.start(reader(fleet, fleet.server_of(number), f"part0-{number}"))
         for number in range(200):
             Dashboard(fleet, fleet.server_of(number), index)
         time.sleep(2)

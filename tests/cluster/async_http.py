@@ -1,85 +1,157 @@
-"""An HTTP/1.1 client for asyncio, lean enough that thousands of them leave the processors to the servers."""
+"""Coroutines on epoll, and an HTTP/1.1 client for them. With asyncio, a thousand simulated agents took as much processor time as
+their three servers, and missed their own deadlines."""
 
-import asyncio
+import collections
+import heapq
+import itertools
 import re
+import select
+import socket
+import ssl
+import types
+from time import monotonic
 
-LENGTH = re.compile(rb"\r\nContent-Length: (\d+)", re.I)
-RECEIVED = memoryview(bytearray(1 << 18))  # shared: each read is copied out at once
+LENGTH = re.compile(rb"\r\nContent-Length: (\d+)")
 
 
-class Connection(asyncio.BufferedProtocol):
+class Loop:
     def __init__(self):
-        self.transport = self.answer = self.on_bytes = None
-        self.input = bytearray()
+        self.epoll, self.connections = select.epoll(), {}
+        self.timers, self.tickets = [], itertools.count()
+        self.parked = {}  # coroutine → the ticket of its timer
+        self.ready, self.current, self.ended = collections.deque(), None, False
 
-    def connection_made(self, transport):
-        self.transport = transport
+    def start(self, coroutine):
+        """From any thread; it begins within 10 ms."""
+        self.ready.append(coroutine)
+        return coroutine
 
-    def connection_lost(self, _error):
-        self.finish(0, b"", b"the connection has ended")
+    @types.coroutine
+    def park(self, until):
+        """Until that time, or `wake`. Each answer wakes the coroutine that has asked."""
+        self.parked[self.current] = ticket = next(self.tickets)
+        heapq.heappush(self.timers, (until, ticket, self.current))
+        yield
 
-    def get_buffer(self, _size):
-        return RECEIVED
+    def sleep(self, seconds):
+        return self.park(monotonic() + seconds)
 
-    def buffer_updated(self, size):
-        if self.on_bytes:
-            self.on_bytes(bytes(RECEIVED[:size]))
+    def wake(self, coroutine):
+        if self.parked.pop(coroutine, None) is not None:
+            self.ready.append(coroutine)
+
+    def run_ready(self):
+        while self.ready:
+            self.current = self.ready.popleft()
+            try:
+                self.current.send(None)
+            except StopIteration:
+                pass
+
+    def run(self):
+        """Until `ended` is set. What has arrived is read before timers fire, so that this thread's delay is no server's failure."""
+        try:
+            while not self.ended:
+                now = monotonic()
+                seconds = max(0, min(0.01, self.timers[0][0] - now)) if self.timers else 0.01
+                for descriptor, _ in self.epoll.poll(seconds, len(self.connections) + 1):
+                    if connection := self.connections.get(descriptor):
+                        connection.proceed()
+                        self.run_ready()
+                while self.timers and self.timers[0][0] <= now:
+                    _, ticket, coroutine = heapq.heappop(self.timers)
+                    if self.parked.get(coroutine) == ticket:
+                        self.wake(coroutine)
+                self.run_ready()
+        finally:
+            for connection in list(self.connections.values()):
+                connection.close()
+            self.epoll.close()
+
+
+class Connection:
+    def __init__(self, loop, address, context):
+        host, port = address.split(":")
+        self.loop, self.address, self.events = loop, address, select.EPOLLIN
+        self.socket = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if context:
+            self.socket = context.wrap_socket(self.socket, server_hostname=host, do_handshake_on_connect=False)
+        self.socket.connect_ex((host, int(port)))
+        self.input = self.output = b""
+        self.asker = self.path = self.sent = self.answer = self.on_bytes = None  # of the request under way
+        loop.connections[self.socket.fileno()] = self
+        loop.epoll.register(self.socket, self.events)
+
+    def proceed(self):
+        wants_input = False
+        try:
+            if self.output:
+                self.output = self.output[self.socket.send(self.output):]
+            elif received := self.socket.recv(65536):
+                (self.on_bytes or self.take)(received)
+            else:
+                raise ConnectionError("the connection has ended")
+        except (BlockingIOError, ssl.SSLWantWriteError):
+            pass
+        except ssl.SSLWantReadError:
+            wants_input = True
+        except OSError as error:
+            self.answer = self.answer or (0, b"", str(error).encode())
+            self.loop.wake(self.asker)
+            self.close()
             return
-        self.input += RECEIVED[:size]
-        body_at = self.input.find(b"\r\n\r\n") + 4
-        length = LENGTH.search(self.input, 0, body_at)
-        if body_at >= 4 and len(self.input) >= body_at + (int(length[1]) if length else 0):
-            whole, self.input = bytes(self.input), bytearray()
-            self.finish(int(whole[9:12]), whole[:body_at], whole[body_at:])
+        events = select.EPOLLOUT if self.output and not wants_input else select.EPOLLIN
+        if events != self.events:
+            self.events = events
+            self.loop.epoll.modify(self.socket, events)
 
-    def finish(self, *answer):
-        if self.answer and not self.answer.done():
-            self.answer.set_result(answer)
+    def take(self, received):
+        self.input = text = self.input + received
+        body_at = text.find(b"\r\n\r\n") + 4
+        length = LENGTH.search(text, 0, body_at)
+        if body_at >= 4 and len(text) >= body_at + (int(length[1]) if length else 0):
+            self.answer, self.input = (int(text[9:12]), text[:body_at], text[body_at:]), b""
+            self.loop.wake(self.asker)
+
+    def close(self):
+        if self.loop.connections.pop(self.socket.fileno(), None):
+            self.loop.epoll.unregister(self.socket)
+            self.socket.close()
 
 
 class Client:
     """Keeps its connections, and opens another when all are busy, as libcurl does. Failures are appended to `errors`."""
 
-    def __init__(self, errors, context=None):
-        self.errors, self.context, self.idle = errors, context, {}
+    def __init__(self, loop, errors, context=None):
+        self.loop, self.errors, self.context, self.idle = loop, errors, context, collections.defaultdict(list)
 
-    async def connect(self, address, seconds):
-        idle = self.idle.setdefault(address, [])
-        while idle:
-            if not (connection := idle.pop()).transport.is_closing():
-                return connection
-        host, port = address.split(":")
-        opening = asyncio.get_running_loop().create_connection(Connection, host, int(port), ssl=self.context)
-        return (await asyncio.wait_for(opening, seconds))[1]
+    def send(self, address, method, path, body="", on_bytes=None):
+        """Returns the connection, for `finish`. `on_bytes` gets a stream of events as it comes."""
+        idle = self.idle[address]
+        while idle and idle[-1].socket.fileno() < 0:
+            idle.pop()
+        call = idle.pop() if idle else Connection(self.loop, address, self.context)
+        call.asker, call.path, call.sent, call.answer, call.on_bytes = self.loop.current, path, monotonic(), None, on_bytes
+        call.output = (f"{method} {path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n"
+                       f"Accept: {'text/event-stream' if on_bytes else 'application/json'}\r\n"
+                       f"Content-Length: {len(body)}\r\n\r\n{body}").encode("ascii")
+        call.proceed()
+        return call
+
+    def finish(self, call):
+        """(status, head, body); the status is 0 if no answer has come."""
+        answer, call.asker = call.answer or (0, b"", b"no answer in time"), None
+        if answer[0]:
+            self.idle[call.address].append(call)
+        else:
+            call.close()
+        if not 200 <= answer[0] < 300:
+            self.errors.append(f"{call.path}: {answer[0]} {answer[2][:200]}")
+        return answer
 
     async def ask(self, address, method, path, body="", seconds=15, on_bytes=None):
-        """(status, head, body); the status is 0 if no answer came in time. `on_bytes` gets a stream of events as it comes."""
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + seconds
-        try:
-            connection = await self.connect(address, min(seconds, 2))
-        except (OSError, asyncio.TimeoutError) as error:
-            self.errors.append(f"{method} {path}: {error!r}")
-            return 0, b"", b""
-        connection.answer, connection.on_bytes = loop.create_future(), on_bytes
-        connection.transport.write((f"{method} {path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n"
-                                    f"Accept: {'text/event-stream' if on_bytes else 'application/json'}\r\n"
-                                    f"Content-Length: {len(body)}\r\n\r\n{body}").encode("ascii"))
-        timer, status = loop.call_at(deadline, connection.finish, 0, b"", b"no answer in time"), 0
-        try:
-            status, head, text = await connection.answer
-        finally:
-            timer.cancel()
-            connection.answer = None
-            if status:
-                self.idle[address].append(connection)
-            else:
-                connection.transport.abort()
-        if not 200 <= status < 300:
-            self.errors.append(f"{method} {path}: {status} {text[:200]}")
-        return status, head, text
-
-    def close(self):
-        for idle in self.idle.values():
-            for connection in idle:
-                connection.transport.abort()
+        call = self.send(address, method, path, body, on_bytes)
+        if not call.answer:
+            await self.loop.park(call.sent + seconds)
+        return self.finish(call)

@@ -1,7 +1,6 @@
 """Many agents in one thread, as the servers see them. Each follows agent/session.c and agent/renewer.c: it registers, renews its
 lease, polls for its assignments and reports them as running. No process is started."""
 
-import asyncio
 import json
 import random
 import re
@@ -9,7 +8,7 @@ import resource
 import threading
 from time import monotonic
 
-from async_http import Client
+from async_http import Client, Loop
 from harness import expect, wait_until
 
 TRY_AGAIN = 0.1
@@ -28,19 +27,17 @@ class Agent:
         self.client = fleet.client(fleet.context_of(self.name))
         self.renewer = self.client if fleet.early_build else fleet.client(self.client.context)
         self.renews_at = self.polls_at = self.reports_at = fleet.server_of(0 if fleet.early_build else number)
-        self.session = self.min_index = 0
+        self.session = self.min_index = self.sequence = 0
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
-        self.running, self.unreported, self.has_news = {}, [], asyncio.Event()
+        self.running, self.unreported, self.loop = {}, [], fleet.loop
 
     async def live(self):
-        await asyncio.sleep(random.uniform(0, 2))
+        await self.loop.sleep(random.uniform(0, 2))
         while True:
             await self.register()
-            work = [self.fleet.start(self.poll()), self.fleet.start(self.report())]
+            self.loop.start(self.poll(self.session))
             await self.keep_lease()
             self.fleet.ran_out.add(self.name)  # by the leader's count
-            for task in work:
-                task.cancel()
 
     async def register(self):
         body = json.dumps({
@@ -49,25 +46,24 @@ class Agent:
             "children": [{"name": name, "epoch": epoch} for name, epoch in self.running.items()]})
         while (answer := await self.client.ask(self.reports_at, "PUT", self.path, body, 5))[0] != 200:
             self.reports_at = self.fleet.after(self.reports_at)
-            await asyncio.sleep(TRY_AGAIN)
+            await self.loop.sleep(TRY_AGAIN)
         answer = json.loads(answer[2])
         self.session, self.min_index, self.lease, self.granted = answer["session"], answer["index"], answer["lease_ms"] / 1000, monotonic()
 
-    async def renew_at(self, server):
-        sent = monotonic()
-        status, _, body = await self.renewer.ask(server, "POST", self.path + "/lease", f'{{"session":{self.session}}}', self.lease / 10)
-        return status, body, server, sent
-
     async def renew(self):
-        """A slow request is sent to the next server as well."""
-        done, pending = await asyncio.wait([asyncio.ensure_future(self.renew_at(self.renews_at))], timeout=self.lease / 20)
-        if pending:
-            pending.add(asyncio.ensure_future(self.renew_at(self.fleet.after(self.renews_at))))
-        while pending and not any(task.result()[0] in (200, 409) for task in done):
-            done, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
-        for task in pending:
-            task.cancel()
-        return max((task.result() for task in done), key=lambda answer: answer[0] == 200)
+        """A slow request is sent to the next server as well, and the first answer counts."""
+        calls = []
+        for server, patience in ((self.renews_at, self.lease / 20), (self.fleet.after(self.renews_at), self.lease / 10)):
+            calls.append(self.renewer.send(server, "POST", self.path + "/lease", f'{{"session":{self.session}}}'))
+            if not calls[-1].answer:
+                await self.loop.sleep(patience)
+            if calls[0].answer:
+                break
+        first, *others = sorted(calls, key=lambda call: call.answer is None)
+        for call in others:
+            call.close()
+        status, _, body = self.renewer.finish(first)
+        return status, body, first.address, first.sent
 
     async def keep_lease(self):
         """Until the session is over."""
@@ -78,27 +74,27 @@ class Agent:
                 return
             if status != 200:
                 self.renews_at = self.fleet.after(self.renews_at)
-                await asyncio.sleep(TRY_AGAIN)
+                await self.loop.sleep(TRY_AGAIN)
                 continue
             self.fleet.longest_s = max(self.fleet.longest_s, monotonic() - self.granted)
             if monotonic() - self.granted > self.lease:
                 self.fleet.ran_out.add(self.name)
             self.granted, self.reports_at, self.renews_at = sent, server, json.loads(body).get("leader") or server
             sooner = 0 if self.fleet.early_build else (sent - self.phase * period) % period
-            await asyncio.sleep(sent + period - sooner - monotonic())
+            await self.loop.sleep(sent + period - sooner - monotonic())
 
-    async def poll(self):
+    async def poll(self, own_session):
         index = 0
-        while True:
+        while self.session == own_session:
             asked = self.min_index
             path = f"{self.path}/assignments?index={index}&wait_ms={int(self.lease * 500)}&min_index={asked}"
             status, _, body = await self.client.ask(self.polls_at, "GET", path, "", self.lease * 0.7)
             shown, session = map(int, HEAD.match(body).groups()) if status == 200 else (0, 0)
             if asked <= shown < self.min_index and not self.fleet.early_build:
                 continue
-            if session != self.session or index != shown < self.min_index:  # an answer older than the last report is not taken
+            if session != own_session or index != shown < self.min_index:  # an answer older than the last report is not taken
                 self.polls_at = self.fleet.after(self.polls_at)
-                await asyncio.sleep(TRY_AGAIN)
+                await self.loop.sleep(TRY_AGAIN)
                 continue
             index, self.min_index = shown, max(shown, self.min_index)
             for name, (epoch, want) in zip(NAME.findall(body), WANT.findall(body), strict=True):
@@ -111,16 +107,13 @@ class Agent:
         else:
             self.running.pop(name, None)
         self.unreported.append(f'{{"name":"{name}","epoch":{epoch},"incarnation":1,{RUNNING if up else STOPPED}}}')
-        self.has_news.set()
+        if len(self.unreported) == 1:
+            self.loop.start(self.report())
 
     async def report(self):
-        sequence = 0
-        while True:
-            if not self.unreported:
-                self.has_news.clear()
-                await self.has_news.wait()
-            sequence, batch = sequence + 1, self.unreported[:REPORT_CHILDREN]
-            body = f'{{"session":{self.session},"sequence":{sequence},"children":[{",".join(batch)}]}}'
+        while self.unreported:
+            self.sequence, batch = self.sequence + 1, self.unreported[:REPORT_CHILDREN]
+            body = f'{{"session":{self.session},"sequence":{self.sequence},"children":[{",".join(batch)}]}}'
             status, _, answer = await self.client.ask(self.reports_at, "POST", self.path + "/reports", body, 2)
             if status == 200:
                 self.min_index = max(self.min_index, json.loads(answer)["index"])
@@ -128,7 +121,7 @@ class Agent:
                 del self.unreported[:len(batch)]
             else:
                 self.reports_at = self.fleet.after(self.reports_at)
-                await asyncio.sleep(TRY_AGAIN)
+                await self.loop.sleep(TRY_AGAIN)
 
 
 class Fleet:
@@ -143,12 +136,11 @@ class Fleet:
         self.addresses = sorted(cluster.addresses(), key=lambda address: address == self.leader)
         self.ran_out, self.longest_s, self.reported = set(), 0.0, 0
         self.arrived = {}  # name → when an agent first heard of the child
-        self.errors, self.clients, self.tasks = [], [], []
+        self.errors, self.loop = [], Loop()
         self.agents = [Agent(self, number) for number in range(count)]
-        self.loop = asyncio.new_event_loop()
         for agent in self.agents:
-            self.start(agent.live())
-        self.thread = threading.Thread(target=self.run, daemon=True)
+            self.loop.start(agent.live())
+        self.thread = threading.Thread(target=self.loop.run, daemon=True)
         self.thread.start()
 
     def server_of(self, number):
@@ -158,31 +150,12 @@ class Fleet:
         return self.server_of(self.addresses.index(address) + 1)
 
     def client(self, context=None):
-        self.clients.append(Client(self.errors, context))
-        return self.clients[-1]
-
-    def start(self, coroutine):
-        """From any thread. Returns its future."""
-        self.tasks.append(asyncio.run_coroutine_threadsafe(coroutine, self.loop))
-        return self.tasks[-1]
+        return Client(self.loop, self.errors, context)
 
     def wait_registered(self):
         wait_until("all agents have registered", lambda: all(agent.session for agent in self.agents), 120, 0.2)
 
-    def run(self):
-        self.loop.run_forever()
-        while tasks := asyncio.all_tasks(self.loop):  # wait_for may swallow a cancellation
-            for task in tasks:
-                task.cancel()
-            self.loop.run_until_complete(asyncio.wait(tasks, timeout=0.1))
-        for client in self.clients:
-            client.close()
-        self.loop.run_until_complete(asyncio.sleep(0))  # which closes their sockets
-        self.loop.close()
-
     def end(self):
-        """Fails if the fleet itself has."""
-        self.loop.call_soon_threadsafe(self.loop.stop)
+        expect(self.thread.is_alive(), "the fleet itself has failed")
+        self.loop.ended = True
         self.thread.join(10)
-        failures = [task.exception() for task in self.tasks if task.done() and not task.cancelled() and task.exception()]
-        expect(not failures, f"the fleet itself failed: {failures[:1]}")
