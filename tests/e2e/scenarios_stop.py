@@ -53,7 +53,8 @@ def a_stop_that_had_to_kill_is_no_good_stop(cluster):
 
 @scenario(servers=1, agents=1, seconds=60)
 def a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
-    cluster.put({"name": "daemon", "command": ["/bin/sh", "-c", "setsid sleep 1000 & echo $!; sleep 0.2"],
+    detach = "setsid" if cluster.has_cgroups() else ""  # only a cgroup finds it in another session
+    cluster.put({"name": "daemon", "command": ["/bin/sh", "-c", f"{detach} sleep 1000 & echo $!; sleep 0.2"],
                  "restart": "transient"}, wait=None)
     child = cluster.wait_state("daemon", "completed", seconds=20 * cluster.slow)
     expect("must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"], child["reason"])
