@@ -26,12 +26,14 @@ struct agent {
     struct supervisor_effects effects;
     GPtrArray *failed_starts; /* struct failed_start: to be fed once the effects are carried out */
     GHashTable *not_started;  /* names of failed_starts, borrowed from there */
-    GHashTable *unsaved;      /* names whose records could not be written (a full disk) */
+    GHashTable *unsaved; /* names whose records are still to be written: a full disk, a burst */
     struct reports *reports;
     struct launch *launch;
     struct account_lookups *accounts;
     GHashTable *awaited;  /* name → struct awaited_start: waits for its files or its user */
     uv_work_t own_lookup; /* of the agent's own user */
+    GQueue queued_starts; /* those of `awaited` that wait for their batch */
+    bool takes_burst;     /* more assignments than a batch are being fed */
     bool looks_up_self;   /* that is in progress */
     struct child_checks *checks;
     struct artifact_needs *artifacts; /* NULL until a child has some */

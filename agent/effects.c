@@ -14,6 +14,8 @@
 
 #define STARTING_REPORT_MS 20
 #define BURST_REPORT_MS 50
+#define BATCH_STARTS 32 /* of a burst: they share one wait for the disk thread */
+#define BATCH_POLL_MS 5 /* for the warden to catch up, should it report nothing */
 #define SAVE_AGAIN_MS 1000
 #define FAILED_STARTS_MS 50 /* the longest that failed starts may hold the loop */
 
@@ -63,11 +65,12 @@ static void agent_fail_start(struct agent *agent, const struct supervisor_effect
 
 /* ---------------------------------------------------------------- starting */
 
-/* A start whose artifacts are being fetched, or whose user is being looked up. */
+/* A start whose artifacts are being fetched, whose user is being looked up, or that is queued. */
 struct awaited_start {
     struct agent *agent;
     struct artifact_wait *fetch;
-    struct account_lookup *lookup; /* with neither, it waits for the agent's own user */
+    struct account_lookup *lookup;
+    GList queued; /* its link in agent->queued_starts, if `data` is set */
     struct supervisor_effect effect;
     char *name;
 };
@@ -75,13 +78,15 @@ struct awaited_start {
 static void awaited_start_free(void *data)
 {
     struct awaited_start *awaited = data;
+    if (awaited->queued.data != NULL)
+        g_queue_unlink(&awaited->agent->queued_starts, &awaited->queued);
     g_free(awaited->name);
     g_free(awaited);
 }
 
-/* Everything from the choice of ports to the warden; false with the reason. */
-static bool try_start(struct agent *agent, const struct supervisor_effect *effect,
-                      const struct account *account, struct start_failure *failure)
+/* The three steps of a start return false with the reason. This one completes its record. */
+static bool plan_start(struct agent *agent, const struct supervisor_effect *effect,
+                       struct start_failure *failure)
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
@@ -94,29 +99,47 @@ static bool try_start(struct agent *agent, const struct supervisor_effect *effec
     if (ports == NULL) return false;
     supervisor_set_ports(agent->supervisor, effect->name, ports, port_count);
     launch_free_ports(ports, port_count);
+    return true;
+}
 
-    const Brood__ChildStatus__Failure other = BROOD__CHILD_STATUS__FAILURE__START_FAILED;
-    struct launch_order order;
+static bool record_start(struct agent *agent, const struct supervisor_effect *effect,
+                         struct start_failure *failure)
+{
     g_autoptr(GError) error = NULL;
     /* Save first: this has a timeout, while making the child's directory on that disk has none. */
     if (!agent_save_record(agent, effect->name, &error)) {
-        *failure = start_failure_of(other, true, "its record cannot be kept: %s", error->message);
+        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
+                                    "its record cannot be kept: %s", error->message);
         return false;
     }
+    return true;
+}
+
+static bool send_start(struct agent *agent, const struct supervisor_effect *effect,
+                       const struct account *account, struct start_failure *failure)
+{
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
+    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
+    struct launch_order order;
+    g_autoptr(GError) error = NULL;
     if (!launch_prepare(agent->launch, assignment, status, account, &order, failure)) return false;
     if (status->runner != NULL) runner_order_of_child(&order, assignment->spec, agent->weak);
     bool started = warden_link_start(agent->link, &order, &error);
-    if (!started) *failure = start_failure_of(other, false, "%s", error->message);
+    if (!started)
+        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%s",
+                                    error->message);
     launch_order_clear(&order);
     return started;
 }
 
-/* `account`: NULL when the spec names no user. */
+/* `account`: NULL when the spec names no user. `recorded`: with its batch. */
 static void start_as(struct agent *agent, const struct supervisor_effect *effect,
-                     const struct account *account)
+                     const struct account *account, bool recorded)
 {
     struct start_failure failure = {.retry = false};
-    if (try_start(agent, effect, account, &failure)) {
+    if (!recorded)
+        recorded = plan_start(agent, effect, &failure) && record_start(agent, effect, &failure);
+    if (recorded && send_start(agent, effect, account, &failure)) {
         /* Arming needs the agent's own user, which is known now. */
         if (account == NULL && agent->warden_protocol >= WARDEN_PROTOCOL_ARM)
             supervisor_allow_arming(agent->supervisor);
@@ -136,7 +159,7 @@ static void on_account(const struct account *account, const struct start_failure
     if (agent->warden_lost) {
         /* the next agent starts it */
     } else if (account != NULL) {
-        start_as(agent, &awaited->effect, account);
+        start_as(agent, &awaited->effect, account, false);
     } else {
         agent_fail_start(agent, &awaited->effect, failure);
     }
@@ -152,22 +175,12 @@ static void look_up_own(uv_work_t *work)
     launch_look_up_own(agent->launch);
 }
 
-static gboolean start_as_own(gpointer name, gpointer value, gpointer data)
-{
-    struct awaited_start *awaited = value;
-    (void)name;
-    if (awaited->lookup != NULL || awaited->fetch != NULL) return FALSE;
-    start_as(data, &awaited->effect, NULL);
-    return TRUE;
-}
-
 static void on_own(uv_work_t *work, int status)
 {
     struct agent *agent = work->data;
     (void)status;
     agent->looks_up_self = false;
     if (agent->warden_lost || agent->link == NULL) return; /* it ends */
-    g_hash_table_foreach_remove(agent->awaited, start_as_own, agent);
     finish_turn(agent);
 }
 
@@ -179,7 +192,70 @@ static void begin_own_lookup(struct agent *agent)
     uv_queue_work(&agent->loop, &agent->own_lookup, look_up_own, on_own);
 }
 
+/* ---------------------------------------------------------------- batches */
+
+static void add_record(const struct agent *agent, const char *name, GPtrArray *records)
+{
+    size_t size = 0;
+    uint8_t *bytes = supervisor_pack_record(agent->supervisor, name, &size);
+    g_ptr_array_add(records, g_bytes_new_take(bytes, size));
+}
+
+/* Takes unsaved records along, but no ends: those have a report waiting (agent_save_again). */
+static bool save_batch(struct agent *agent, GPtrArray *records)
+{
+    gpointer names[4 * BATCH_STARTS];
+    size_t count = 0;
+    GHashTableIter iterator;
+    g_hash_table_iter_init(&iterator, agent->unsaved);
+    while (count < G_N_ELEMENTS(names) && g_hash_table_iter_next(&iterator, &names[count], NULL)) {
+        const Brood__ChildStatus *status = supervisor_status(agent->supervisor, names[count]);
+        if (status != NULL && !status->ended) add_record(agent, names[count++], records);
+    }
+    if (!store_save_all(agent->store, records, NULL)) return false;
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_remove(agent->unsaved, names[i]);
+    return true;
+}
+
+/* Starts the first of the queue. Where a step fails, start_as repeats it and tells why. */
+static void start_batch(struct agent *agent)
+{
+    g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
+    bool planned[BATCH_STARTS];
+    size_t count = 0;
+    for (GList *link = agent->queued_starts.head; link != NULL && count < BATCH_STARTS;
+         link = link->next) {
+        const struct awaited_start *awaited = link->data;
+        struct start_failure failure;
+        planned[count] = plan_start(agent, &awaited->effect, &failure);
+        if (planned[count++]) add_record(agent, awaited->name, records);
+    }
+    bool saved = save_batch(agent, records);
+    for (size_t i = 0; i < count; i++) {
+        const struct awaited_start *awaited = g_queue_peek_head(&agent->queued_starts);
+        start_as(agent, &awaited->effect, NULL, planned[i] && saved);
+        g_hash_table_remove(agent->awaited, awaited->name);
+    }
+}
+
+static bool has_batch(const struct agent *agent)
+{
+    return agent->queued_starts.length > 0 && !agent->looks_up_self && agent->link != NULL;
+}
+
+static bool has_backlog(const struct agent *agent)
+{
+    return has_batch(agent) || (agent->link != NULL && warden_link_is_behind(agent->link));
+}
+
 /* ---------------------------------------------------------------- starts */
+
+/* A restart does not wait behind first starts. */
+static bool is_of_burst(const struct agent *agent, const struct supervisor_effect *effect)
+{
+    return agent->takes_burst || (effect->incarnation == 1 && has_backlog(agent));
+}
 
 /* Goes on with a start whose files are there. */
 static void find_user(struct agent *agent, struct awaited_start *awaited)
@@ -187,11 +263,13 @@ static void find_user(struct agent *agent, struct awaited_start *awaited)
     const char *user = supervisor_assignment(agent->supervisor, awaited->name)->spec->user;
     if (user != NULL) {
         awaited->lookup = account_lookup_begin(agent->accounts, user, on_account, awaited);
-    } else if (launch_knows_own(agent->launch)) {
-        start_as(agent, &awaited->effect, NULL);
+    } else if (!is_of_burst(agent, &awaited->effect) && launch_knows_own(agent->launch)) {
+        start_as(agent, &awaited->effect, NULL, false);
         g_hash_table_remove(agent->awaited, awaited->name);
     } else {
-        begin_own_lookup(agent);
+        awaited->queued.data = awaited;
+        g_queue_push_tail_link(&agent->queued_starts, &awaited->queued);
+        if (!launch_knows_own(agent->launch)) begin_own_lookup(agent);
     }
 }
 
@@ -234,7 +312,9 @@ static bool agent_give_up_start(struct agent *agent, const struct supervisor_eff
     if (awaited == NULL) return false;
     struct start_failure failure = start_failure_of(
         BROOD__CHILD_STATUS__FAILURE__START_FAILED, true, "it was stopped before its %s",
-        awaited->fetch != NULL ? "artifacts were fetched" : "user was found");
+        awaited->fetch != NULL                            ? "artifacts were fetched"
+        : awaited->lookup != NULL || agent->looks_up_self ? "user was found"
+                                                          : "turn came");
     if (awaited->fetch != NULL) artifact_wait_cancel(awaited->fetch);
     if (awaited->lookup != NULL) account_lookup_cancel(awaited->lookup);
     agent_fail_start(agent, &awaited->effect, &failure);
@@ -319,12 +399,19 @@ static bool save_or_note(struct agent *agent, const char *name)
     return noted;
 }
 
-static void carry_out_save(struct agent *agent, const char *name)
+static void carry_out_save(struct agent *agent, const char *name, enum supervisor_event_kind cause)
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
     if (assignment != NULL) logs_set_limits(agent->logs, name, assignment->spec->logs);
     agent_artifacts_follow(agent, name);
-    save_or_note(agent, name);
+    /* The warden would tell the next agent of an exec, so that can wait for the next batch. */
+    if (cause == EVENT_STARTED && has_batch(agent)) {
+        g_hash_table_add(agent->unsaved, g_strdup(name));
+        deadline_set(&agent->save_again,
+                     MIN(agent->save_again.due_ms, clock_boot_ms() + SAVE_AGAIN_MS));
+    } else {
+        save_or_note(agent, name);
+    }
 }
 
 /* If any of this fails, a crash comes to the agent as usual. */
@@ -401,19 +488,27 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
 }
 
 /* Each report is a write on every server, so it waits for what is about to follow: the outcome of
- * this start, or the other starts of a burst. The last of them find the warden no longer behind. */
+ * this start, or the other starts of a burst. The last of them find no backlog. */
 static uint64_t report_wait_ms(const struct agent *agent, const Brood__ChildStatus *status)
 {
     bool starting = status->state == BROOD__CHILD_STATE__STARTING;
     if (!starting && status->state != BROOD__CHILD_STATE__RUNNING) return 0;
-    if (agent->link != NULL && warden_link_is_behind(agent->link)) return BURST_REPORT_MS;
+    if (has_backlog(agent)) return BURST_REPORT_MS;
     return starting && !status->has_pid ? STARTING_REPORT_MS : 0;
+}
+
+/* The servers count a child as starting from its assignment on. */
+static bool is_no_news(const struct agent *agent, const Brood__ChildStatus *status)
+{
+    const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
+    return agent->takes_burst && status->incarnation == 1 && awaited != NULL &&
+           awaited->queued.data != NULL;
 }
 
 void agent_report(struct agent *agent, const char *name)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
-    if (status == NULL) return;
+    if (status == NULL || is_no_news(agent, status)) return;
     const char *state = json_enum_name(&brood__child_state__descriptor, (int)status->state);
     trace_note(TRACE_CHILD, "%s %s epoch=%" PRIu64 " incarnation=%u pid=%d", name, state,
                status->epoch, status->incarnation, status->pid);
@@ -440,7 +535,8 @@ static void report_unwanted(struct agent *agent, const char *name, uint64_t epoc
     session_report(agent->session, 0);
 }
 
-static void carry_out(struct agent *agent, const struct supervisor_effect *effect)
+static void carry_out(struct agent *agent, const struct supervisor_effect *effect,
+                      enum supervisor_event_kind cause)
 {
     switch (effect->kind) {
     case EFFECT_START: carry_out_start(agent, effect); break;
@@ -454,7 +550,7 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_HANDOFF_ASK: agent_handoff_ask(agent, effect); break;
     case EFFECT_CONFLICT_ASK: agent_conflict_ask(agent, effect); break;
     case EFFECT_HANDOFF_GIVE: agent_handoff_give(agent, effect); break;
-    case EFFECT_SAVE: carry_out_save(agent, effect->name); break;
+    case EFFECT_SAVE: carry_out_save(agent, effect->name, cause); break;
     case EFFECT_FORGET: carry_out_forget(agent, effect->name); break;
     case EFFECT_REPORT: agent_report(agent, effect->name); break;
     case EFFECT_REPORT_DEAD: report_unwanted(agent, effect->name, effect->epoch, true); break;
@@ -471,7 +567,8 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
                          &agent->effects, &error))
         log_info("not taken: %s", error->message);
     for (guint i = 0; i < agent->effects.items->len; i++)
-        carry_out(agent, &g_array_index(agent->effects.items, struct supervisor_effect, i));
+        carry_out(agent, &g_array_index(agent->effects.items, struct supervisor_effect, i),
+                  event->kind);
 }
 
 /* A failed start may be retried and fail again at once, so limit the time that this takes. */
@@ -509,9 +606,13 @@ void agent_release_reserved(struct agent *agent)
 
 static void finish_turn(struct agent *agent)
 {
+    /* Only as fast as the warden takes them, so that no stop or restart waits behind a burst. */
+    bool filling = agent->takes_burst && agent->queued_starts.length < BATCH_STARTS;
+    if (has_batch(agent) && !filling && !warden_link_is_behind(agent->link)) start_batch(agent);
     feed_failed_starts(agent);
     uint64_t due_ms = supervisor_deadline_ms(agent->supervisor);
     if (agent->failed_starts->len > 0) due_ms = MIN(due_ms, clock_boot_ms() + FAILED_STARTS_MS);
+    if (has_batch(agent)) due_ms = MIN(due_ms, clock_boot_ms() + BATCH_POLL_MS);
     deadline_set(&agent->timer, due_ms);
 }
 
@@ -571,8 +672,11 @@ bool agent_recall(struct agent *agent, GError **error)
 
 static void feed_all(struct agent *agent, const struct assignment_events *batch)
 {
+    agent->takes_burst = batch->events->len > BATCH_STARTS;
     for (guint i = 0; i < batch->events->len; i++)
         agent_feed(agent, &g_array_index(batch->events, struct supervisor_event, i));
+    agent->takes_burst = false;
+    if (has_batch(agent) && !agent->warden_lost) finish_turn(agent);
 }
 
 void agent_on_registered(const Brood__AgentRegistered *answer, void *data)

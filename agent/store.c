@@ -18,12 +18,13 @@
 
 /* One change on the disk. */
 struct write {
-    enum { WRITE_FILE, WRITE_RECORD, WRITE_END, WRITE_GONE } kind;
+    enum { WRITE_FILE, WRITE_RECORD, WRITE_RECORDS, WRITE_END, WRITE_GONE } kind;
     const char *name; /* of the file or the record */
     const void *bytes;
     size_t size;
     uint64_t epoch; /* WRITE_END: which one has ended, and how */
     uint32_t mark;
+    GPtrArray *records; /* WRITE_RECORDS */
 };
 
 struct store {
@@ -95,6 +96,7 @@ static void clear_write(struct store *store)
 {
     g_clear_pointer(&store->name, g_free);
     g_clear_pointer(&store->bytes, g_free);
+    g_clear_pointer(&store->write.records, g_ptr_array_unref);
     g_clear_error(&store->error);
 }
 
@@ -141,13 +143,23 @@ static void write_record(struct store *store, const struct write *write, GError 
 {
     message_autofree Brood__AgentRecord *record =
         brood__agent_record__unpack(NULL, write->size, write->bytes);
+    const char *name = write->name != NULL ? write->name : record->status->name;
     if (!has_secrets(record)) {
-        if (record_file_append(store->records, write->name, write->bytes, write->size, error))
-            secret_files_remove(store->secrets, write->name, error);
+        if (record_file_append(store->records, name, write->bytes, write->size, error))
+            secret_files_remove(store->secrets, name, error);
     } else if (secret_files_put(store->secrets, record->assignment, error)) {
         size_t size;
         g_autofree uint8_t *rest = message_pack(&record->base, &size);
-        record_file_append(store->records, write->name, rest, size, error);
+        record_file_append(store->records, name, rest, size, error);
+    }
+}
+
+static void write_records(struct store *store, const GPtrArray *records, GError **error)
+{
+    for (guint i = 0; i < records->len && *error == NULL; i++) {
+        struct write one = {.kind = WRITE_RECORD};
+        one.bytes = g_bytes_get_data(g_ptr_array_index(records, i), &one.size);
+        write_record(store, &one, error);
     }
 }
 
@@ -160,6 +172,7 @@ static void write_in_thread(void *data)
     switch (write->kind) {
     case WRITE_FILE: store_write_file(write->name, write->bytes, write->size, error); break;
     case WRITE_RECORD: write_record(store, write, error); break;
+    case WRITE_RECORDS: write_records(store, write->records, error); break;
     case WRITE_END: write_end(store->records, write, error); break;
     case WRITE_GONE:
         if (record_file_mark(store->records, write->name, RECORD_GONE, error))
@@ -177,6 +190,7 @@ static bool submit(struct store *store, struct write write, GError **error)
         clear_write(store);
         write.name = store->name = g_strdup(write.name);
         write.bytes = store->bytes = g_memdup2(write.bytes, write.size);
+        if (write.records != NULL) g_ptr_array_ref(write.records);
         store->write = write;
         if (disk_thread_run(store->disk, write_in_thread, store)) {
             if (store->error == NULL) return true;
@@ -193,6 +207,11 @@ bool store_save(struct store *store, const char *name, const uint8_t *bytes, siz
                 GError **error)
 {
     return submit(store, (struct write){WRITE_RECORD, name, bytes, .size = size}, error);
+}
+
+bool store_save_all(struct store *store, GPtrArray *records, GError **error)
+{
+    return submit(store, (struct write){WRITE_RECORDS, .records = records}, error);
 }
 
 bool store_forget(struct store *store, const char *name, GError **error)

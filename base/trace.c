@@ -13,17 +13,26 @@
 #include <unistd.h>
 
 #define STALLED_MS 100
+#define HEAD_SIZE 120 /* few lines are longer: their tails lie apart, in pages seldom touched */
 
 /* A sequence lock: the reader may be a signal handler that has interrupted the writer. */
 struct slot {
     atomic_ulong number; /* of its line, from 1; 0: being written */
-    atomic_char text[TRACE_LINE_SIZE];
+    atomic_char head[HEAD_SIZE];
 };
 
-static struct {
+static struct ring {
     atomic_ulong count;
     struct slot slots[TRACE_LINES];
+    atomic_char tails[TRACE_LINES][TRACE_LINE_SIZE - HEAD_SIZE];
 } rings[TRACE_TOPICS];
+
+static atomic_char *character(struct ring *ring, unsigned long number, size_t column)
+{
+    size_t row = number % TRACE_LINES;
+    return column < HEAD_SIZE ? &ring->slots[row].head[column]
+                              : &ring->tails[row][column - HEAD_SIZE];
+}
 
 void trace_note(enum trace_topic topic, const char *format, ...)
 {
@@ -43,17 +52,18 @@ void trace_note(enum trace_topic topic, const char *format, ...)
     struct slot *slot = &rings[topic].slots[number % TRACE_LINES];
     slot->number = 0;
     for (size_t i = 0, size = strlen(line); i <= size; i++)
-        atomic_store_explicit(&slot->text[i], line[i], memory_order_release);
+        atomic_store_explicit(character(&rings[topic], number, i), line[i], memory_order_release);
     slot->number = number;
     errno = saved;
 }
 
 /* Returns the size; 0: the slot does not hold that line. */
-static size_t read_slot(const struct slot *slot, unsigned long number, char line[TRACE_LINE_SIZE])
+static size_t read_slot(struct ring *ring, unsigned long number, char line[TRACE_LINE_SIZE])
 {
+    const struct slot *slot = &ring->slots[number % TRACE_LINES];
     if (slot->number != number) return 0;
     size_t size = 0;
-    while (size < TRACE_LINE_SIZE - 1 && (line[size] = slot->text[size]) != '\0')
+    while (size < TRACE_LINE_SIZE - 1 && (line[size] = *character(ring, number, size)) != '\0')
         size++;
     line[size] = '\n';
     return slot->number == number ? size + 1 : 0;
@@ -66,7 +76,7 @@ void trace_read(trace_sink *sink, void *data)
         for (unsigned long age = last < TRACE_LINES ? last : TRACE_LINES; age-- > 0;) {
             char line[TRACE_LINE_SIZE];
             unsigned long number = last - age;
-            size_t size = read_slot(&rings[topic].slots[number % TRACE_LINES], number, line);
+            size_t size = read_slot(&rings[topic], number, line);
             if (size > 0 && !sink(line, size, data)) return;
         }
     }

@@ -73,6 +73,26 @@ def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
     expect_equal((child["pid"], child["last_exit"]["signal"]), (pid, "SIGUSR1"), "what the next agent reports")
 
 
+@scenario(alone=True, servers=1, agents=1, lease_ms=30000, seconds=60)
+def a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
+    warden = cluster.kill("warden-n1", signal.SIGSTOP)
+    try:
+        cluster.apply([cluster.witness_spec("w", "beat=0", count=150)])
+        wait_until("all are assigned", lambda: len(cluster.children("state=starting")) == 150, 10 * cluster.slow)
+        cluster.put(cluster.witness_spec("z", "beat=0"), wait=None)
+        cluster.wait_state("z", "starting")
+        cluster.ask("POST", "/v1/children/z/stop", status=(200, 202))
+        cluster.wait_state("z", "stopped")
+    finally:
+        os.kill(warden, signal.SIGCONT)
+    wait_until("some have started", lambda: len(os.listdir(cluster.testimony)) >= 40, 20 * cluster.slow, 0.002)
+    cluster.kill("agent-n1")
+    for name, pid in by_name(cluster.wait_all_running(150), "pid").items():
+        starts = wait_until(f"{name} has recorded its start", lambda name=name: cluster.starts(name))
+        expect_equal([start[2] for start in starts], [pid], f"the processes of {name}")
+    expect_equal(cluster.starts("z"), [], "starts of the one that was stopped in the queue")
+
+
 @scenario(alone=True, seconds=60)
 def killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
     children = witnesses(cluster, 12, "beat=100", "fork")

@@ -66,6 +66,19 @@ bool store_save(struct store *store, const char *name, const uint8_t *bytes, siz
     return true;
 }
 
+bool store_save_all(struct store *store, GPtrArray *records, GError **error)
+{
+    bool saved = true;
+    for (guint i = 0; i < records->len && saved; i++) {
+        size_t size;
+        const uint8_t *bytes = g_bytes_get_data(g_ptr_array_index(records, i), &size);
+        Brood__AgentRecord *record = brood__agent_record__unpack(NULL, size, bytes);
+        saved = store_save(store, record->status->name, bytes, size, error);
+        brood__agent_record__free_unpacked(record, NULL);
+    }
+    return saved;
+}
+
 /* In place, as a full disk lets it be done. */
 bool store_forget(struct store *store, const char *name, GError **error)
 {
