@@ -85,8 +85,8 @@ static void awaited_start_free(void *data)
 }
 
 /* The three steps of a start return false with the reason. This one completes its record. */
-static bool plan_start(struct agent *agent, const struct supervisor_effect *effect,
-                       struct start_failure *failure)
+static bool prepare_start(struct agent *agent, const struct supervisor_effect *effect,
+                          struct start_failure *failure)
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
@@ -138,7 +138,7 @@ static void start_as(struct agent *agent, const struct supervisor_effect *effect
 {
     struct start_failure failure = {.retry = false};
     if (!recorded)
-        recorded = plan_start(agent, effect, &failure) && record_start(agent, effect, &failure);
+        recorded = prepare_start(agent, effect, &failure) && record_start(agent, effect, &failure);
     if (recorded && send_start(agent, effect, account, &failure)) {
         /* Arming needs the agent's own user, which is known now. */
         if (account == NULL && agent->warden_protocol >= WARDEN_PROTOCOL_ARM)
@@ -222,19 +222,19 @@ static bool save_batch(struct agent *agent, GPtrArray *records)
 static void start_batch(struct agent *agent)
 {
     g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
-    bool planned[BATCH_STARTS];
+    bool prepared[BATCH_STARTS];
     size_t count = 0;
     for (GList *link = agent->queued_starts.head; link != NULL && count < BATCH_STARTS;
          link = link->next) {
         const struct awaited_start *awaited = link->data;
         struct start_failure failure;
-        planned[count] = plan_start(agent, &awaited->effect, &failure);
-        if (planned[count++]) add_record(agent, awaited->name, records);
+        prepared[count] = prepare_start(agent, &awaited->effect, &failure);
+        if (prepared[count++]) add_record(agent, awaited->name, records);
     }
     bool saved = save_batch(agent, records);
     for (size_t i = 0; i < count; i++) {
         const struct awaited_start *awaited = g_queue_peek_head(&agent->queued_starts);
-        start_as(agent, &awaited->effect, NULL, planned[i] && saved);
+        start_as(agent, &awaited->effect, NULL, prepared[i] && saved);
         g_hash_table_remove(agent->awaited, awaited->name);
     }
 }
