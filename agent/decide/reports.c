@@ -2,9 +2,19 @@
 #include "base/message.h"
 #include "model/limits.h"
 #include <glib.h>
+#include <string.h>
+
+/* A status in the queue. Packed it has a quarter of the size, and so has the hole that it leaves in
+ * the heap, between the children that were started meanwhile. */
+struct waiting {
+    char *name; /* behind `packed` */
+    size_t size;
+    bool tells_failed_check;
+    uint8_t packed[];
+};
 
 struct reports {
-    GQueue queue;         /* Brood__ChildStatus, owned; the one that has waited longest first */
+    GQueue queue;         /* struct waiting, owned; the one that has waited longest first */
     GHashTable *by_name;  /* name → the link in `queue` of its newest status */
     GHashTable *failures; /* name → the link of one before that, which says why a check failed */
     GPtrArray *under_way; /* Brood__ChildStatus, owned */
@@ -38,23 +48,34 @@ static bool tells_failed_check(const Brood__ChildStatus *status)
                               status->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
 }
 
+/* For g_free. */
+static struct waiting *waiting_new(const Brood__ChildStatus *status)
+{
+    size_t size = brood__child_status__get_packed_size(status);
+    struct waiting *waiting = g_malloc(sizeof *waiting + size + strlen(status->name) + 1);
+    waiting->size = brood__child_status__pack(status, waiting->packed);
+    waiting->name = memcpy(waiting->packed + size, status->name, strlen(status->name) + 1);
+    waiting->tells_failed_check = tells_failed_check(status);
+    return waiting;
+}
+
 /* The newest of them is enough. */
 static void keep_failure(struct reports *reports, GList *link)
 {
-    Brood__ChildStatus *status = link->data;
+    const struct waiting *status = link->data;
     GList *older = g_hash_table_lookup(reports->failures, status->name);
     g_hash_table_replace(reports->failures, status->name, link);
     if (older == NULL) return;
-    message_free(older->data);
+    g_free(older->data);
     g_queue_delete_link(&reports->queue, older);
 }
 
 void reports_put(struct reports *reports, const Brood__ChildStatus *status)
 {
     g_assert(status->name != NULL);
-    Brood__ChildStatus *copy = message_copy(&status->base);
+    struct waiting *copy = waiting_new(status);
     GList *link = g_hash_table_lookup(reports->by_name, status->name);
-    if (link != NULL && tells_failed_check(link->data)) {
+    if (link != NULL && ((struct waiting *)link->data)->tells_failed_check) {
         g_hash_table_remove(reports->by_name, status->name);
         keep_failure(reports, link);
         link = NULL;
@@ -64,10 +85,10 @@ void reports_put(struct reports *reports, const Brood__ChildStatus *status)
         g_hash_table_insert(reports->by_name, copy->name, reports->queue.tail);
         return;
     }
-    Brood__ChildStatus *older = link->data;
+    struct waiting *older = link->data;
     link->data = copy;
     g_hash_table_replace(reports->by_name, copy->name, link); /* the key is the status's own */
-    message_free(older);
+    g_free(older);
 }
 
 bool reports_ready(const struct reports *reports)
@@ -86,13 +107,15 @@ Brood__ChildStatus *const *reports_take(struct reports *reports, size_t *count)
     size_t room = LIMIT_REPORT_BYTES;
     while (reports->under_way->len < LIMIT_REPORT_CHILDREN && reports->queue.length > 0) {
         GList *link = reports->queue.head;
-        const Brood__ChildStatus *status = link->data;
-        size_t size = brood__child_status__get_packed_size(status);
+        const struct waiting *status = link->data;
+        size_t size = status->size;
         if (size > room && reports->under_way->len > 0) break;
         room -= MIN(size, room);
         bool newest = g_hash_table_lookup(reports->by_name, status->name) == link;
         g_hash_table_remove(newest ? reports->by_name : reports->failures, status->name);
-        g_ptr_array_add(reports->under_way, g_queue_pop_head(&reports->queue));
+        g_ptr_array_add(reports->under_way,
+                        brood__child_status__unpack(NULL, size, status->packed));
+        g_free(g_queue_pop_head(&reports->queue));
     }
     *count = reports->under_way->len;
     return (Brood__ChildStatus *const *)reports->under_way->pdata;
@@ -114,27 +137,25 @@ void reports_arrived(struct reports *reports,
 void reports_failed(struct reports *reports)
 {
     GPtrArray *batch = reports->under_way;
-    g_ptr_array_set_free_func(batch, NULL);
     for (guint i = batch->len; i > 0; i--) { /* from the back, so that the order stays */
         Brood__ChildStatus *status = g_ptr_array_index(batch, i - 1);
         bool newer = g_hash_table_contains(reports->by_name, status->name);
         if (newer && (!tells_failed_check(status) ||
                       g_hash_table_contains(reports->failures, status->name))) {
-            message_free(status);
             continue;
         }
-        g_queue_push_head(&reports->queue, status);
-        g_hash_table_insert(newer ? reports->failures : reports->by_name, status->name,
+        struct waiting *waiting = waiting_new(status);
+        g_queue_push_head(&reports->queue, waiting);
+        g_hash_table_insert(newer ? reports->failures : reports->by_name, waiting->name,
                             reports->queue.head);
     }
     g_ptr_array_set_size(batch, 0);
-    g_ptr_array_set_free_func(batch, message_free);
 }
 
 void reports_clear(struct reports *reports)
 {
     g_hash_table_remove_all(reports->by_name);
     g_hash_table_remove_all(reports->failures);
-    g_queue_clear_full(&reports->queue, message_free);
+    g_queue_clear_full(&reports->queue, g_free);
     g_ptr_array_set_size(reports->under_way, 0);
 }
