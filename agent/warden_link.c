@@ -19,8 +19,11 @@ struct warden_link {
     uv_poll_t poll;
     int socket;
     struct warden_link_hooks hooks;
-    GQueue *waiting; /* of GBytes: what the socket did not take yet */
-    int watched;     /* events; libuv makes two system calls even to watch the same again */
+    /* What the socket did not take yet, or NULL: a size_t and a message, again and again. Messages
+     * of their own would leave a hole in the heap beside each child of a burst. */
+    GString *waiting;
+    size_t sent; /* bytes at its front that are done with */
+    int watched; /* events; libuv makes two system calls even to watch the same again */
     bool lost, closing;
     uint8_t buffer[4096] __attribute__((aligned(8))); /* no message of the warden is larger */
 };
@@ -31,7 +34,7 @@ static void on_poll(uv_poll_t *poll, int status, int events);
 
 static void watch(struct warden_link *link)
 {
-    int events = UV_READABLE | (g_queue_is_empty(link->waiting) ? 0 : UV_WRITABLE);
+    int events = UV_READABLE | (link->waiting == NULL ? 0 : UV_WRITABLE);
     if (events != link->watched) uv_poll_start(&link->poll, events, on_poll);
     link->watched = events;
 }
@@ -212,12 +215,19 @@ static bool has_room(const struct warden_link *link)
 
 static void send_waiting(struct warden_link *link)
 {
-    while (!g_queue_is_empty(link->waiting) && (link->closing || has_room(link))) {
-        GBytes *bytes = g_queue_peek_head(link->waiting);
+    while (link->waiting != NULL && (link->closing || has_room(link))) {
+        const char *next = link->waiting->str + link->sent;
         size_t size;
-        const void *message = g_bytes_get_data(bytes, &size);
-        if (send_bytes(link, message, size) == SENT_NOT_YET) return;
-        g_bytes_unref(g_queue_pop_head(link->waiting));
+        memcpy(&size, next, sizeof size);
+        if (send_bytes(link, next + sizeof size, size) == SENT_NOT_YET) return;
+        link->sent += sizeof size + size;
+        if (link->sent < link->waiting->len / 2) continue;
+        g_string_erase(link->waiting, 0, (gssize)link->sent);
+        link->sent = 0;
+        if (link->waiting->len == 0) {
+            g_string_free(link->waiting, TRUE);
+            link->waiting = NULL;
+        }
     }
 }
 
@@ -231,7 +241,7 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
     }
     /* A thousand starts come in one turn of the loop. The warden need not wait for its end. */
     if (!urgent) send_waiting(link);
-    if (urgent || (g_queue_is_empty(link->waiting) && has_room(link))) {
+    if (urgent || (link->waiting == NULL && has_room(link))) {
         switch (send_bytes(link, message, size)) {
         case SENT: return true;
         case SENT_NOT_YET: break;
@@ -241,9 +251,10 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
             return false;
         }
     }
-    GBytes *bytes = g_bytes_new(message, size);
-    if (urgent) g_queue_push_head(link->waiting, bytes);
-    else g_queue_push_tail(link->waiting, bytes);
+    if (link->waiting == NULL) link->waiting = g_string_new(NULL);
+    size_t at = urgent ? link->sent : link->waiting->len;
+    g_string_insert_len(link->waiting, (gssize)at, (const char *)&size, sizeof size);
+    g_string_insert_len(link->waiting, (gssize)(at + sizeof size), message, (gssize)size);
     watch(link);
     return true;
 }
@@ -266,7 +277,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 
 bool warden_link_is_behind(const struct warden_link *link)
 {
-    return !g_queue_is_empty(link->waiting);
+    return link->waiting != NULL;
 }
 
 /* ---- the messages ---- */
@@ -436,7 +447,6 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
         g_free(link);
         return NULL;
     }
-    link->waiting = g_queue_new();
     link->poll.data = link;
     watch(link);
     return link;
@@ -446,7 +456,7 @@ static void on_closed(uv_handle_t *handle)
 {
     struct warden_link *link = handle->data;
     close(link->socket);
-    g_queue_free_full(link->waiting, (GDestroyNotify)g_bytes_unref);
+    if (link->waiting != NULL) g_string_free(link->waiting, TRUE);
     g_free(link);
 }
 
