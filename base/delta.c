@@ -19,31 +19,70 @@ static void put_literal(GByteArray *bytes, const uint8_t *literal, size_t size)
     g_byte_array_append(bytes, literal, (guint)size);
 }
 
+/* A delta in the making, and the parts of base and `wanted` between their common ends. */
+struct maker {
+    GByteArray *delta;
+    const uint8_t *base, *wanted;
+    size_t begin, base_end, wanted_end;
+    size_t covered; /* bytes of `wanted` that the delta gives so far */
+};
+
+static void put_run(struct maker *maker, size_t at, size_t from, size_t size)
+{
+    put_literal(maker->delta, maker->wanted + maker->covered, at - maker->covered);
+    put_number(maker->delta, size);
+    put_number(maker->delta, from);
+    maker->covered = at + size;
+}
+
+static size_t count_equal(const uint8_t *a, const uint8_t *b, size_t size)
+{
+    size_t count = 0;
+    while (count < size && a[count] == b[count])
+        count++;
+    return count;
+}
+
+static void put_inner_runs(struct maker *maker)
+{
+    const uint8_t *base = maker->base, *wanted = maker->wanted;
+    if (MIN(maker->base_end, maker->wanted_end) < maker->begin + RUN_MIN) return;
+    size_t slots = 2 * (maker->base_end - maker->begin) + 1;
+    g_autofree uint32_t *first = g_new0(uint32_t, slots); /* hash of a run → its lowest offset */
+    for (size_t end = maker->base_end; end >= maker->begin + RUN_MIN; end--)
+        first[hash_bytes(HASH_INIT, base + end - RUN_MIN, RUN_MIN) % slots] =
+            (uint32_t)(end - RUN_MIN);
+    for (size_t at = maker->begin; at + RUN_MIN <= maker->wanted_end;) {
+        size_t from = first[hash_bytes(HASH_INIT, wanted + at, RUN_MIN) % slots];
+        size_t run = count_equal(wanted + at, base + from,
+                                 MIN(maker->wanted_end - at, maker->base_end - from));
+        if (run >= RUN_MIN) put_run(maker, at, from, run);
+        at += run >= RUN_MIN ? run : 1;
+    }
+}
+
+/* Most changes are in one place, so what both begin and end with is not searched. */
 GByteArray *delta_make(const uint8_t *base, size_t base_size, const uint8_t *wanted,
                        size_t wanted_size)
 {
-    GByteArray *delta = g_byte_array_new();
-    size_t slots = 2 * base_size + 1, literal = 0;
-    g_autofree uint32_t *first = g_new0(uint32_t, slots); /* hash of a run → its lowest offset */
-    for (size_t end = base_size; end >= RUN_MIN; end--)
-        first[hash_bytes(HASH_INIT, base + end - RUN_MIN, RUN_MIN) % slots] =
-            (uint32_t)(end - RUN_MIN);
-    for (size_t at = 0; at + RUN_MIN <= wanted_size;) {
-        size_t from = first[hash_bytes(HASH_INIT, wanted + at, RUN_MIN) % slots], run = 0;
-        while (at + run < wanted_size && from + run < base_size &&
-               wanted[at + run] == base[from + run])
-            run += 1;
-        if (run < RUN_MIN) {
-            at += 1;
-            continue;
-        }
-        put_literal(delta, wanted + literal, at - literal);
-        put_number(delta, run);
-        put_number(delta, from);
-        literal = at += run;
-    }
-    if (literal < wanted_size) put_literal(delta, wanted + literal, wanted_size - literal);
-    return delta;
+    size_t shorter = MIN(base_size, wanted_size);
+    size_t head = count_equal(base, wanted, shorter), tail = 0;
+    if (head < RUN_MIN) head = 0;
+    while (head + tail < shorter && base[base_size - 1 - tail] == wanted[wanted_size - 1 - tail])
+        tail++;
+    if (tail < RUN_MIN) tail = 0;
+    struct maker maker = {.delta = g_byte_array_sized_new(32),
+                          .base = base,
+                          .wanted = wanted,
+                          .begin = head,
+                          .base_end = base_size - tail,
+                          .wanted_end = wanted_size - tail};
+    if (head > 0) put_run(&maker, 0, 0, head);
+    put_inner_runs(&maker);
+    if (tail > 0) put_run(&maker, maker.wanted_end, maker.base_end, tail);
+    if (maker.covered < wanted_size)
+        put_literal(maker.delta, wanted + maker.covered, wanted_size - maker.covered);
+    return maker.delta;
 }
 
 struct reader {

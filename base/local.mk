@@ -5,6 +5,7 @@ base_libbase_a_SOURCES = \
 	base/clock.h \
 	base/compare.h \
 	base/deadline.c base/deadline.h base/descriptor_table.h \
+	base/decimal.h \
 	base/delta.c base/delta.h \
 	base/disk_room.h \
 	base/fail_errno.c base/fail_errno.h \

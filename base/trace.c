@@ -1,6 +1,7 @@
 #include "base/trace.h"
 
 #include "base/clock.h"
+#include "base/decimal.h"
 #include <assert.h>
 #include <errno.h>
 #include <poll.h>
@@ -34,26 +35,38 @@ static atomic_char *character(struct ring *ring, unsigned long number, size_t co
                               : &ring->tails[row][column - HEAD_SIZE];
 }
 
-void trace_note(enum trace_topic topic, const char *format, ...)
+void trace_join(enum trace_topic topic, const char *const *parts)
 {
     static const char *const names[] = {
-        [TRACE_SERVER] = "server", [TRACE_LEASE] = "lease", [TRACE_CHILD] = "child"};
+        [TRACE_SERVER] = " server ", [TRACE_LEASE] = " lease ", [TRACE_CHILD] = " child "};
     assert(topic < TRACE_TOPICS);
-    int saved = errno;
-    char line[TRACE_LINE_SIZE];
-    unsigned long long ms = clock_wall_ms();
-    int head = snprintf(line, sizeof line, "%llu.%03llu %s ", ms / 1000, ms % 1000, names[topic]);
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(line + head, sizeof line - (size_t)head, format, arguments);
-    va_end(arguments);
+    char head[2 * DECIMAL_SIZE];
+    uint64_t ms = clock_wall_ms();
+    char *point = decimal_put(head, ms / 1000);
+    strcpy(decimal_put(point, 1000 + ms % 1000), names[topic]);
+    *point = '.'; /* in place of the 1 that has kept the leading zeros */
 
     unsigned long number = ++rings[topic].count;
     struct slot *slot = &rings[topic].slots[number % TRACE_LINES];
+    size_t size = 0;
     slot->number = 0;
-    for (size_t i = 0, size = strlen(line); i <= size; i++)
-        atomic_store_explicit(character(&rings[topic], number, i), line[i], memory_order_release);
-    slot->number = number;
+    for (const char *part = head; part != NULL; part = *parts++)
+        while (*part != '\0' && size < TRACE_LINE_SIZE - 1)
+            atomic_store_explicit(character(&rings[topic], number, size++), *part++,
+                                  memory_order_release);
+    atomic_store_explicit(character(&rings[topic], number, size), '\0', memory_order_release);
+    atomic_store_explicit(&slot->number, number, memory_order_release);
+}
+
+void trace_note(enum trace_topic topic, const char *format, ...)
+{
+    int saved = errno;
+    char text[TRACE_LINE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    trace_join(topic, (const char *[]){text, NULL});
     errno = saved;
 }
 

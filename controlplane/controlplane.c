@@ -1,5 +1,6 @@
 #include "controlplane/controlplane.h"
 
+#include "base/decimal.h"
 #include "base/trace.h"
 #include "model/json.h"
 #include <inttypes.h>
@@ -21,9 +22,13 @@ static void trace_event(const struct event *event)
                    state != NULL ? state : "-", event->type, event->index);
     } else if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
         const char *state = json_enum_name(&brood__child_state__descriptor, event->state);
-        trace_note(TRACE_CHILD, "%s %s event=%s node=%s epoch=%" PRIu64 " index=%" PRIu64,
-                   event->name, state != NULL ? state : "-", event->type,
-                   event->node != NULL ? event->node : "-", event->epoch, event->index);
+        char epoch[DECIMAL_SIZE], index[DECIMAL_SIZE];
+        decimal_put(epoch, event->epoch);
+        decimal_put(index, event->index);
+        trace_join(TRACE_CHILD, (const char *[]){event->name, " ", state != NULL ? state : "-",
+                                                 " event=", event->type,
+                                                 " node=", event->node != NULL ? event->node : "-",
+                                                 " epoch=", epoch, " index=", index, NULL});
     }
 }
 
@@ -31,8 +36,14 @@ static void trace_events(struct controlplane *plane)
 {
     const struct events *events = state_events(shared_state_peek(plane->state));
     plane->traced = MAX(plane->traced, events_first_position(events));
-    while (plane->traced < events_end_position(events))
-        trace_event(events_at(events, plane->traced++));
+    /* Children's lines before `kept` would be overwritten by this very call. */
+    uint64_t end = events_end_position(events), kept = end;
+    for (unsigned lines = 0; kept > plane->traced && lines < TRACE_LINES;)
+        lines += events_at(events, --kept)->topic == BROOD__EVENT__TOPIC__CHILD;
+    for (; plane->traced < end; plane->traced++) {
+        const struct event *event = events_at(events, plane->traced);
+        if (plane->traced >= kept || event->topic != BROOD__EVENT__TOPIC__CHILD) trace_event(event);
+    }
 }
 
 static void trace_role(const struct raft_node *node)

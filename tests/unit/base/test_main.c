@@ -6,6 +6,7 @@ int main(void)
     Suite *suite = suite_create("base");
     suite_add_tcase(suite, address_tests());
     suite_add_tcase(suite, deadline_tests());
+    suite_add_tcase(suite, delta_tests());
     suite_add_tcase(suite, hash_tests());
     suite_add_tcase(suite, heap_trim_tests());
     suite_add_tcase(suite, little_endian_tests());
