@@ -1,4 +1,5 @@
 /* json_encode.c — a message of the schema → JSON text, in one pass and without a tree. */
+#include "base/decimal.h"
 #include "base/message.h"
 #include "model/json_internal.h"
 #include "model/secrets.h"
@@ -11,21 +12,29 @@ struct text {
     bool with_secrets;
 };
 
-#define FIRST_CAPACITY 1536 /* a child with an ordinary spec */
+#define FIRST_CAPACITY 2048 /* on the stack; a child with an ordinary spec fits */
 
 static void text_grow(struct text *text, size_t more)
 {
-    size_t capacity = MAX(text->capacity * 2, (size_t)FIRST_CAPACITY);
+    size_t capacity = text->capacity * 2;
     while (capacity < text->size + more)
         capacity *= 2;
-    text->data = g_realloc(text->data, capacity);
+    text->data = text->capacity == FIRST_CAPACITY
+                     ? memcpy(g_malloc(capacity), text->data, text->size)
+                     : g_realloc(text->data, capacity);
     text->capacity = capacity;
+}
+
+/* The end of the text, with room for `size` more bytes. */
+static inline char *text_room(struct text *text, size_t size)
+{
+    if (text->capacity - text->size < size) text_grow(text, size);
+    return text->data + text->size;
 }
 
 static inline void text_put(struct text *text, const char *bytes, size_t size)
 {
-    if (text->capacity - text->size < size) text_grow(text, size);
-    memcpy(text->data + text->size, bytes, size);
+    memcpy(text_room(text, size), bytes, size);
     text->size += size;
 }
 
@@ -39,13 +48,8 @@ static inline void text_put_char(struct text *text, char c)
 
 static void put_unsigned(struct text *text, uint64_t value)
 {
-    char digits[20];
-    size_t first = sizeof digits;
-    do {
-        digits[--first] = (char)('0' + value % 10);
-        value /= 10;
-    } while (value != 0);
-    text_put(text, digits + first, sizeof digits - first);
+    char *end = text_room(text, DECIMAL_SIZE);
+    text->size += (size_t)(decimal_put(end, value) - end);
 }
 
 static void put_signed(struct text *text, int64_t value)
@@ -254,6 +258,17 @@ static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
     else put_value(text, field, field->default_value);
 }
 
+static void put_key(struct text *text, char before, const char *name)
+{
+    size_t size = strlen(name);
+    char *end = text_room(text, size + 4);
+    text->size += size + 4;
+    end[0] = before;
+    end[1] = end[size + 2] = '"';
+    end[size + 3] = ':';
+    memcpy(end + 2, name, size);
+}
+
 static void put_message(struct text *text, const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -267,11 +282,8 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         if (json_field_hidden(field)) continue;
-        text_put_char(text, before);
+        put_key(text, before, field->name);
         before = ',';
-        text_put_char(text, '"');
-        text_put(text, field->name, strlen(field->name));
-        TEXT_PUT_LITERAL(text, "\":");
         put_field(text, field, message);
     }
     if (before == '{') text_put_char(text, '{');
@@ -280,12 +292,12 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
 
 static char *encode(const ProtobufCMessage *message, bool with_secrets, size_t *size)
 {
-    struct text text = {.with_secrets = with_secrets};
+    char first[FIRST_CAPACITY];
+    struct text text = {.data = first, .capacity = sizeof first, .with_secrets = with_secrets};
     put_message(&text, message);
     text_put_char(&text, '\0');
     if (size != NULL) *size = text.size - 1;
-    /* Answers are kept by the thousand: give back what is left over. */
-    return g_realloc(text.data, text.size);
+    return text.data == first ? g_memdup2(first, text.size) : g_realloc(text.data, text.size);
 }
 
 char *json_encode_text(const ProtobufCMessage *message, size_t *size)

@@ -128,11 +128,17 @@ static bool scan_all(struct scan *scan)
             scan->depth--;
             scan->position++;
             break;
+        case ' ':
+        case '\t':
+        case '\r':
+        case '\n':
+        case ':':
+        case ',': scan->position++; break;
+        case '\0': return scan_refuse(scan, "a byte of value 0");
         default:
             if (c == '-' || g_ascii_isdigit(c)) {
                 if (!scan_number(scan)) return false;
-            } else if (g_ascii_islower(c) || strchr(" \t\r\n:,", c) != NULL) {
-                if (c == '\0') return scan_refuse(scan, "a byte of value 0");
+            } else if (g_ascii_islower(c)) {
                 scan->position++; /* true, false and null are left to cJSON */
             } else {
                 return scan_refuse(scan, "a character that does not belong here");

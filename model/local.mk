@@ -18,6 +18,7 @@ model_libmodel_a_SOURCES = \
 	model/manifest.c model/manifest.h \
 	model/manifest_rollout.c model/manifest_rollout.h \
 	model/message_check.c model/message_check.h \
+	model/spec_packed.c model/spec_packed.h \
 	model/spec_privilege.c model/spec_privilege.h \
 	model/token.c model/token.h \
 	model/nearest.c model/nearest.h \

@@ -17,10 +17,8 @@ static bool check_value(const ProtobufCFieldDescriptor *field, const void *value
         protobuf_c_enum_descriptor_get_value(field->descriptor, *(const int *)value) == NULL) {
         return json_path_refuse(path, fault, "%d is not known here", *(const int *)value);
     }
-    if (field->type == PROTOBUF_C_TYPE_STRING && *(const char *const *)value == NULL &&
-        strcmp(field->name, "name") == 0) {
+    if (field->type == PROTOBUF_C_TYPE_STRING && *(const char *const *)value == NULL)
         return json_path_refuse(path, fault, "a name is missing");
-    }
     return true;
 }
 
@@ -39,15 +37,27 @@ static bool check_field(const ProtobufCFieldDescriptor *field, const ProtobufCMe
     return true;
 }
 
+/* Only enums and names can be wrong, and the messages that hold them. Every server asks this about
+ * every field of every command. */
+static bool needs_check(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *message)
+{
+    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 &&
+        JSON_CONST_MEMBER(uint32_t, message, field->quantifier_offset) != field->id)
+        return false; /* the union holds another member */
+    if (field->type == PROTOBUF_C_TYPE_MESSAGE)
+        return JSON_CONST_MEMBER(void *, message, field->offset) != NULL;
+    if (field->type == PROTOBUF_C_TYPE_STRING)
+        return field->name[0] == 'n' && strcmp(field->name, "name") == 0;
+    return field->type == PROTOBUF_C_TYPE_ENUM;
+}
+
 static bool check_message(const ProtobufCMessage *message, const struct json_path *path,
                           struct fault *fault)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
-        bool of_oneof = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
-        if (of_oneof && JSON_CONST_MEMBER(uint32_t, message, field->quantifier_offset) != field->id)
-            continue; /* the union holds another member */
+        if (!needs_check(field, message)) continue;
         struct json_path step = json_path_key(path, field->name);
         if (!check_field(field, message, &step, fault)) return false;
     }

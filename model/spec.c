@@ -507,9 +507,9 @@ static bool same_reload_commands(const Brood__Reload *a, const Brood__Reload *b)
 
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
-    g_auto(GStrv) changes = spec_changes(a, b);
-    for (char **field = changes; *field != NULL; field++)
-        if (g_strv_contains(fixed_at_start, *field)) return true;
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
+        if (g_strv_contains(fixed_at_start, field)) return true;
     if (!same_reload_commands(spec_reload(a), spec_reload(b))) return true;
     /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
     return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
@@ -525,9 +525,9 @@ unsigned spec_level(const Brood__ChildSpec *spec)
 
 bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
-    g_auto(GStrv) changes = spec_changes(a, b);
-    for (char **field = changes; *field != NULL; field++)
-        if (!g_strv_contains(descriptive, *field)) return true;
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
+        if (!g_strv_contains(descriptive, field)) return true;
     return false;
 }
 

@@ -30,6 +30,8 @@ void spec_canonicalise(Brood__ChildSpec *spec);
  * defaults (backoff, restart_limit, ready, placement, logs) and 0 in success_exit_codes. Fields
  * that are unset keep their default in the struct, as protobuf-c's unpack leaves it. */
 void spec_fill_defaults(Brood__ChildSpec *spec);
+/* The same for a spec that lives in an arena (arena.h); NULL: on the heap. */
+void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena);
 
 /* Whether a running process must be replaced when its canonical spec changes from `a` to `b`: a
  * field of `fixed_at_start` (spec.c) or the watchdog's time differs, or it needs a notify socket
@@ -67,6 +69,9 @@ bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 /* The names of the top-level fields in which two canonical specs differ, in the schema's order: a
  * NULL-terminated vector for g_strfreev. */
 char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
+/* The same names one by one, as static strings; NULL: no more. `*position` is 0 at first. */
+const char *spec_next_change(const Brood__ChildSpec *a, const Brood__ChildSpec *b,
+                             unsigned *position);
 
 bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);
 

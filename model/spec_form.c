@@ -17,7 +17,8 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     char *member = (char *)message + field->offset;
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
         size_t count = JSON_MEMBER(size_t, message, field->quantifier_offset);
-        if (json_field_is_map(field)) json_sort_entries(*(ProtobufCMessage ***)member, count);
+        if (count > 1 && json_field_is_map(field))
+            json_sort_entries(*(ProtobufCMessage ***)member, count);
         for (size_t i = 0; i < count && field->type == PROTOBUF_C_TYPE_MESSAGE; i++)
             canonicalise((*(ProtobufCMessage ***)member)[i]);
         return count > 0;
@@ -149,20 +150,40 @@ void name_spec_canonicalise(Brood__NameSpec *spec)
     json_sort_entries((ProtobufCMessage **)spec->meta, spec->n_meta);
 }
 
-void spec_fill_defaults(Brood__ChildSpec *spec)
+static void *allocate(ProtobufCAllocator *arena, size_t size)
 {
-    if (spec->backoff == NULL) spec->backoff = message_new(&brood__backoff__descriptor);
-    if (spec->restart_limit == NULL)
-        spec->restart_limit = message_new(&brood__restart_limit__descriptor);
-    if (spec->ready == NULL) spec->ready = message_new(&brood__ready__descriptor);
-    if (spec->placement == NULL) spec->placement = message_new(&brood__placement__descriptor);
-    if (spec->logs == NULL) spec->logs = message_new(&brood__log_limits__descriptor);
+    return arena != NULL ? arena->alloc(arena->allocator_data, size) : g_malloc(size);
+}
+
+static void *or_default(void *part, const ProtobufCMessageDescriptor *type,
+                        ProtobufCAllocator *arena)
+{
+    if (part != NULL) return part;
+    part = allocate(arena, type->sizeof_message);
+    protobuf_c_message_init(type, part);
+    return part;
+}
+
+void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena)
+{
+    spec->backoff = or_default(spec->backoff, &brood__backoff__descriptor, arena);
+    spec->restart_limit = or_default(spec->restart_limit, &brood__restart_limit__descriptor, arena);
+    spec->ready = or_default(spec->ready, &brood__ready__descriptor, arena);
+    spec->placement = or_default(spec->placement, &brood__placement__descriptor, arena);
+    spec->logs = or_default(spec->logs, &brood__log_limits__descriptor, arena);
     size_t count = spec->n_success_exit_codes;
     if (count > 0 && spec->success_exit_codes[0] == 0) return;
-    spec->success_exit_codes = g_renew(int32_t, spec->success_exit_codes, count + 1);
-    memmove(spec->success_exit_codes + 1, spec->success_exit_codes, count * sizeof(int32_t));
-    spec->success_exit_codes[0] = 0;
+    int32_t *codes = allocate(arena, (count + 1) * sizeof *codes);
+    codes[0] = 0;
+    if (count > 0) memcpy(codes + 1, spec->success_exit_codes, count * sizeof *codes);
+    if (arena == NULL) g_free(spec->success_exit_codes);
+    spec->success_exit_codes = codes;
     spec->n_success_exit_codes = count + 1;
+}
+
+void spec_fill_defaults(Brood__ChildSpec *spec)
+{
+    spec_fill_defaults_in(spec, NULL);
 }
 
 static bool messages_equal(const ProtobufCMessageDescriptor *type, const ProtobufCMessage *a,
@@ -229,13 +250,23 @@ static bool messages_equal(const ProtobufCMessageDescriptor *type, const Protobu
     return true;
 }
 
-char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+const char *spec_next_change(const Brood__ChildSpec *a, const Brood__ChildSpec *b,
+                             unsigned *position)
 {
     const ProtobufCMessageDescriptor *type = &brood__child_spec__descriptor;
+    while (*position < type->n_fields) {
+        const ProtobufCFieldDescriptor *field = &type->fields[(*position)++];
+        if (!fields_equal(field, &a->base, &b->base)) return field->name;
+    }
+    return NULL;
+}
+
+char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
     GPtrArray *names = g_ptr_array_new();
-    for (unsigned i = 0; i < type->n_fields; i++)
-        if (!fields_equal(&type->fields[i], &a->base, &b->base))
-            g_ptr_array_add(names, g_strdup(type->fields[i].name));
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
+        g_ptr_array_add(names, g_strdup(field));
     g_ptr_array_add(names, NULL);
     return (char **)g_ptr_array_free(names, FALSE);
 }

@@ -38,7 +38,8 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result);
 void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result);
-/* Creates or updates a child from a valid spec, as `step` says. */
+/* Creates or updates a child from a valid spec, as `step` says. NULL: it is put alone, and planned
+ * here. */
 void child_put_spec(struct state *state, const Brood__ChildSpec *spec, const Brood__PlanStep *step,
                     struct apply_result *result);
 /* Fails with a retryable fault while the child is being removed. */
@@ -61,6 +62,11 @@ void child_give_up(const struct state *state, struct child_record *next, const c
 /* Appends one step per spec, in order. Evaluates apart_from as if all the specs were applied. */
 void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                GPtrArray *plan);
+/* Of the step of a spec that is put alone, only what acts: restarts, moves, reloads, and the
+ * reason, which the caller frees. `stored` is the unpacked spec of `old`. */
+void plan_update(const struct state *state, const struct child_record *old,
+                 const Brood__ChildSpec *stored, const Brood__ChildSpec *spec,
+                 Brood__PlanStep *step);
 /* The caller fills in the other fields. */
 Brood__PlanStep *plan_step_new(const char *name, const char *action);
 

@@ -1,9 +1,11 @@
 /* children.c — what an operator asks of a child: put, start, stop, restart, move, signal,
  * remove. */
 #include "base/message.h"
+#include "model/arena.h"
 #include "model/json.h"
 #include "model/limits.h"
 #include "model/spec.h"
+#include "model/spec_packed.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/history.h"
@@ -122,8 +124,8 @@ bool check_not_removing(const struct child_record *child, const char *field, str
     return false;
 }
 
-bool check_put_child(const struct state *state, const Brood__PutChild *command,
-                     struct apply_result *result)
+static bool may_put(const struct state *state, const Brood__PutChild *command,
+                    struct apply_result *result)
 {
     const struct child_record *old = state_child(state, command->spec->name);
     if (old != NULL) result->child = child_ref(old);
@@ -139,6 +141,13 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     bool joins = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
     if (joins && !check_room(state, command->spec->supervisor, old == NULL, result)) return false;
     result->created = old == NULL;
+    return true;
+}
+
+bool check_put_child(const struct state *state, const Brood__PutChild *command,
+                     struct apply_result *result)
+{
+    if (!may_put(state, command, result)) return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
     return true;
@@ -205,14 +214,37 @@ static void update_assigned(struct state *state, struct child_record *next,
     if (step->moves) child_move_away(state, next, step->reason, -1, true);
 }
 
+/* The commonest update is a new command or environment. It needs a new process whatever else has
+ * changed, so the old spec need not be unpacked: any with another command is judged the same way.
+ * Not so with artifacts or a reload, which raise a spec's level. */
+static bool replaces_program(const struct child_record *old, const struct spec *spec)
+{
+    return old->rare->prefetch == NULL && old->spec->level == 0 && spec->level == 0 &&
+           spec_packed_program_differs(old->spec->packed, old->spec->size, spec->packed,
+                                       spec->size);
+}
+
 static void child_update(struct state *state, const struct child_record *old,
                          const Brood__ChildSpec *message, struct spec *spec,
                          const Brood__PlanStep *step)
 {
+    struct arena arena;
+    arena_begin(&arena);
+    Brood__ChildSpec other = *message;
+    other.n_command = 0;
+    const Brood__ChildSpec *before = message->n_command > 0 && replaces_program(old, spec)
+                                         ? &other
+                                         : spec_unpack_in(old->spec, &arena.allocator);
+    Brood__PlanStep alone = BROOD__PLAN_STEP__INIT;
+    if (step == NULL) {
+        plan_update(state, old, before, message, &alone);
+        step = &alone;
+    }
+    if (old->rare->prefetch != NULL)
+        before = spec_unpack_in(child_assigned_spec(old), &arena.allocator);
     struct child_record *next = child_copy(old);
-    message_autofree Brood__ChildSpec *before = spec_unpack(child_assigned_spec(old));
     bool restarts = spec_needs_restart(before, message);
-    bool changes_life = spec_changes_life(before, message);
+    bool changes_life = restarts || spec_changes_life(before, message);
     spec_unref(next->spec);
     next->spec = spec;
     begin_generation(state, next, history_extend(old, spec));
@@ -231,6 +263,8 @@ static void child_update(struct state *state, const struct child_record *old,
     if (next->node == NULL) update_idle(state, next, step, changes_life);
     else update_assigned(state, next, step, restarts);
     state_store_child(state, next, "updated");
+    g_free(alone.reason);
+    arena_end(&arena);
 }
 
 void child_put_spec(struct state *state, const Brood__ChildSpec *message,
@@ -248,8 +282,8 @@ void child_put_spec(struct state *state, const Brood__ChildSpec *message,
 void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
-    if (!check_put_child(state, command, result)) return;
-    child_put_spec(state, command->spec, g_ptr_array_index(result->plan, 0), result);
+    if (!may_put(state, command, result)) return;
+    child_put_spec(state, command->spec, NULL, result);
     child_unref(result->child);
     result->child = child_ref(state_child(state, command->spec->name));
 }

@@ -34,6 +34,7 @@ bool check_deployment_room(const struct state *state, const Brood__ApplyManifest
 
 bool change_disrupts(const struct spec *from, const struct spec *to)
 {
+    if (spec_equal(from, to)) return false;
     message_autofree Brood__ChildSpec *a = spec_unpack(from), *b = spec_unpack(to);
     return spec_changes_life(a, b);
 }

@@ -249,10 +249,9 @@ static void step_begin(struct state *state, struct step *step)
     message_autofree Brood__ChildSpec *spec = spec_unpack(step->target);
     g_free(spec->name);
     spec->name = step_subject(step);
-    struct apply_result result = {.plan = g_ptr_array_new_with_free_func(message_free)};
+    struct apply_result result = {0};
     if (may_put(state, spec, &result)) {
-        plan_puts(state, &spec, 1, result.plan);
-        child_put_spec(state, spec, result.plan->pdata[0], &result);
+        child_put_spec(state, spec, NULL, &result);
         retry(state, step);
     } else {
         step_fail(state, step, NULL, result.fault.detail);

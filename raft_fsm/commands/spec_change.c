@@ -21,7 +21,7 @@ struct puts {
     const struct state *state;
     struct put *items;
     size_t count;
-    GHashTable *names; /* of all of them */
+    GHashTable *names; /* of all of them; NULL until it is needed */
     size_t looks;
 };
 
@@ -51,8 +51,18 @@ static bool runs_again(const struct child_record *child, const Brood__ChildSpec 
 
 /* ------------------------------------------------------------------ places */
 
+static bool is_put(struct puts *puts, const char *name)
+{
+    if (puts->names == NULL) {
+        puts->names = g_hash_table_new(g_str_hash, g_str_equal);
+        for (size_t i = 0; i < puts->count; i++)
+            g_hash_table_add(puts->names, puts->items[i].spec->name);
+    }
+    return g_hash_table_contains(puts->names, name);
+}
+
 struct apart {
-    const struct puts *puts;
+    struct puts *puts;
     GHashTable *nodes; /* node → the entry of apart_from that forbids it */
     const char *entry;
 };
@@ -60,8 +70,8 @@ struct apart {
 static bool visit_member(const struct child_record *child, void *data)
 {
     const struct apart *apart = data;
-    if (child->node != NULL && !g_hash_table_contains(apart->puts->names, child->name))
-        g_hash_table_insert(apart->nodes, (char *)child->node, (void *)apart->entry);
+    if (child->node != NULL && !is_put(apart->puts, child->name))
+        g_hash_table_insert(apart->nodes, (void *)child->node, (void *)apart->entry);
     return true;
 }
 
@@ -120,7 +130,7 @@ static const char *find_other_node(struct puts *puts, const struct put *put, GHa
 static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
 {
     const struct child_record *old = put->old;
-    if (old->node == NULL || old->want_down || puts->looks >= LOOKS_MAX) return;
+    if (puts->looks >= LOOKS_MAX) return;
     const struct node_record *node = state_node(puts->state, old->node);
     bool too_old = node_is_too_old(node, spec_level(put->spec));
     if (put->spec->placement == NULL && !too_old) return;
@@ -156,6 +166,40 @@ Brood__PlanStep *plan_step_new(const char *name, const char *action)
     return step;
 }
 
+static bool changes_placement(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
+        if (strcmp(field, "placement") == 0) return true;
+    return false;
+}
+
+/* Whether the child restarts, moves or reloads, when the new spec differs from the `stored` one. */
+static void plan_effects(struct puts *puts, struct put *put, const Brood__ChildSpec *stored,
+                         Brood__PlanStep *step)
+{
+    const struct child_record *old = put->old;
+    message_autofree Brood__ChildSpec *outgoing =
+        old->rare->prefetch != NULL ? spec_unpack(old->rare->prefetch->outgoing) : NULL;
+    const Brood__ChildSpec *running = outgoing != NULL ? outgoing : stored;
+    step->restarts = runs_again(old, running, put->spec);
+    if (old->node == NULL || old->want_down) return;
+    bool leaves = step->restarts || changes_placement(stored, put->spec);
+    if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);
+    if (!step->restarts && spec_needs_reload(running, put->spec)) MESSAGE_SET(step, reloads, true);
+}
+
+void plan_update(const struct state *state, const struct child_record *old,
+                 const Brood__ChildSpec *stored, const Brood__ChildSpec *spec,
+                 Brood__PlanStep *step)
+{
+    struct put put = {old, spec, old->node};
+    struct puts puts = {.state = state, .items = &put, .count = 1};
+    if (spec_next_change(stored, spec, &(unsigned){0}) != NULL)
+        plan_effects(&puts, &put, stored, step);
+    g_clear_pointer(&puts.names, g_hash_table_unref);
+}
+
 static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
 {
     const struct child_record *old = put->old;
@@ -182,15 +226,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         step->before =
             (ProtobufCBinaryData){old->spec->size, g_memdup2(old->spec->packed, old->spec->size)};
         step->after = (ProtobufCBinaryData){size, g_steal_pointer(&packed)};
-        if (old->rare->prefetch != NULL) { /* what runs is older still */
-            message_free(before);
-            before = spec_unpack(old->rare->prefetch->outgoing);
-        }
-        step->restarts = runs_again(old, before, put->spec);
-        bool leaves = step->restarts || g_strv_contains((const char *const *)changes, "placement");
-        if (leaves && old->desired == BROOD__DESIRED__DESIRED_RUNNING) plan_place(puts, put, step);
-        bool stays = old->node != NULL && !old->want_down && !step->restarts;
-        if (stays && spec_needs_reload(before, put->spec)) MESSAGE_SET(step, reloads, true);
+        plan_effects(puts, put, before, step);
     }
     return step;
 }
@@ -199,14 +235,12 @@ void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t
                GPtrArray *plan)
 {
     struct puts puts = {.state = state, .count = count, .items = g_new0(struct put, count + 1)};
-    puts.names = g_hash_table_new(g_str_hash, g_str_equal);
     for (size_t i = 0; i < count; i++) {
         const struct child_record *old = state_child(state, specs[i]->name);
         puts.items[i] = (struct put){old, specs[i], old != NULL ? old->node : NULL};
-        g_hash_table_add(puts.names, specs[i]->name);
     }
     for (size_t i = 0; i < count; i++)
         g_ptr_array_add(plan, plan_put(&puts, &puts.items[i]));
-    g_hash_table_unref(puts.names);
+    g_clear_pointer(&puts.names, g_hash_table_unref);
     g_free(puts.items);
 }

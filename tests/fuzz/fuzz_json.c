@@ -1,9 +1,11 @@
 /* fuzz_json.c — any bytes as the body of any request: nothing crashes, and what is accepted can be
  * shown and read again. Built with fuzz_main.c by default; with clang's -fsanitize=fuzzer it needs
  * no other file. */
+#include "base/message.h"
 #include "model/json.h"
 #include "model/manifest.h"
 #include "model/spec.h"
+#include "model/spec_packed.h"
 #include "tests/fuzz/fuzz.h"
 #include <glib.h>
 #include <string.h>
@@ -62,6 +64,9 @@ static void check_spec(Brood__ChildSpec *spec)
     brood__child_spec__pack(spec, packed);
     Brood__ChildSpec *again = brood__child_spec__unpack(NULL, size, packed);
     g_assert(again != NULL);
+    message_autofree Brood__Placement *placement = spec_packed_placement(packed, size, NULL);
+    g_assert(placement == NULL ? spec->placement == NULL
+                               : message_equal(&placement->base, &spec->placement->base));
     spec_fill_defaults(again);
     g_assert(spec_check(again, "", NULL));
     spec_canonicalise(again); /* what was shown, and is put again, is the same spec */
@@ -100,6 +105,7 @@ static void read_manifest(const cJSON *tree)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    g_assert(!spec_packed_program_differs(data, size, data, size)); /* of any bytes */
     struct fault fault = {.code = FAULT_NONE};
     cJSON *tree = json_parse((const char *)data, size, &fault);
     if (tree == NULL) {

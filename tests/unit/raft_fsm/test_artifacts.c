@@ -58,7 +58,10 @@ START_TEST(a_return_to_what_runs_restarts_nothing_also_after_a_snapshot)
     restore();
     ck_assert_str_eq(web()->rare->prefetch->trouble, "HTTP status 404");
     ck_assert_int_eq(apply_code(state, delete_blob(A)), FAULT_CONFLICT);
-    struct apply_result result = apply(state, with_blob(put_child("web", "/run"), A));
+    Brood__Command *back = with_blob(put_child("web", "/run"), A);
+    struct apply_result result;
+    state_try(state, back, &result);
+    DONE(back);
     ck_assert(!((const Brood__PlanStep *)result.plan->pdata[0])->restarts);
     apply_result_clear(&result);
     ck_assert(!web()->want_down && web()->rare->prefetch == NULL &&

@@ -228,7 +228,9 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
     command = put_child("web", changes[_i].program);
     command->put_child->spec->description = g_strdup(changes[_i].description);
     require(command->put_child->spec, changes[_i].constraint);
-    struct apply_result result = apply(state, command);
+    struct apply_result result;
+    state_try(state, command, &result);
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     const Brood__PlanStep *step = g_ptr_array_index(result.plan, 0);
     ck_assert_int_eq(step->moves, changes[_i].moves);
     ck_assert_int_eq(step->restarts, changes[_i].moves);
