@@ -5,6 +5,9 @@
 #include <time.h>
 
 #define WINDOW_NS (10 * (uint64_t)1000000000)
+/* The thread's processor time costs a system call, so short turns share one reading. A turn may be
+ * charged with up to this much of those before it. */
+#define READING_NS 1000000
 
 /* In ns. */
 struct longest {
@@ -16,7 +19,8 @@ struct loop_watch {
     uv_loop_t *loop;
     uint64_t limit_ns;
     uint64_t turn_began, idle; /* ns; `idle` as libuv counts it, when the turn began */
-    uint64_t processor;        /* ns that this thread had run by then */
+    uint64_t processor;        /* ns that this thread had run at the last reading */
+    uint64_t unread;           /* ns of turns since then */
     enum loop_work work;
     uint64_t work_began;
     uint64_t spent[LOOP_WORKS]; /* ns, in this turn; without LOOP_OTHER */
@@ -98,24 +102,34 @@ static void log_turn(const struct loop_watch *watch, uint64_t busy, uint64_t pro
     g_warning("%s", sentence);
 }
 
+static uint64_t time_on_processor(struct loop_watch *watch, uint64_t busy)
+{
+    watch->unread += busy;
+    if (watch->unread < READING_NS) return busy;
+    uint64_t before = watch->processor;
+    watch->processor = processor_ns();
+    watch->unread = 0;
+    return MIN(watch->processor - before, busy);
+}
+
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct loop_watch *watch = prepare->data;
     loop_watch_begin(watch, LOOP_OTHER);
     uint64_t now = watch->work_began;
     uint64_t idle = uv_metrics_idle_time(watch->loop);
-    uint64_t processor = processor_ns();
     if (watch->turned) {
         uint64_t passed = now - watch->turn_began, waited = idle - watch->idle;
         uint64_t busy = passed > waited ? passed - waited : 0;
-        uint64_t ran = processor - watch->processor;
+        uint64_t ran = time_on_processor(watch, busy);
         note_turn(watch, now, busy, ran);
         if (busy > watch->limit_ns) log_turn(watch, busy, ran);
+    } else {
+        watch->processor = processor_ns();
     }
     watch->turned = true;
     watch->turn_began = now;
     watch->idle = idle;
-    watch->processor = processor;
     memset(watch->spent, 0, sizeof watch->spent);
 }
 

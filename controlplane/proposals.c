@@ -40,6 +40,7 @@ struct proposals {
     struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: answered */
     uint64_t batch_first;
     size_t batch_count;
+    GQueue applied;       /* of the batch, until answer_applied */
     GQueue batch_readers; /* answered when the batch is over */
 };
 
@@ -139,6 +140,14 @@ static void finish(struct operation *operation)
     operation->done(operation);
 }
 
+/* Not entry by entry: a thread that is woken by the first would contend for the state's lock with
+ * each of the others. */
+static void answer_applied(struct proposals *proposals)
+{
+    while (proposals->applied.length > 0)
+        finish(pop(&proposals->applied));
+}
+
 static void refuse(struct operation *operation, enum fault_code code, const char *detail)
 {
     fault_set(&operation->result.fault, code, "", "%s", detail);
@@ -193,6 +202,7 @@ static void collect_one(struct proposals *proposals, const struct server_status 
 
 void proposals_collect(struct proposals *proposals)
 {
+    answer_applied(proposals);
     pthread_mutex_lock(&proposals->mutex);
     GQueue incoming = proposals->incoming;
     g_queue_init(&proposals->incoming);
@@ -307,11 +317,13 @@ void proposals_applied(struct proposals *proposals, const struct entry_header *h
     if (i >= proposals->batch_count || proposals->batch[i] == NULL) return;
     proposals->batch[i]->result = *result; /* with all that it owns */
     memset(result, 0, sizeof *result);
-    finish(g_steal_pointer(&proposals->batch[i]));
+    g_queue_push_tail_link(&proposals->applied, &proposals->batch[i]->link);
+    proposals->batch[i] = NULL;
 }
 
 void proposals_batch_over(struct proposals *proposals, bool lost)
 {
+    answer_applied(proposals);
     refuse_batch(
         proposals, FAULT_UNKNOWN_OUTCOME,
         "leadership was lost while this was being replicated; it may or may not have happened");

@@ -63,7 +63,7 @@ struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
                                  GError **error);
 /* Until a node is attached, all is refused. */
 void proposals_attach(struct proposals *proposals, struct raft_node *node);
-/* Takes over what was queued, and refuses what cannot be done. */
+/* Answers what was applied, takes over what was queued, and refuses what cannot be done. */
 void proposals_collect(struct proposals *proposals);
 /* Collects, and gives Raft the next batch or barrier, if none is in flight. */
 void proposals_flush(struct proposals *proposals);

@@ -45,9 +45,7 @@ static void node_applied(void *data, const struct entry_header *header, struct a
     struct raft_node *node = data;
     struct batch *batch = node->batch;
     raft_index index = raft_last_applied(&node->raft) + 1;
-    loop_watch_begin(node->watch, LOOP_ANSWERING);
     if (node->hooks.applied) node->hooks.applied(node->hooks.data, header, result);
-    loop_watch_begin(node->watch, LOOP_OTHER);
     raft_node_count_applied(node, ENTRY_HEADER_SIZE + header->size);
     if (batch != NULL && !batch->lost && index >= batch->first &&
         index < batch->first + batch->count) {

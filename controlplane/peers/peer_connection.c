@@ -144,7 +144,9 @@ static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
 {
     struct peer_connection *connection = handle->data;
     (void)suggested;
-    if (connection->tls != NULL) {
+    if (connection->pump != NULL && connection->reading.done == NULL) {
+        *room = uv_buf_init(NULL, 0); /* gives UV_ENOBUFS */
+    } else if (connection->tls != NULL) {
         *room = uv_buf_init((char *)peer_tls_room(connection->tls), PEER_TLS_CHUNK);
     } else {
         *room = uv_buf_init((char *)connection->reading.bytes + connection->reading.got,
@@ -164,12 +166,13 @@ static void on_bytes(uv_stream_t *tcp, ssize_t size, const uv_buf_t *room)
 {
     struct peer_connection *connection = tcp->data;
     (void)room;
-    if (size == 0) return;
+    if (size == UV_ENOBUFS) uv_read_stop(tcp);
+    if (size == 0 || size == UV_ENOBUFS) return;
     if (size < 0) {
         ended(connection);
         return;
     }
-    uv_read_stop(tcp);
+    if (connection->pump == NULL) uv_read_stop(tcp); /* libraft may take the stream over */
     if (connection->tls == NULL) connection->reading.got += (size_t)size;
     else peer_tls_received(connection->tls, (size_t)size);
     if (connection->secured != NULL) secure_on(connection);
@@ -179,7 +182,7 @@ static void on_bytes(uv_stream_t *tcp, ssize_t size, const uv_buf_t *room)
 static void await_bytes(struct peer_connection *connection)
 {
     int status = uv_read_start((uv_stream_t *)connection->tcp, on_room, on_bytes);
-    if (status != 0) peer_connection_close(connection);
+    if (status != 0 && status != UV_EALREADY) peer_connection_close(connection);
 }
 
 /* Takes what TLS has; false: more must be received, or the connection has ended. */

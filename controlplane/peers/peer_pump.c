@@ -4,7 +4,10 @@
  * libraft has one end of a pair of sockets, the pump the other one. Each connection carries
  * messages one way only, from its connector. What is read is written, and only then more is read:
  * so neither side can fill this server's memory. A write that lasts longer than PEER_STUCK_MS, the
- * end of either side, or a byte that comes the other way, closes both. */
+ * end of either side, or a byte that comes the other way, closes both.
+ *
+ * Most writes are over before more arrives. So reading is not stopped for each, which takes system
+ * calls, but only when libuv asks for room during one. */
 #include "controlplane/peers/peer_internal.h"
 
 #include <sys/socket.h>
@@ -45,7 +48,7 @@ static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
 {
     struct peer_connection *connection = handle->data;
     (void)suggested;
-    *room = uv_buf_init((char *)connection->pump->bytes, CHUNK);
+    *room = uv_buf_init((char *)connection->pump->bytes, connection->pump->stuck ? 0 : CHUNK);
 }
 
 /* Of an acceptor: libraft never writes to a connection that others have opened. */
@@ -54,12 +57,12 @@ static void on_local(uv_stream_t *local, ssize_t size, const uv_buf_t *room)
     struct peer_connection *connection = local->data;
     struct peer_pump *pump = connection->pump;
     (void)room;
-    if (size == 0) return;
+    if (size == UV_ENOBUFS) uv_read_stop(local);
+    if (size == 0 || size == UV_ENOBUFS) return;
     if (size < 0 || connection->role == PEER_ACCEPTOR) {
         peer_connection_close(connection);
         return;
     }
-    uv_read_stop(local);
     pump->stuck = true;
     pump->ticks = 0;
     peer_connection_write(connection, pump->bytes, (size_t)size, on_sent);
@@ -76,7 +79,7 @@ static void outward(struct peer_connection *connection)
 {
     uv_alloc_cb room = connection->role == PEER_ACCEPTOR ? on_unexpected_room : on_room;
     int status = uv_read_start((uv_stream_t *)&connection->pump->local, room, on_local);
-    if (status != 0) peer_connection_close(connection);
+    if (status != 0 && status != UV_EALREADY) peer_connection_close(connection);
 }
 
 /* ---- from the peer to libraft */
