@@ -315,7 +315,6 @@ static int set_watch(CURL *easy, curl_socket_t fd, int what, void *data, void *s
     struct watch *watch = socket_data;
     if (what == CURL_POLL_REMOVE) {
         if (watch != NULL) {
-            uv_poll_stop(&watch->poll);
             uv_close((uv_handle_t *)&watch->poll, watch_closed);
             curl_multi_assign(client->multi, fd, NULL);
         }

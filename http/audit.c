@@ -1,5 +1,6 @@
 #include "http/audit.h"
 
+#include "base/decimal.h"
 #include "base/new_file.h"
 #include <glib.h>
 #include <limits.h>
@@ -151,7 +152,7 @@ void audit_action(struct audit *audit, const struct audit_entry *entry, const ch
                   uint64_t index)
 {
     char end[32] = "\n";
-    if (index != 0) g_snprintf(end, sizeof end, " index=%" G_GUINT64_FORMAT "\n", index);
+    if (index != 0) strcpy(decimal_put(stpcpy(end, " index="), index), "\n");
     pthread_mutex_lock(&audit->mutex);
     if (begin_line(audit, entry, outcome)) g_string_append(audit->waiting, end);
     pthread_mutex_unlock(&audit->mutex);

@@ -1,5 +1,6 @@
 #include "http/forward.h"
 
+#include "base/decimal.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
@@ -180,6 +181,13 @@ static bool another_leads(struct request *request)
            status->leader_id != request->thread->server->options.server_id;
 }
 
+static void add_number(GPtrArray *headers, const char *name, uint64_t number)
+{
+    char digits[DECIMAL_SIZE];
+    decimal_put(digits, number);
+    g_ptr_array_add(headers, g_strconcat(name, ": ", digits, NULL));
+}
+
 /* "Name: value", and NULL at the end. */
 static GPtrArray *headers_for_leader(struct request *request)
 {
@@ -190,25 +198,18 @@ static GPtrArray *headers_for_leader(struct request *request)
         if (request->caller.by_local_token && strcmp(request_headers[i], "Authorization") == 0)
             continue;
         /* The leader believes this connection's headers, so a client must not add a line. */
-        g_ptr_array_add(headers, g_strdelimit(g_strdup_printf("%s: %s", request_headers[i], value),
-                                              "\r\n", ' '));
+        g_ptr_array_add(
+            headers, g_strdelimit(g_strconcat(request_headers[i], ": ", value, NULL), "\r\n", ' '));
     }
-    g_ptr_array_add(headers, g_strdup_printf("X-Request-Id: %s", request->id));
-    g_ptr_array_add(headers, g_strdup_printf(GATE_FROM_HEADER ": %s", request->caller.from));
-    g_ptr_array_add(headers, g_strdup_printf("X-Brood-Forwarded: %" G_GUINT64_FORMAT,
-                                             request->thread->server->options.server_id));
-    g_ptr_array_add(headers, g_strdup_printf(TERM_HEADER ": %" G_GUINT64_FORMAT,
-                                             http_thread_status(request->thread)->term));
-    g_ptr_array_add(headers, g_strdup_printf(FORWARD_WAITED_HEADER ": %" G_GUINT64_FORMAT,
-                                             request_age_ms(request)));
-    if (request->stored_bytes > 0) {
-        g_ptr_array_add(headers, g_strdup_printf(FORWARD_STORED_HEADER ": %" G_GUINT64_FORMAT,
-                                                 request->stored_bytes));
-    }
-    if (request->idempotency_key != NULL) {
-        g_ptr_array_add(headers, g_strdup_printf(FORWARD_TAKEN_HEADER ": %" G_GUINT64_FORMAT,
-                                                 request->taken_revision));
-    }
+    g_ptr_array_add(headers, g_strconcat("X-Request-Id: ", request->id, NULL));
+    g_ptr_array_add(headers, g_strconcat(GATE_FROM_HEADER ": ", request->caller.from, NULL));
+    add_number(headers, "X-Brood-Forwarded", request->thread->server->options.server_id);
+    add_number(headers, TERM_HEADER, http_thread_status(request->thread)->term);
+    add_number(headers, FORWARD_WAITED_HEADER, request_age_ms(request));
+    if (request->stored_bytes > 0)
+        add_number(headers, FORWARD_STORED_HEADER, request->stored_bytes);
+    if (request->idempotency_key != NULL)
+        add_number(headers, FORWARD_TAKEN_HEADER, request->taken_revision);
     if (request->certificate.role != TLS_NOBODY) {
         g_autofree char *certificate = tls_identity_format(&request->certificate);
         g_ptr_array_add(headers, g_strconcat(SENDER_CERTIFICATE_HEADER ": ", certificate, NULL));
@@ -224,7 +225,7 @@ static void send_on(struct request *request, const char *leader)
     const char *target =
         request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
     g_autofree char *url =
-        g_strdup_printf("%s://%s%s", client_scheme(request->thread->client), leader, target);
+        g_strconcat(client_scheme(request->thread->client), "://", leader, target, NULL);
 
     forwarded->headers = g_ptr_array_new_with_free_func(g_free);
     forwarded->leader_id = http_thread_status(request->thread)->leader_id;

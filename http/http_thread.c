@@ -23,6 +23,7 @@
 
 static void on_turn_timer(uv_timer_t *timer);
 static void on_next_turn(uv_idle_t *idle);
+static void catch_up(struct http_thread *thread);
 
 static void turn(struct http_thread *thread)
 {
@@ -32,6 +33,7 @@ static void turn(struct http_thread *thread)
     uv_idle_stop(&thread->next_turn);
     uv_timer_stop(&thread->turn_timer);
     if (thread->daemon == NULL) return;
+    if (thread->requests == NULL) catch_up(thread);
     thread->turning = true;
     for (int i = 0; i < TURNS_MAX; i++) {
         thread->turn_wanted = false;
@@ -223,6 +225,17 @@ void http_thread_notify(struct http_thread *thread)
     g_mutex_unlock(&thread->mutex);
 }
 
+static void catch_up(struct http_thread *thread)
+{
+    g_mutex_lock(&thread->mutex);
+    bool changed = thread->state_changed;
+    thread->state_changed = false;
+    g_mutex_unlock(&thread->mutex);
+    if (!changed) return;
+    thread->status_known = false;
+    tell_waiters(thread);
+}
+
 static void finish_operations(struct pending_operation *first)
 {
     for (struct pending_operation *pending = first, *next = NULL; pending != NULL; pending = next) {
@@ -246,15 +259,12 @@ static void on_async(uv_async_t *async)
     g_mutex_lock(&thread->mutex);
     struct pending_operation *first = thread->done_first;
     thread->done_first = thread->done_last = NULL;
-    bool changed = thread->state_changed;
-    thread->state_changed = false;
     bool close_asked = thread->close_asked;
     g_mutex_unlock(&thread->mutex);
 
-    if (changed) {
-        thread->status_known = false;
-        tell_waiters(thread);
-    }
+    /* Without requests nobody is to be told. `state_changed` then stays set until the next turn, so
+     * that further changes do not wake this thread. */
+    if (thread->requests != NULL) catch_up(thread);
     finish_operations(first);
     if (close_asked && !thread->closing) close_thread(thread);
     else if (thread->turn_wanted) turn(thread);

@@ -19,11 +19,25 @@
 
 /* ------------------------------------------------------------------ opening */
 
+/* A request is too large for glibc's per-thread cache, and such an allocation also empties its
+ * lists of small blocks. So each thread keeps one; all have room for at least a usual target. */
+#define USUAL_TARGET_BYTES 96
+static GPrivate spare_request = G_PRIVATE_INIT(g_free);
+
+static struct request *request_new(size_t target_size)
+{
+    struct request *spare = g_private_get(&spare_request);
+    if (spare == NULL || target_size > USUAL_TARGET_BYTES)
+        return g_malloc0(sizeof *spare + 2 * MAX(target_size, USUAL_TARGET_BYTES));
+    g_private_set(&spare_request, NULL);
+    return memset(spare, 0, sizeof *spare);
+}
+
 void *request_open(void *cls, const char *uri, struct MHD_Connection *connection)
 {
     struct http_thread *thread = cls;
     size_t size = strlen(uri) + 1;
-    struct request *request = g_malloc0(sizeof *request + 2 * size);
+    struct request *request = request_new(size);
 
     request->thread = thread;
     request->connection = connection;
@@ -692,5 +706,5 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     if (request->next != NULL) request->next->previous = request->previous;
     if (request->previous != NULL) request->previous->next = request->next;
     else thread->requests = request->next;
-    g_free(request);
+    g_private_replace(&spare_request, request);
 }

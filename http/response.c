@@ -1,5 +1,6 @@
 #include "http/response.h"
 
+#include "base/decimal.h"
 #include "http/http_thread.h"
 #include "http/problem.h"
 #include "model/json.h"
@@ -9,15 +10,12 @@
 
 /* ------------------------------------------------------------------ headers */
 
-static void format_number(char text[24], uint64_t number)
+#define ETAG_SIZE (DECIMAL_SIZE + 2)
+
+static void format_etag(char text[ETAG_SIZE], uint64_t index)
 {
-    char digits[24], *out = digits + sizeof digits;
-    *--out = '\0';
-    do {
-        *--out = (char)('0' + number % 10);
-        number /= 10;
-    } while (number > 0);
-    memcpy(text, out, (size_t)(digits + sizeof digits - out));
+    text[0] = '"';
+    strcpy(decimal_put(text + 1, index), "\"");
 }
 
 /* These texts change far less often than they are sent. */
@@ -27,11 +25,11 @@ static void refresh_texts(struct http_thread *thread, uint64_t index)
 
     if (thread->index_number != index) {
         thread->index_number = index;
-        format_number(thread->index_text, index);
+        decimal_put(thread->index_text, index);
     }
     if (thread->contact_number != status->last_contact_ms || thread->contact_text[0] == '\0') {
         thread->contact_number = status->last_contact_ms;
-        format_number(thread->contact_text, MIN(status->last_contact_ms, (uint64_t)INT64_MAX));
+        decimal_put(thread->contact_text, MIN(status->last_contact_ms, (uint64_t)INT64_MAX));
     }
 }
 
@@ -50,8 +48,8 @@ void response_add_headers(struct request *request, struct MHD_Response *response
     MHD_add_response_header(response, "X-Request-Id", request->id);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
     if (request->etag != 0) {
-        char etag[32];
-        g_snprintf(etag, sizeof etag, "\"%" G_GUINT64_FORMAT "\"", request->etag);
+        char etag[ETAG_SIZE];
+        format_etag(etag, request->etag);
         MHD_add_response_header(response, MHD_HTTP_HEADER_ETAG, etag);
     }
 }
@@ -59,12 +57,12 @@ void response_add_headers(struct request *request, struct MHD_Response *response
 /* Does the If-None-Match of a read name what would be shown? */
 static bool is_known(const struct request *request)
 {
-    char etag[32];
+    char etag[ETAG_SIZE];
 
     if (request->etag == 0 || request->method != HTTP_GET) return false;
     const char *known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
     if (known == NULL) return false;
-    g_snprintf(etag, sizeof etag, "\"%" G_GUINT64_FORMAT "\"", request->etag);
+    format_etag(etag, request->etag);
     return strcmp(known, "*") == 0 || strstr(known, etag) != NULL;
 }
 

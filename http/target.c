@@ -172,18 +172,18 @@ bool target_matches(const struct target *target, const char *pattern,
     const char *part = pattern + 1;
 
     while (*part != '\0') {
-        size_t size = strcspn(part, "/");
         if (segment == target->segment_count) return false;
+        const char *text = target->segments[segment++];
         if (*part == '{') {
-            if (*target->segments[segment] == '\0') return false;
+            if (*text == '\0') return false;
             g_assert(argument_count < TARGET_ARGUMENTS);
-            arguments[argument_count++] = target->segments[segment];
-        } else if (strncmp(part, target->segments[segment], size) != 0 ||
-                   target->segments[segment][size] != '\0') {
-            return false;
+            arguments[argument_count++] = text;
+            part = strchr(part, '}') + 1;
+        } else {
+            while (*part != '/' && *part != '\0')
+                if (*part++ != *text++) return false;
+            if (*text != '\0') return false;
         }
-        segment++;
-        part += size;
         if (*part == '/') part++;
     }
     return segment == target->segment_count;

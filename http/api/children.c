@@ -202,7 +202,12 @@ static void answer_written(struct request *request, unsigned status,
         struct child_view view = child_view_take(request_read_lock(request), result->child);
         request_read_unlock(request);
         request->shown_index = result->revision;
-        response_child(request, status, view, render_child);
+        request->etag = view.child->modify_index;
+        /* Not cached in the record, which a placement or a report is about to replace. */
+        size_t size;
+        char *text = render_child_text(view.child, view.node, &size);
+        child_view_clear(&view);
+        response_json(request, status, text, size);
     }
 }
 

@@ -1,6 +1,7 @@
 #include "http/api/render.h"
 
 #include "base/message.h"
+#include "model/arena.h"
 #include "model/json.h"
 #include "model/spec.h"
 
@@ -139,12 +140,14 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     Brood__Child message = BROOD__CHILD__INIT;
     Brood__LastExit last_exit;
     Brood__ReloadStatus reload = reload_of(child);
-    Brood__ChildSpec *spec = spec_unpack(child->spec);
+    struct arena arena;
+    arena_begin(&arena);
+    Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     g_autoptr(GPtrArray) groups = child_groups(child);
     g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
     g_autofree Brood__PortEntry **pointers = g_new(Brood__PortEntry *, child->port_count + 1);
 
-    spec_fill_defaults(spec);
+    spec_fill_defaults_in(spec, &arena.allocator);
     fill_ports(child, ports, pointers);
     message.spec = spec;
     message.name = spec->name;
@@ -190,7 +193,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.handoff_reason = child->rare->handoff_trouble;
     if (child->rare->reload_index != 0) message.reload = &reload;
     char *text = json_encode_text(&message.base, size);
-    message_free(spec);
+    arena_end(&arena);
     return text;
 }
 
