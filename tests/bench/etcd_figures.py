@@ -1,0 +1,58 @@
+"""Puts beside those of a three-member etcd, through its gRPC and through its JSON gateway."""
+
+import os
+import re
+import shutil
+import struct
+import subprocess
+
+from bench import cluster_ask, group, note, say
+from harness import Failure
+from servers import Etcd, Servers
+
+# A PutRequest in protobuf: a key, and a value of 150 bytes as in etcd-put.lua. h2load repeats one body, so etcd has one key
+# to find where brood has 10,000. It logs and stores a new revision for each put all the same.
+PUT_REQUEST = b"\x0a\x06k00001" + b"\x12\x96\x01" + b"x" * 150
+
+
+def grpc_rate(bench, etcd, connections, streams):
+    """Puts a second, with `streams` at a time on each connection."""
+    leader, body = etcd.address(etcd.leader()), os.path.join(etcd.directory, "put.grpc")
+    with open(body, "wb") as file:
+        file.write(struct.pack(">?I", False, len(PUT_REQUEST)) + PUT_REQUEST)  # not compressed; its size
+
+    def revision():
+        return int(cluster_ask(leader, "POST", "/v3/kv/range", {"key": "AA=="})[1]["header"]["revision"])
+    before = revision()
+    done = subprocess.run(["h2load", f"-c{connections}", f"-m{streams}", f"-D{bench.seconds}", "-d", body, "-H", "te: trailers",
+                           "-H", "content-type: application/grpc", f"http://{leader}/etcdserverpb.KV/Put"],
+                          capture_output=True, text=True, timeout=bench.seconds + 30, check=False)
+    answered, stored = re.search(r"(\d+) succeeded, 0 failed", done.stdout), revision() - before
+    # gRPC answers an error with status 200 too.
+    if not answered or not 0 < int(answered[1]) <= stored:
+        raise Failure(f"etcd stored {stored} puts, and h2load said: {done.stdout} {done.stderr}")
+    return int(answered[1]) / bench.seconds
+
+
+@group
+def etcd_figures(bench):
+    """Three servers of each kind take turns. gRPC can also share one connection among all writers, which HTTP/1.1 cannot."""
+    if bench.former:
+        return
+    if not shutil.which("etcd") or not shutil.which("h2load"):
+        note("etcd or h2load is not installed (Debian: etcd-server, nghttp2-client): not compared")
+        return
+    etcd, servers = Etcd(bench), Servers(bench)
+    try:
+        etcd.start()
+        servers.start()
+        servers.fill()
+        for count in (1, 64, 256):
+            bench.wrk(f"put_beside_etcd_c{count}", servers.url(servers.leader()), count, "put.lua")
+            say(f"etcd_grpc_put_c{count}", grpc_rate(bench, etcd, count, 1), "1/s")
+            if count > 1:
+                say(f"etcd_grpc_put_{count}_streams", grpc_rate(bench, etcd, 1, count), "1/s")
+            bench.wrk(f"etcd_put_c{count}", etcd.url(etcd.leader()), count, "etcd-put.lua")
+    finally:
+        servers.stop()
+        etcd.stop()
