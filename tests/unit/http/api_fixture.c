@@ -178,12 +178,13 @@ void api_fail(const char *why)
 {
     server_status_fail(server_controlplane(trials[asked_trial].server)->status, why);
     /* The HTTP threads cache the status. Tell them as the loop would, and wait until they have
-     * heard. */
+     * heard, which an idle one does when a connection comes. */
     struct http_server *server = trials[asked_trial].http_server;
     for (unsigned i = 0; i < server->thread_count; i++) {
         struct http_thread *thread = &server->threads[i];
         http_thread_notify(thread);
-        for (bool pending = true; pending; g_thread_yield()) {
+        for (bool pending = true; pending;) {
+            close(api_connect());
             g_mutex_lock(&thread->mutex);
             pending = thread->state_changed;
             g_mutex_unlock(&thread->mutex);
