@@ -15,6 +15,8 @@
 #define DESCRIPTORS_KEPT 256u                /* for the log, snapshots and other servers */
 #define CONNECTION_BYTES ((size_t)16 * 1024) /* wiped after each request */
 #define CONNECTION_IDLE_S 60u                /* suspended ones do not count */
+#define ACCEPTS_OF_A_RUN 10                  /* libmicrohttpd's own bound */
+#define ACCEPTS_MAX 512
 #define SWEEP_MS 2000
 #define EVENTS_AT_ONCE 256
 #define CLOSE_TURNS 16
@@ -57,10 +59,41 @@ static void on_turn_timer(uv_timer_t *timer)
     turn(timer->data);
 }
 
+/* Per thread. A forwarded request takes two descriptors, and the Raft log must never lack one. */
+static unsigned connections_max(unsigned thread_count)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
+        return CONNECTIONS_MAX;
+    rlim_t left = limit.rlim_cur > DESCRIPTORS_KEPT ? limit.rlim_cur - DESCRIPTORS_KEPT : 0;
+    return (unsigned)CLAMP(left / 2 / thread_count, CONNECTIONS_MIN, CONNECTIONS_MAX);
+}
+
+/* libmicrohttpd accepts only a few connections in each run. When runs are long, thousands of agents
+ * that connect at once would time out in the backlog. */
+static void accept_backlog(struct http_thread *thread)
+{
+    int listen_fd = MHD_get_daemon_info(thread->daemon, MHD_DAEMON_INFO_LISTEN_FD)->listen_fd;
+    unsigned count_max = MIN(thread->connection_count + ACCEPTS_MAX,
+                             connections_max(thread->server->options.threads));
+    for (unsigned count = thread->connection_count; count < count_max; count++) {
+        struct sockaddr_storage address;
+        socklen_t size = sizeof address;
+        int fd =
+            accept4(listen_fd, (struct sockaddr *)&address, &size, SOCK_CLOEXEC | SOCK_NONBLOCK);
+        if (fd < 0) return;
+        MHD_add_connection(thread->daemon, fd, (struct sockaddr *)&address,
+                           size); /* or closes it */
+    }
+}
+
 static void on_ready(uv_poll_t *poll, int status, int events)
 {
     (void)status, (void)events; /* an error of the descriptor shows in MHD_run */
-    turn(poll->data);
+    struct http_thread *thread = poll->data;
+    unsigned before = thread->connection_count;
+    turn(thread);
+    if (thread->connection_count >= before + ACCEPTS_OF_A_RUN) accept_backlog(thread);
 }
 
 void http_thread_want_turn(struct http_thread *thread)
@@ -302,16 +335,6 @@ static void log_daemon(void *data, const char *format, va_list arguments)
     (void)data;
     g_log_structured(G_LOG_DOMAIN, G_LOG_LEVEL_DEBUG, "MESSAGE", "libmicrohttpd: %s",
                      g_strchomp(text));
-}
-
-/* Per thread. A forwarded request takes two descriptors, and the Raft log must never lack one. */
-static unsigned connections_max(unsigned thread_count)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
-        return CONNECTIONS_MAX;
-    rlim_t left = limit.rlim_cur > DESCRIPTORS_KEPT ? limit.rlim_cur - DESCRIPTORS_KEPT : 0;
-    return (unsigned)CLAMP(left / 2 / thread_count, CONNECTIONS_MIN, CONNECTIONS_MAX);
 }
 
 static struct MHD_Daemon *start_daemon(struct http_thread *thread, int listen_fd)

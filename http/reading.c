@@ -46,6 +46,8 @@ void reading_pause(struct request *request, uint64_t pause_ms,
 {
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
     request->waiter.deadline_ms = http_thread_now_ms(request->thread) + pause_ms;
+    if (pause_ms >= 2 * GRID_MS)
+        request->waiter.deadline_ms -= request->waiter.deadline_ms % GRID_MS;
     request_wait(request, then);
 }
 
