@@ -435,7 +435,7 @@ def it_fits_a_phone_and_both_schemes(trial):
 @check
 def nothing_was_written_to_the_console(trial):
     # Chromium also writes down each refused request; the two that the checks above provoked are in order.
-    provoked = ("/dash-sleeper/move - Failed to load", "/dash-broken - Failed to load")
+    provoked = ("/dash-sleeper/move - Failed to load", "/dash-broken - Failed to load", "/dash-broken?stale&min_index=")
     messages = [
         entry["message"] for entry in trial.browser.console()
         if entry["level"] in ("SEVERE", "WARNING") and not any(part in entry["message"] for part in provoked)

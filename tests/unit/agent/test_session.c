@@ -407,7 +407,8 @@ START_TEST(a_server_whose_answer_a_report_has_overtaken_is_asked_again)
     struct pair pair;
     pair_open(&pair, 8);
     pair.other->session = 10;
-    pair.first_asked->first_index = 5, pair.first_asked->next_index = 9;
+    pair.first_asked->first_index = 5;
+    pair.first_asked->next_index = 9;
     pair.first_asked->holds_renewals = pair.first_asked->holds_assignments = true;
     lease_ms = 20000;
     open_session(pair.servers);
