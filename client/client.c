@@ -381,15 +381,6 @@ static void client_settle(struct client *client)
 
 /* ---------------------------------------------------------------- opening and closing */
 
-/* Takes the place of libssh2's own function, which curl_global_init calls and no flag of it avoids.
- * That would start all of OpenSSL, which touches 1.5 MiB, for a protocol that easy.c forbids. */
-int libssh2_init(int flags);
-int libssh2_init(int flags)
-{
-    (void)flags;
-    return 0;
-}
-
 static void initialise_once(void)
 {
     static gsize initialised;
