@@ -175,14 +175,22 @@ static void split_chunk(struct name_set *set, struct place *place)
     }
 }
 
+void name_set_replace(struct name_set *set, char *old, char *name)
+{
+    struct chunk *chunk = own_chunk(set, find_chunk(set, name));
+    guint at = 0;
+    while (at < chunk->count && chunk->items[at] != old)
+        at++;
+    g_assert(at < chunk->count);
+    chunk->items[at] = name;
+    release(set, old);
+}
+
 void name_set_put(struct name_set *set, char *name)
 {
     struct place place = find(set, name);
     if (place.found) {
-        struct chunk *chunk = own_chunk(set, place.chunk);
-        char *old = chunk->items[place.item];
-        chunk->items[place.item] = name;
-        release(set, old);
+        name_set_replace(set, chunk_at(set, place.chunk)->items[place.item], name);
         return;
     }
     if (set->chunks->len == 0) g_ptr_array_add(set->chunks, chunk_new());

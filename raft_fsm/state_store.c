@@ -138,9 +138,14 @@ void state_load_child(struct state *state, struct child_record *child)
     struct child_slot *slot = state_child_slot(state, child->name);
     child_compact(child, state->strings);
     blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
-    if (slot == NULL) add_slot(state, child);
-    else change_slot(state, slot, child);
-    child_map_put(state->children, child); /* releases the old record */
+    if (slot == NULL) {
+        add_slot(state, child);
+        child_map_put(state->children, child);
+        return;
+    }
+    const struct child_record *old = slot->record;
+    change_slot(state, slot, child);
+    name_set_replace(state->children, old->name, child->name); /* releases the old record */
 }
 
 /* A restarted child has no reason, so its event says how the previous process ended. */
