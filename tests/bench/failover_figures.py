@@ -9,13 +9,17 @@ from bench import Table, group, note, percentile
 from servers import Etcd, Servers
 from writer import Load
 
+SETTLE_S = 0.2  # after a restart
 KILLS_AT_ONCE = 5  # of one contender, before the next one's turn
+SLOW_KILLS_AT_ONCE = 2  # of etcd at its defaults, where each takes seconds
 
 
 def contenders(bench):
     """name → (what makes the cluster, the signal for its leader). A stopped process is as silent as a lost machine."""
     found = {f"brood {how}": (lambda: Servers(bench), number)
              for how, number in (("killed", signal.SIGKILL), ("silent", signal.SIGSTOP), ("shut down", signal.SIGTERM))}
+    if bench.former:
+        return found
     if shutil.which("etcd"):
         found["etcd killed"] = (lambda: Etcd(bench), signal.SIGKILL)
         found["etcd killed at 300/30 ms"] = (lambda: Etcd(bench, "--election-timeout", "300", "--heartbeat-interval", "30"), signal.SIGKILL)
@@ -27,7 +31,7 @@ def contenders(bench):
 def kill_leader(bench, members, dice, signal_number):
     """Milliseconds until a write is acknowledged; None when none was within 20 s. A new write is tried every 5 ms, at the two others
     in turn, whatever has become of those before."""
-    time.sleep(0.5 + dice.random() * 0.5)  # at any moment between two heartbeats
+    time.sleep(SETTLE_S + dice.random() * 0.1)  # at any moment between two heartbeats
     leader = members.leader()
     others = [members.address(number) for number in members.numbers() if number != leader]
     began = time.monotonic()
@@ -37,6 +41,18 @@ def kill_leader(bench, members, dice, signal_number):
     members.server(leader).end()
     members.start()
     return (found["first"] - began) * 1000 if "first" in found else None
+
+
+def shut_leader_down(bench, members):
+    """The longest that one of 1,000 writes a second takes meanwhile, in milliseconds with its retries; None when one failed."""
+    leader = members.server(members.leader())
+    time.sleep(SETTLE_S)
+    writers = Load(bench.options.tools, members.addresses(), "--rate", 1000, "--clients", 256, "--seconds", 20)
+    time.sleep(0.1)
+    leader.end(signal.SIGTERM)
+    found = writers.finish(end=True)
+    members.start()
+    return None if found["failed"] or found["unanswered"] else found["max"]
 
 
 @group
@@ -52,8 +68,9 @@ def failover_figures(bench):
             members = make()
             try:
                 members.start()
-                for _ in range(min(KILLS_AT_ONCE, kills - start)):
-                    one = kill_leader(bench, members, dice, signal_number)
+                for _ in range(min(SLOW_KILLS_AT_ONCE if name == "etcd killed" else KILLS_AT_ONCE, kills - start)):
+                    one = (shut_leader_down(bench, members) if signal_number == signal.SIGTERM else
+                           kill_leader(bench, members, dice, signal_number))
                     if one is None:
                         lost[name] = lost.get(name, 0) + 1
                     else:

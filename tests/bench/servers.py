@@ -4,6 +4,7 @@ import base64
 import os
 import shutil
 import signal
+import subprocess
 
 from bench import NOWHERE, cluster_ask
 from cluster import Cluster
@@ -34,10 +35,13 @@ class Servers(Members):
     def __init__(self, bench, peers="hmac", election_ms=None, heartbeat_ms=None):
         super().__init__(bench, ["--election-ms", str(election_ms), "--heartbeat-ms", str(heartbeat_ms)] if election_ms else [])
         self.peers, self.desk = peers, Desk(self.directory, range(1, 7))  # also for three that join
+        self.help = subprocess.check_output([self.brood, "server", "--help"], text=True)
 
     def new_server(self, number):
         server = super().new_server(number)
         server.flags = self.flags + self.desk.flags(number, secret=self.peers == "hmac", tls=self.peers == "tls")
+        if "--insecure" not in self.help:  # a build from before closed clusters
+            server.flags.remove("--insecure")
         server.options.clear()
         return server
 
