@@ -228,6 +228,13 @@ static bool leads_others(const struct server *server)
            raft_node_peer(server->node, 1, &peer);
 }
 
+/* Requests that came during the transfer wait here to be forwarded to the successor. */
+static bool awaits_successor(const struct server *server)
+{
+    return server->handing_over && raft_node_leader(server->node, NULL, 0) == 0 &&
+           uv_now(&server->loop) - server->stopped_ms < server->options->election_timeout_ms;
+}
+
 /* Drains, transfers leadership, then closes Raft. An earlier transfer would leave writes with an
  * unknown outcome; an earlier close would leave the others to an election timeout. */
 static void on_quiesce(uv_timer_t *timer)
@@ -240,6 +247,7 @@ static void on_quiesce(uv_timer_t *timer)
         server->handing_over = true;
         return;
     }
+    if (!waited && awaits_successor(server)) return;
     uv_timer_stop(timer);
     if (server->node == NULL) {
         uv_stop(&server->loop);
