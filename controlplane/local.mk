@@ -18,6 +18,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard.h \
 	controlplane/consensus/raft_guard_disk.c \
 	controlplane/consensus/raft_guard_internal.h \
+	controlplane/consensus/raft_guard_reads.c \
 	controlplane/consensus/raft_inspect.c controlplane/consensus/raft_inspect.h \
 	controlplane/consensus/raft_node.c controlplane/consensus/raft_node.h \
 	controlplane/consensus/raft_node_internal.h \

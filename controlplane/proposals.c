@@ -35,7 +35,8 @@ struct proposals {
     uint64_t barrier_at_ms;
     uint64_t proposer, next_sequence; /* mark the entries of this process */
     bool stopped;
-    GQueue writes, readers; /* that wait for the next batch; readers are all other kinds */
+    GQueue writes, readers;      /* that wait for the next batch; readers are renewals and trials */
+    GQueue barriers, confirming; /* that wait for the next read of Raft; for the one under way */
 
     struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: answered */
     uint64_t batch_first;
@@ -182,6 +183,8 @@ static void collect_one(struct proposals *proposals, const struct server_status 
         refuse(operation, FAULT_UNAVAILABLE, "this server's disk has failed; nothing has happened");
     } else if (proposals->stopped) {
         refuse(operation, FAULT_NO_LEADER, STOPPING);
+    } else if (operation->kind == OPERATION_BARRIER && proposals->node != NULL) {
+        g_queue_push_tail_link(&proposals->barriers, &operation->link);
     } else if (!is_leader(proposals)) {
         refuse(operation, FAULT_NO_LEADER, NOT_LEADING);
     } else if (operation->kind != OPERATION_WRITE) {
@@ -273,7 +276,7 @@ static void on_gap(uv_timer_t *timer)
     (void)timer; /* it only wakes the loop, which flushes before it waits again */
 }
 
-/* Renewals may wait a little, so that many share one barrier; reads do not. */
+/* Renewals may wait a little, so that many share one barrier; trials do not. */
 static void propose_barrier(struct proposals *proposals)
 {
     uint64_t now_ms = clock_boot_ms(), due_ms = proposals->barrier_at_ms + LEASE_BARRIER_GAP_MS;
@@ -288,9 +291,36 @@ static void propose_barrier(struct proposals *proposals)
         refuse_all(&proposals->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
 }
 
+/* False: the read is still under way. */
+static bool finish_read(struct proposals *proposals)
+{
+    if (proposals->confirming.length == 0) return true;
+    enum read_outcome outcome = raft_node_read_outcome(proposals->node);
+    if (outcome == READ_PENDING) return false;
+    if (outcome == READ_FAILED) refuse_all(&proposals->confirming, FAULT_NO_LEADER, NOT_LEADING);
+    while (proposals->confirming.length > 0) {
+        struct operation *barrier = pop(&proposals->confirming);
+        barrier->result.revision = state_revision(raft_node_state(proposals->node));
+        finish(barrier);
+    }
+    return true;
+}
+
+/* All that wait share a read. None joins the one under way, whose index may be older than it. */
+static void flush_barriers(struct proposals *proposals)
+{
+    if (!finish_read(proposals) || proposals->barriers.length == 0) return;
+    if (is_leader(proposals) && !raft_node_is_ready(proposals->node)) return;
+    proposals->confirming = proposals->barriers;
+    g_queue_init(&proposals->barriers);
+    raft_node_begin_read(proposals->node);
+    finish_read(proposals);
+}
+
 void proposals_flush(struct proposals *proposals)
 {
     proposals_collect(proposals);
+    flush_barriers(proposals);
     if (!is_leader(proposals)) {
         proposals_drop_writes(proposals);
         refuse_all(&proposals->readers, FAULT_NO_LEADER, NOT_LEADING);
@@ -354,6 +384,8 @@ void proposals_expire(struct proposals *proposals)
     uint64_t now_ms = clock_boot_ms();
     expire_queue(&proposals->writes, now_ms);
     expire_queue(&proposals->readers, now_ms);
+    expire_queue(&proposals->barriers, now_ms);
+    expire_queue(&proposals->confirming, now_ms);
     expire_queue(&proposals->batch_readers, now_ms);
     for (size_t i = 0; i < proposals->batch_count; i++) {
         if (!is_overdue(proposals->batch[i], now_ms)) continue;
@@ -408,6 +440,8 @@ void proposals_stop(struct proposals *proposals)
     proposals->stopped = true;
     refuse_all(&proposals->writes, FAULT_NO_LEADER, STOPPING);
     refuse_all(&proposals->readers, FAULT_NO_LEADER, STOPPING);
+    refuse_all(&proposals->barriers, FAULT_NO_LEADER, STOPPING);
+    refuse_all(&proposals->confirming, FAULT_NO_LEADER, STOPPING);
 }
 
 bool proposals_is_idle(const struct proposals *proposals)

@@ -38,14 +38,15 @@ struct operation {
  * - FAULT_UNKNOWN_OUTCOME: leadership was lost on the way, or no quorum answered within 10 s. */
 void proposals_submit(struct proposals *proposals, struct operation *operation,
                       Brood__Command *command);
-/* Done once an entry that was proposed after this call has been applied here: a read after that is
- * linearizable. FAULT_NO_LEADER on other servers than the leader. Any thread. */
+/* Done once this server has all that any had applied before this call: a read after that is
+ * linearizable. FAULT_NO_LEADER: see raft_node_read_outcome; ask the leader then. Any thread. */
 void proposals_barrier(struct proposals *proposals, struct operation *operation);
-/* Renews a node's lease after such a barrier. FAULT_CONFLICT: the session is not the node's newest,
- * or the node is lost, and must register again. Any thread. */
+/* Renews a node's lease once an entry that was proposed after this call has been applied.
+ * FAULT_CONFLICT: the session is not the node's newest, or the node is lost, and must register
+ * again. Any thread. */
 void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
                      const Brood__LeaseRequest *asked);
-/* For a dry run of AddServer or RemoveServer: after such a barrier, says whether the quorum would
+/* For a dry run of AddServer or RemoveServer: after such an entry, says whether the quorum would
  * allow it, which the state alone cannot. Any thread. */
 void proposals_try_membership(struct proposals *proposals, struct operation *operation,
                               const Brood__Command *command);

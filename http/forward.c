@@ -107,7 +107,8 @@ static bool wait_for_leader(struct request *request)
     if (now_ms >= request->leader_by_ms) return false;
     request_clear_data(request);
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->waiter.deadline_ms = now_ms + CLAMP(request_age_ms(request) / 8, 2, LEADER_LOOK_MS);
+    uint64_t waited_ms = now_ms + LEADER_MS - request->leader_by_ms;
+    request->waiter.deadline_ms = now_ms + CLAMP(waited_ms / 8, 1, LEADER_LOOK_MS);
     request_wait(request, look_for_leader);
     return true;
 }

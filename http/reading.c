@@ -239,6 +239,23 @@ static void barrier_passed(struct request *request, struct operation *operation)
     else response_fault(request, &operation->result.fault);
 }
 
+static void follower_barrier_passed(struct request *request, struct operation *operation)
+{
+    request->confirmed = operation->result.fault.code == FAULT_NONE;
+    if (request->confirmed) wait_for_revision(request);
+    else if (!forward_unless_leader(request)) request_barrier(request, barrier_passed);
+}
+
+/* What may wait for a change goes to the leader: this server could be cut off meanwhile. */
+static bool follower_may_answer(struct request *request)
+{
+    const struct server_status *status = http_thread_status(request->thread);
+    return !status->leads && !status->failed && status->leader_id != 0 &&
+           !request->route->leader_knows_more && !request->forwarded && !request->redirect &&
+           !request->has_index && request->min_index == 0 &&
+           request_parameter(request, "wait") == NULL;
+}
+
 /* Includes the time before forwarding, so that a change of leader does not restart the wait. */
 static uint64_t waited_ms(const struct request *request)
 {
@@ -285,6 +302,10 @@ void reading_begin(struct request *request)
         return;
     }
     if (request->route->where == HERE) request->stale = true;
+    if (request->consistent && !request->stale && follower_may_answer(request)) {
+        request_barrier(request, follower_barrier_passed);
+        return;
+    }
     if (request->route->where == HERE_CAUGHT_UP) request->consistent = !request->stale;
     if (!request->stale && forward_unless_leader(request)) return;
     if (request->consistent && request->route->where != HERE)

@@ -54,6 +54,7 @@ struct request {
     /* The common parameters. */
     bool pretty, dry_run, stale, consistent, redirect, forwarded;
     bool has_index;
+    bool confirmed; /* the leader has just confirmed this follower's state */
     uint64_t min_index, index, wait_ms;
     uint64_t leader_by_ms;       /* until when it waits for a leader; 0: it has not had to */
     const char *idempotency_key; /* of a POST; NULL: none */

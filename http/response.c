@@ -44,7 +44,8 @@ void response_add_headers(struct request *request, struct MHD_Response *response
     MHD_add_response_header(response, "X-Brood-Leader",
                             thread->status.leader_http[0] == '\0' ? " "
                                                                   : thread->status.leader_http);
-    MHD_add_response_header(response, "X-Brood-Last-Contact-Ms", thread->contact_text);
+    MHD_add_response_header(response, "X-Brood-Last-Contact-Ms",
+                            request->confirmed ? "0" : thread->contact_text);
     MHD_add_response_header(response, "X-Request-Id", request->id);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
     if (request->etag != 0) {

@@ -101,10 +101,10 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/deployments/{id}/rollback", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_rollback),
 
-    ROUTE(GET, "/v1/nodes", READ, ANY, .where = ON_LEADER_OR_STALE, .handle = nodes_list,
-          .interest = nodes_interest, .parameters = {PAGES}),
-    ROUTE(GET, NODE, READ, ANY, .where = ON_LEADER_OR_STALE, .handle = nodes_get,
-          .interest = node_interest),
+    ROUTE(GET, "/v1/nodes", READ, ANY, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
+          .handle = nodes_list, .interest = nodes_interest, .parameters = {PAGES}),
+    ROUTE(GET, NODE, READ, ANY, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
+          .handle = nodes_get, .interest = node_interest),
     ROUTE(PATCH, NODE, ADMIN, ALL, .where = ON_LEADER, .handle = nodes_patch),
     ROUTE(DELETE, NODE, ADMIN, ALL, .where = ON_LEADER, .handle = nodes_delete),
     ROUTE(POST, NODE "/drain", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_drain),
@@ -114,7 +114,8 @@ const struct route routes[] = {
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, .where = ON_LEADER, .handle = nodes_confirm_dead),
 
     ROUTE(GET, "/v1/blobs", READ, ALL, .servers_too = true, .where = ON_LEADER_OR_STALE,
-          .handle = blobs_list, .interest = blobs_interest, .parameters = {"missing", PAGES}),
+          .leader_knows_more = true, .handle = blobs_list, .interest = blobs_interest,
+          .parameters = {"missing", PAGES}),
     ROUTE(GET, BLOB, READ, ANY, .where = ON_LEADER_OR_STALE, .handle = blobs_get,
           .interest = blobs_interest),
     ROUTE(PUT, BLOB, DEPLOY, ANY, .where = ON_LEADER, .receive = blobs_receive, .handle = blobs_put,
@@ -128,7 +129,7 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/rebalance", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_rebalance),
 
     ROUTE(GET, "/v1/cluster", READ, ANY, .servers_too = true, .where = ON_LEADER_OR_STALE,
-          .handle = cluster_get, .interest = cluster_interest),
+          .leader_knows_more = true, .handle = cluster_get, .interest = cluster_interest),
     ROUTE(PATCH, "/v1/cluster", ADMIN, ALL, .where = ON_LEADER, .handle = cluster_patch),
     ROUTE(GET, "/v1/cluster/trace", ADMIN, ALL, .where = HERE, .handle = cluster_trace),
     ROUTE(GET, "/v1/cluster/self", ADMIN, ALL, .servers_too = true, .where = HERE,

@@ -62,6 +62,7 @@ struct route {
     enum route_scope scope;
     bool servers_too; /* a server may ask without the right */
     enum route_where where;
+    bool leader_knows_more; /* than the replicated state: ?consistent is forwarded too */
     /* Answers, or starts what will answer. For a read, the state is as recent as was asked for. */
     void (*handle)(struct request *request);
     /* Says what a blocking query waits for; false after answering with a problem. NULL: the route

@@ -179,20 +179,25 @@ static void guard_receive_result(struct raft_guard *guard, struct raft_message *
     raft->last_stored = saved;
 }
 
-/* A new peer takes the slot of the one that was heard least recently. */
-static void guard_note_peer(struct raft_guard *guard, raft_id id)
+struct peer *raft_guard_find_peer(struct raft_guard *guard, raft_id id)
 {
-    struct peer *place = &guard->peers[0];
-    for (unsigned i = 0; i < PEERS_MAX; i++) {
-        struct peer *peer = &guard->peers[i];
-        if (peer->id == id) {
-            place = peer;
-            break;
-        }
-        if (peer->heard_ms < place->heard_ms) place = peer;
+    for (unsigned i = 0; i < PEERS_MAX; i++)
+        if (guard->peers[i].id == id) return &guard->peers[i];
+    return NULL;
+}
+
+/* A new peer takes the slot of the one that was heard least recently. */
+struct peer *raft_guard_note_peer(struct raft_guard *guard, raft_id id)
+{
+    struct peer *peer = raft_guard_find_peer(guard, id);
+    if (peer == NULL) {
+        peer = &guard->peers[0];
+        for (unsigned i = 1; i < PEERS_MAX; i++)
+            if (guard->peers[i].heard_ms < peer->heard_ms) peer = &guard->peers[i];
+        *peer = (struct peer){.id = id};
     }
-    place->id = id;
-    place->heard_ms = guard->io->time(guard->io);
+    peer->heard_ms = guard->io->time(guard->io);
+    return peer;
 }
 
 static void guard_note_handled(struct raft_guard *guard, const struct raft_message *message)
@@ -323,7 +328,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
     struct raft *raft = guard->raft;
     raft_id id = message->server_id;
     unsigned short type = message->type;
-    if (guard->frozen || guard->closing) {
+    if (guard->frozen || guard->closing || raft_guard_reads_take(guard, message)) {
         guard_drop(message);
         return;
     }
@@ -346,7 +351,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         return;
     }
     if (type == RAFT_IO_APPEND_ENTRIES_RESULT && raft->state == RAFT_LEADER) {
-        guard_note_peer(guard, id);
+        raft_guard_note_peer(guard, id);
         bool counts = message->append_entries_result.term == raft->current_term &&
                       message->append_entries_result.rejected == 0;
         if (counts) guard_receive_result(guard, message);
@@ -363,6 +368,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         guard->leader_heard_ms = io->time(io);
     }
     raft_guard_check(guard);
+    raft_guard_reads_answer(guard);
 }
 
 static void guard_take_kept_snapshot(struct raft_guard *guard)
@@ -400,6 +406,7 @@ static void guard_tick(struct raft_io *io)
     guard_take_kept_snapshot(guard);
     raft_guard_watch_writes(guard);
     raft_guard_check(guard);
+    raft_guard_reads_tick(guard);
 }
 
 static int guard_start(struct raft_io *io, unsigned period_ms, raft_io_tick_cb tick,
@@ -460,10 +467,16 @@ static struct raft_progress *guard_progress_of_silent(struct raft_guard *guard, 
     return NULL;
 }
 
-static void guard_asked(struct raft_io_send *request, int status)
+static void guard_sent(struct raft_io_send *request, int status)
 {
     (void)status;
     g_free(request);
+}
+
+void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *message)
+{
+    struct raft_io_send *request = g_new0(struct raft_io_send, 1);
+    if (guard->original.send(guard->io, request, message, guard_sent) != 0) g_free(request);
 }
 
 /* H8: libraft keeps the last messages to a server that is not there, and with them all entries
@@ -475,12 +488,11 @@ static int guard_ask(struct raft_guard *guard, struct raft_progress *progress,
 {
     struct raft_message question = *message;
     struct raft_append_entries *append = &question.append_entries;
-    struct raft_io_send *request = g_new0(struct raft_io_send, 1);
     append->entries = NULL;
     append->n_entries = 0;
     /* The follower's later entries may differ, and must not count as committed. */
     append->leader_commit = MIN(append->leader_commit, append->prev_log_index);
-    if (guard->original.send(guard->io, request, &question, guard_asked) != 0) g_free(request);
+    raft_guard_send_own(guard, &question);
     progress->last_send = guard->io->time(guard->io);
     return RAFT_NOCONNECTION; /* libraft lets go of the entries */
 }
@@ -549,6 +561,22 @@ void raft_guard_heartbeat(struct raft_guard *guard)
     raft_guard_check(guard);
 }
 
+/* A vote that is refused in term 0 is out of date in any state. */
+void raft_guard_greet_voters(struct raft_guard *guard)
+{
+    const struct raft *raft = guard->raft;
+    if (!guard_is_in(guard, RAFT_FOLLOWER)) return;
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        const struct raft_server *server = &raft->configuration.servers[i];
+        struct raft_message greeting = {.type = RAFT_IO_REQUEST_VOTE_RESULT,
+                                        .server_id = server->id,
+                                        .server_address = server->address,
+                                        .request_vote_result = {.term = 0}};
+        if (server->role == RAFT_VOTER && server->id != raft->id && server->id != guard->leader)
+            raft_guard_send_own(guard, &greeting);
+    }
+}
+
 /* ---- the guard itself */
 
 struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
@@ -564,6 +592,7 @@ struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
     io->start = guard_start;
     io->send = guard_send;
     raft_guard_disk_attach(guard);
+    raft_guard_reads_open(guard);
     return guard;
 }
 

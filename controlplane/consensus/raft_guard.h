@@ -7,6 +7,7 @@
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H
 
+#include "controlplane/consensus/raft_node.h"
 #include "controlplane/guard_switch.h"
 
 #include <raft.h>
@@ -53,6 +54,13 @@ void raft_guard_forget_leader(struct raft_guard *guard);
 void raft_guard_campaign(struct raft_guard *guard);
 /* A leader sends a heartbeat now to each follower that keeps up. */
 void raft_guard_heartbeat(struct raft_guard *guard);
+
+/* A follower sends the other following voters a message without effect, so that libraft dials. */
+void raft_guard_greet_voters(struct raft_guard *guard);
+
+/* As raft_node_begin_read and raft_node_read_outcome. Not from inside libraft. */
+void raft_guard_begin_read(struct raft_guard *guard);
+enum read_outcome raft_guard_read_outcome(struct raft_guard *guard);
 
 /* An entry of libraft's log in memory: after its offset, and not after its last index. */
 const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_index index);

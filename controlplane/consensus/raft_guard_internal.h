@@ -1,5 +1,5 @@
-/* raft_guard_internal.h — what raft_guard.c (messages, elections) and raft_guard_disk.c (disk,
- * state machine) share. */
+/* raft_guard_internal.h — what raft_guard.c (messages, elections), raft_guard_disk.c (disk, state
+ * machine) and raft_guard_reads.c share. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 
@@ -7,9 +7,23 @@
 
 #define PEERS_MAX 16 /* servers of a cluster; there are three or five */
 
+/* A read that waits to be confirmed. */
+struct read {
+    raft_term term;   /* in which it began; 0: there is none */
+    uint64_t number;  /* of the leader's round, or of the follower's question */
+    raft_index index; /* to be applied first; UINT64_MAX: the leader has not answered */
+    unsigned ticks;   /* that a follower has waited */
+};
+
+/* What a leader knows of another server. */
 struct peer {
     raft_id id;
     raft_time heard_ms;
+    uint64_t echoed;    /* the latest round */
+    bool prompt;        /* it was of the first majority since the last tick */
+    struct read read;   /* on its behalf */
+    uint64_t question;  /* its own number for that */
+    raft_index applied; /* by it, when it asked */
 };
 
 struct raft_guard {
@@ -58,6 +72,11 @@ struct raft_guard {
     uint64_t counts[RAFT_GUARD_HAZARD_COUNT];
     raft_time leader_heard_ms;
     struct peer peers[PEERS_MAX];
+
+    struct read read;     /* this server's own */
+    uint64_t number;      /* of the latest round or question */
+    raft_term round_term; /* of the last round that came: that term's leader answers questions */
+    bool sparing;         /* rounds go to prompt peers only */
 };
 
 struct raft_guard *raft_guard_of(const struct raft_io *io);
@@ -80,5 +99,19 @@ bool raft_guard_finish_close(struct raft_guard *guard);
 
 /* Puts the functions of raft_guard_disk.c into the io's table, and before the state machine. */
 void raft_guard_disk_attach(struct raft_guard *guard);
+
+/* NULL: it has never been heard. */
+struct peer *raft_guard_find_peer(struct raft_guard *guard, raft_id id);
+/* It has just been heard. */
+struct peer *raft_guard_note_peer(struct raft_guard *guard, raft_id id);
+/* Sends a message without entries, of which libraft knows nothing. It may be lost. */
+void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *message);
+
+/* raft_guard_reads.c: at the start; after each tick; for each message (true: libraft is not to see
+ * it); after each message that libraft has seen. */
+void raft_guard_reads_open(struct raft_guard *guard);
+void raft_guard_reads_tick(struct raft_guard *guard);
+bool raft_guard_reads_take(struct raft_guard *guard, const struct raft_message *message);
+void raft_guard_reads_answer(struct raft_guard *guard);
 
 #endif

@@ -209,6 +209,18 @@ static void node_finish_batch(struct raft_node *node)
     if (node->hooks.batch_over) node->hooks.batch_over(node->hooks.data, lost);
 }
 
+/* ---- reads */
+
+void raft_node_begin_read(struct raft_node *node)
+{
+    raft_guard_begin_read(node->guard);
+}
+
+enum read_outcome raft_node_read_outcome(struct raft_node *node)
+{
+    return raft_guard_read_outcome(node->guard);
+}
+
 /* ---- probing the disk while the node is frozen */
 
 static void trial_work(uv_work_t *work)

@@ -93,6 +93,14 @@ void raft_node_entry_free(uint8_t *entry);
 /* Proposes an empty entry. It counts as the batch in flight, until hooks->batch_over. */
 bool raft_node_barrier(struct raft_node *node);
 
+/* Begins to confirm that the state has all that any server has applied by now. That takes a round
+ * trip, but no entry and no clock. One read at a time, beside any batch; it replaces the last. */
+void raft_node_begin_read(struct raft_node *node);
+/* To be asked in each turn of the loop. It fails without a ready leader, and on a follower that is
+ * not confirmed within two heartbeats, or has seen no read of the leader's own in this term. */
+enum read_outcome { READ_PENDING, READ_CONFIRMED, READ_FAILED };
+enum read_outcome raft_node_read_outcome(struct raft_node *node);
+
 struct state *raft_node_state(const struct raft_node *node);
 /* Its connections to the other servers; NULL: it is alone, or being closed. */
 struct peer_stream *raft_node_peers(const struct raft_node *node);

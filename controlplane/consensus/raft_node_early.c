@@ -1,15 +1,18 @@
 /* raft_node_early.c — two things that libraft would do at a later tick: an election when the
- * leader's process has ended, and telling the followers what is committed.
+ * leader has ended or is silent, and telling the followers what is committed.
  *
  * Only timers are moved, and Raft's safety does not depend on timers. An election still begins with
  * a pre-vote (Ongaro, "Consensus", 9.6), so one follower's false alarm deposes nobody. */
 #include "controlplane/consensus/raft_node_internal.h"
 
 #define DRAIN_MS 2 /* to read the leader's last messages, which would make it look alive */
-#define TURN_MS 10 /* voters campaign in turns, so that they do not split the vote */
 #define IDLE_MS 2  /* a batch that follows within this time carries the commit index for free */
 
 /* ---- elections */
+
+#define TURNS_PER_HEARTBEAT 3 /* voters campaign in turns, so that they do not split the vote */
+#define LOOKS_PER_TIMEOUT 3
+#define GREETINGS 2 /* the first write to a closed connection succeeds; only the second fails */
 
 /* The turns go round the voters other than the lost leader, in the configuration's order. */
 static bool has_turn(const struct raft_node *node)
@@ -36,10 +39,11 @@ static bool is_vacant(const struct raft_node *node)
 static void on_turn(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
-    if (!is_vacant(node) || node->vacancy.turn * TURN_MS >= node->election_timeout_ms) return;
+    unsigned turn_ms = MAX(node->raft.heartbeat_timeout / TURNS_PER_HEARTBEAT, 1);
+    if (!is_vacant(node) || node->vacancy.turn * turn_ms >= node->election_timeout_ms) return;
     if (has_turn(node)) raft_guard_campaign(node->guard);
     node->vacancy.turn++;
-    uv_timer_start(timer, on_turn, TURN_MS, 0);
+    uv_timer_start(timer, on_turn, turn_ms, 0);
 }
 
 static void on_drained(uv_timer_t *timer)
@@ -50,12 +54,59 @@ static void on_drained(uv_timer_t *timer)
     uv_timer_start(timer, on_turn, DRAIN_MS, 0); /* by then the others have forgotten it too */
 }
 
+static void give_up_leader(struct raft_node *node, raft_id leader, uint64_t in_ms)
+{
+    node->vacancy = (struct vacancy){.leader = leader, .term = node->raft.current_term};
+    uv_timer_start(&node->vacancy_timer, on_drained, in_ms, 0);
+}
+
 void raft_node_peer_hung_up(struct raft_node *node, uint64_t id)
 {
     g_assert(id != 0);
-    if (!node->started || id == node->raft.id || id != raft_node_leader(node, NULL, 0)) return;
-    node->vacancy = (struct vacancy){.leader = id, .term = node->raft.current_term};
-    uv_timer_start(&node->vacancy_timer, on_drained, DRAIN_MS, 0);
+    if (!node->started || id == node->raft.id) return;
+    struct raft_node_peer peer; /* libraft also goes on dialling servers that were removed */
+    for (size_t i = 0; raft_node_peer(node, i, &peer); i++)
+        if (peer.id == id) node->lookout.greetings = GREETINGS;
+    if (id == raft_node_leader(node, NULL, 0)) give_up_leader(node, id, DRAIN_MS);
+}
+
+/* Followers talk to each other only in elections, and libraft dials only when it has a message, or
+ * has failed to write one. So votes would wait for a handshake, or be lost after a restart. */
+static void keep_connected(struct raft_node *node)
+{
+    struct lookout *lookout = &node->lookout;
+    if (lookout->members != node->raft.configuration_index) lookout->greetings = GREETINGS;
+    lookout->members = node->raft.configuration_index;
+    if (lookout->greetings == 0) return;
+    lookout->greetings--;
+    raft_guard_greet_voters(node->guard);
+}
+
+/* In libraft each follower waits a random one to two timeouts, and refuses votes until then. Turns
+ * need no randomness, so here it waits one. A stall of its own is not the leader's silence: what
+ * held it up may have held up the leader too. */
+static void on_look(uv_timer_t *timer)
+{
+    struct raft_node *node = timer->data;
+    struct lookout *lookout = &node->lookout;
+    uint64_t now_ms = uv_now(node->loop), leader = raft_node_leader(node, NULL, 0);
+    if (now_ms > lookout->due_ms + node->raft.heartbeat_timeout) lookout->resumed_ms = now_ms;
+    lookout->due_ms = now_ms + node->election_timeout_ms / LOOKS_PER_TIMEOUT;
+    if (leader != 0 && leader != node->raft.id) {
+        uint64_t end_ms =
+            MAX(node->raft.election_timer_start, lookout->resumed_ms) + node->election_timeout_ms;
+        if (now_ms >= end_ms) give_up_leader(node, leader, 0);
+        else lookout->due_ms = MIN(lookout->due_ms, end_ms);
+        keep_connected(node);
+    }
+    uv_timer_start(timer, on_look, lookout->due_ms - now_ms, 0);
+}
+
+void raft_node_open_lookout(struct raft_node *node)
+{
+    uv_timer_init(node->loop, &node->lookout.timer);
+    node->lookout.timer.data = node;
+    on_look(&node->lookout.timer);
 }
 
 /* ---- the commit index */

@@ -45,11 +45,20 @@ struct change {
     int status;
 };
 
-/* The leader's connection has closed, and the voters take turns to succeed it. */
+/* The leader has hung up or is silent, and the voters take turns to succeed it. */
 struct vacancy {
     raft_id leader;
     raft_term term;
     unsigned turn;
+};
+
+/* A follower's watch over its leader, and over its connections to the other voters. */
+struct lookout {
+    uv_timer_t timer;
+    uint64_t due_ms;     /* of the timer */
+    uint64_t resumed_ms; /* when this loop last ran again after a stall */
+    raft_index members;  /* the configuration that has been greeted */
+    unsigned greetings;  /* that are still to be sent */
 };
 
 struct raft_node {
@@ -71,6 +80,7 @@ struct raft_node {
 
     struct raft_node_snapshots snapshots;
     struct vacancy vacancy;
+    struct lookout lookout;
 
     struct batch *batch;
     struct change *change; /* under way; NULL: none */
@@ -108,6 +118,9 @@ uint64_t raft_node_now_ms(void);
 
 /* raft_node_early.c: commands were committed. Followers hear of it before the next heartbeat. */
 void raft_node_announce_commit(struct raft_node *node);
+
+/* raft_node_early.c: starts the timer of `lookout`, which runs until it is closed. */
+void raft_node_open_lookout(struct raft_node *node);
 
 /* Calls the hooks that are due. Not from inside libraft. */
 void raft_node_call_hooks(struct raft_node *node);

@@ -283,7 +283,8 @@ static void node_open_handles(struct raft_node *node)
     node->trial_timer.data = node->watchdog.data = node;
     uv_prepare_start(&node->prepare, node_prepared);
     uv_check_start(&node->check, node_checked);
-    node->handles = 6;
+    raft_node_open_lookout(node);
+    node->handles = 7;
 }
 
 static void node_release(struct raft_node *node)
@@ -358,6 +359,7 @@ static void node_raft_closed(struct raft *raft)
     uv_close((uv_handle_t *)&node->prepare, node_handle_closed);
     uv_close((uv_handle_t *)&node->check, node_handle_closed);
     uv_close((uv_handle_t *)&node->trial_timer, node_handle_closed);
+    uv_close((uv_handle_t *)&node->lookout.timer, node_handle_closed);
     uv_close((uv_handle_t *)&node->watchdog, node_handle_closed);
     uv_close((uv_handle_t *)&node->vacancy_timer, node_handle_closed);
     uv_close((uv_handle_t *)&node->idle_timer, node_handle_closed);

@@ -157,6 +157,8 @@ class Client(threading.Thread):
             self.create(name, server)
         else:
             self.change(kind, name, server)
+            if self.order.random() < 0.3:  # at once, while a follower has not heard that it is committed
+                self.read("get", name, self.order.choice(self.servers))
 
     def fresh_value(self):
         self.count += 1

@@ -256,6 +256,11 @@ void checks_acknowledged(uint64_t revision)
     checks.acknowledged = MAX(checks.acknowledged, revision);
 }
 
+uint64_t checks_readable(void)
+{
+    return checks.recovered_at != 0 ? 0 : checks.applied;
+}
+
 void checks_forget_history(moment copied_at, uint64_t era_index)
 {
     /* A copy that has missed a recovery may begin below that one's era: docs/RECOVERY.md. */

@@ -34,6 +34,8 @@ unsigned checks_starts(const char *name);
 
 /* This write was acknowledged to an operator. */
 void checks_acknowledged(uint64_t revision);
+/* The revision that a consistent read must show at least, if it begins now. */
+uint64_t checks_readable(void);
 /* All servers go on from an older copy. Its last entries may be ones that were never committed. */
 void checks_forget_history(moment copied_at, uint64_t era_index);
 

@@ -3,6 +3,7 @@
  * agents comes from controlplane/decide/agent_answers.c, as there. */
 #include "controlplane/decide/agent_answers.h"
 #include "model/json.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
 #include <string.h>
@@ -24,6 +25,42 @@ struct pending {
     struct request *request;
     bool renewal, registration;
 };
+
+/* ---- consistent reads */
+
+struct reader {
+    struct operation operation;
+    const struct server *server;
+    uint64_t least; /* revision */
+};
+
+static void on_read(struct operation *operation)
+{
+    g_autofree struct reader *reader = operation->data;
+    if (operation->result.fault.code != FAULT_NONE) return;
+    coverage_count(raft_node_is_ready(reader->server->node) ? COVERED_LEADER_READ
+                                                            : COVERED_FOLLOWER_READ);
+    if (operation->result.revision >= reader->least) return;
+    world_fail("a consistent read on s%u shows revision %" G_GUINT64_FORMAT
+               ", after %" G_GUINT64_FORMAT,
+               reader->server->number, operation->result.revision, reader->least);
+}
+
+static void begin_read(void *server)
+{
+    struct reader *reader = g_new(struct reader, 1);
+    *reader = (struct reader){{.done = on_read, .data = reader}, server, checks_readable()};
+    proposals_barrier(reader->server->plane->proposals, &reader->operation);
+}
+
+/* Just after a write, when the others are most likely to lack it. */
+static void read_everywhere(void)
+{
+    for (unsigned i = 1; i <= servers_count(); i++) {
+        struct server *server = server_get(i);
+        if (server->process.alive) loop_turn_in(server->loop, 0, begin_read, NULL, server);
+    }
+}
 
 /* ---- answers */
 
@@ -109,6 +146,7 @@ static void on_done(struct operation *operation)
             .created = result->created,
             .text = g_strdup_printf("{\"index\":%" G_GUINT64_FORMAT "}", result->revision)};
         http_answer(pending->request, server->network, &given);
+        if (result->revision % 4 == 0) read_everywhere();
     }
     apply_result_clear(&operation->result);
     g_free(pending);
