@@ -151,10 +151,12 @@ def fleet_figures(bench):
 def placing_figures(bench):
     """100,000 children on 1,000 nodes, in manifests of 1,000. A server remembers its longest turn for 10 to 20 s."""
     with fleet_of(bench, 1000) as (cluster, fleet):
+        count = min(CHILDREN, 10000) if fleet.early_build else CHILDREN  # it would take minutes
+        note(f"{count} children")
         before, own = spent_ms(cluster), time.process_time()
-        say("fleet_placed", CHILDREN / place(fleet, CHILDREN), "1/s")
-        say("fleet_placing_servers_work_a_child", (spent_ms(cluster) - before) * 1000 / CHILDREN, "us")
-        note(f"the simulated agents took {(time.process_time() - own) * 1e6 / CHILDREN:.0f} us a child")
+        say("fleet_placed", count / place(fleet, count), "1/s")
+        say("fleet_placing_servers_work_a_child", (spent_ms(cluster) - before) * 1000 / count, "us")
+        note(f"the simulated agents took {(time.process_time() - own) * 1e6 / count:.0f} us a child")
         metrics = "".join(cluster.get("/metrics", server=server).text for server in cluster.numbers())
         for turn in ("longest_turn", "longest_turn_processor"):
             say(f"fleet_placing_{turn}", 1000 * max(map(float, re.findall(rf"^brood_loop_{turn}_seconds (\S+)", metrics, re.M))), "ms")
