@@ -3,7 +3,7 @@ ACLOCAL_AMFLAGS = -I build-aux/m4
 # The same flags for every file, so that each is compiled once; tests/check_arrows says who may use what.
 LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(UV_CFLAGS) $(CURL_CFLAGS) $(ARCHIVE_CFLAGS) \
 	$(MHD_CFLAGS) $(GNUTLS_CFLAGS) $(YAML_CFLAGS) $(LDNS_CFLAGS) $(ZLIB_CFLAGS) $(CHECK_CFLAGS)
-AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
+AM_CPPFLAGS = -MMD -MP -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
 	-DGLIB_VERSION_MIN_REQUIRED=GLIB_VERSION_2_70 -DGLIB_VERSION_MAX_ALLOWED=GLIB_VERSION_2_70 \
 	-DBROOD_LIBEXECDIR='"$(pkglibexecdir)"'
 AM_CFLAGS = -std=gnu11 $(WARNING_FLAGS) $(SANITIZER_FLAGS) $(PRECOMPILED)
@@ -26,16 +26,25 @@ CLEANFILES =
 EXTRA_DIST = autogen.sh findings quickstart runtests README.md CONTRIBUTING.md build-aux/packages.sh build-aux/libraft build-aux/needs build-aux/format .clang-format .git-blame-ignore-revs .ci/run
 dist_noinst_SCRIPTS =
 
-# Parsing glib.h is a quarter of the compile time. The directory has a precompiled copy for each value of CFLAGS; gcc takes one that fits.
-EXTRA_DIST += base/precompiled.h
-CLEANFILES += base/precompiled.h.gch/*
+# The compiler lists the headers of each object beside it (-MMD). Automake's way takes five processes more for each file, and has make
+# look at the system's headers too, which build_in in build-aux/packages.sh watches by their packages.
+header_lists = $(addsuffix *.d,$(sort $(dir $(SOURCES))))
+-include $(wildcard $(header_lists))
+%.d: ;
+CLEANFILES += $(header_lists)
+
+# Parsing glib.h and the schema is a third of the compile time. The directory has a precompiled copy for each value of CFLAGS; gcc takes
+# one that fits, however old it is: so all of them are removed when the schema changes.
+precompiled_copies = build-aux/precompiled.h.gch
+EXTRA_DIST += build-aux/precompiled.h
+CLEANFILES += $(precompiled_copies)/*
 if PRECOMPILE
 without_glib = agent/unpack/% agent/warden/% libbrood/% examples/% %warden_core.o
-PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include base/precompiled.h)
+PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include build-aux/precompiled.h)
 BUILT_SOURCES += $(precompiled)
-precompiled := base/precompiled.h.gch/$(firstword $(shell echo $(CFLAGS) | cksum))
-$(precompiled): base/precompiled.h Makefile
-	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(COMPILE) -o $@ $<
+precompiled := $(precompiled_copies)/$(firstword $(shell echo $(CFLAGS) | cksum))
+$(precompiled): build-aux/precompiled.h model/brood.pb-c.h Makefile
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(filter-out -MMD -MP,$(COMPILE)) -o $@ $<
 endif
 
 # From left to right: a folder uses only what stands above it here.

@@ -16,7 +16,6 @@ base_libbase_a_SOURCES = \
 	base/message.c base/message.h \
 	base/new_file.c base/new_file.h \
 	base/origin.c base/origin.h \
-	base/precompiled.h \
 	base/random.c base/random.h \
 	base/shared_string.c base/shared_string.h \
 	base/small_file.c base/small_file.h \

@@ -43,6 +43,6 @@ CLEANFILES += model/brood.pb-c.c model/brood.pb-c.h
 EXTRA_DIST += model/brood.proto
 
 model/brood.pb-c.c: $(top_srcdir)/model/brood.proto
-	$(AM_V_GEN)$(MKDIR_P) model && $(PROTOC) --c_out=model --proto_path=$(top_srcdir)/model $<
+	$(AM_V_GEN)rm -f $(precompiled_copies)/* && $(MKDIR_P) model && $(PROTOC) --c_out=model --proto_path=$(top_srcdir)/model $<
 model/brood.pb-c.h: model/brood.pb-c.c
 	@test -f $@ || { rm -f model/brood.pb-c.c; $(MAKE) $(AM_MAKEFLAGS) model/brood.pb-c.c; }

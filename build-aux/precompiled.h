@@ -1,3 +1,10 @@
 /* precompiled.h — what gcc parses once for all files (see Makefile.am). No source includes it or
  * relies on it: other compilers build without it. */
+#include "model/brood.pb-c.h"
+
 #include <glib.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
