@@ -158,7 +158,7 @@ static struct read ask_leader(struct raft_guard *guard)
 static bool take_append(struct raft_guard *guard, const struct raft_append_entries *append)
 {
     enum tag_kind kind = append->prev_log_index >> KIND_SHIFT;
-    if (kind == TAG_ROUND) guard->round_term = append->term;
+    if (kind == TAG_ROUND) guard->round_term = MAX(guard->round_term, append->term);
     if (append->prev_log_index == tag_of(TAG_ANSWER, guard->read.number))
         guard->read.index = append->leader_commit;
     return kind == TAG_ANSWER;

@@ -92,7 +92,8 @@ START_TEST(the_reply_to_an_earlier_read_confirms_no_later_one)
 }
 END_TEST
 
-START_TEST(a_deposed_leader_learns_it_from_its_read)
+/* Server 1 has just been elected, and server 0 does not know it. */
+static void open_with_two_leaders(void)
 {
     open_reading(3, 3);
     raft_set_heartbeat_timeout(raft_of(0), 60000); /* or it would learn it from those */
@@ -100,7 +101,58 @@ START_TEST(a_deposed_leader_learns_it_from_its_read)
     silence_from(1, 0);
     await_leader(1);
     ck_assert_int_eq(raft_state(raft_of(0)), RAFT_LEADER);
+}
+
+START_TEST(a_deposed_leader_learns_it_from_its_read)
+{
+    open_with_two_leaders();
     ck_assert_int_eq(read_at(0), READ_FAILED);
+    close_cluster();
+}
+END_TEST
+
+START_TEST(a_new_leader_confirms_no_read_before_its_first_commit)
+{
+    open_with_two_leaders();
+    ck_assert_int_eq(read_at(1), READ_FAILED);
+    pass(500);
+    ck_assert_int_eq(read_at(1), READ_CONFIRMED);
+    close_cluster();
+}
+END_TEST
+
+START_TEST(a_follower_goes_on_reading_after_a_round_of_a_deposed_leader)
+{
+    open_with_two_leaders();
+    pass(500);
+    ck_assert_int_eq(read_at(1), READ_CONFIRMED);
+    ck_assert_int_eq(read_at(2), READ_CONFIRMED);
+    ck_assert_int_eq(read_at(0), READ_FAILED);
+    ck_assert_int_eq(read_at(2), READ_CONFIRMED);
+    close_cluster();
+}
+END_TEST
+
+START_TEST(a_follower_confirms_no_read_while_it_installs_a_snapshot)
+{
+    open_reading(3, 3);
+    raft_set_snapshot_threshold(raft_of(0), 4);
+    raft_set_snapshot_trailing(raft_of(0), 1);
+    raft_set_install_snapshot_timeout(raft_of(0), 500);
+    raft_set_pre_vote(raft_of(2), true);
+    raft_fixture_kill(&fixture, 2);
+    for (uint64_t value = 1; value <= 8; value++) {
+        ck_assert_int_eq(write_value(0, value, NULL), 0);
+        pass(200);
+    }
+    begin_install(2);
+    raft_guard_begin_read(guards[2]);
+    ck_assert_int_eq(raft_guard_read_outcome(guards[2]), READ_PENDING);
+    ck_assert_int_eq(await_read(2), READ_FAILED);
+    wire_end_install(2, 0);
+    pass(1000);
+    ck_assert_int_eq(read_at(2), READ_CONFIRMED);
+    ck_assert_uint_eq(machines[2].count, 8);
     close_cluster();
 }
 END_TEST
@@ -146,6 +198,9 @@ void add_read_tests(Suite *suite)
     tcase_add_test(tests, standbys_confirm_no_read);
     tcase_add_loop_test(tests, the_reply_to_an_earlier_read_confirms_no_later_one, 0, 2);
     tcase_add_test(tests, a_deposed_leader_learns_it_from_its_read);
+    tcase_add_test(tests, a_new_leader_confirms_no_read_before_its_first_commit);
+    tcase_add_test(tests, a_follower_goes_on_reading_after_a_round_of_a_deposed_leader);
+    tcase_add_test(tests, a_follower_confirms_no_read_while_it_installs_a_snapshot);
     tcase_add_test(tests, a_leader_is_deposed_only_when_a_majority_has_given_it_up);
     tcase_add_test(tests, a_follower_does_not_campaign_early_while_it_writes);
     suite_add_tcase(suite, tests);
