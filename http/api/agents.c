@@ -17,6 +17,7 @@
 
 #define KEY_DIGEST_SIZE 44
 #define HELD_MAX_MS 1000
+#define HELD_LOOK_MS 200 /* well within the 0.5 s that GUARANTEES.md allows for a move */
 
 static bool check_name(struct request *request)
 {
@@ -182,13 +183,41 @@ static void answer_assignments(struct request *request, enum wake_reason reason)
     agent_assignments_clear(&taken);
 }
 
+static bool note_is_new(const struct child_record *child, void *data)
+{
+    bool *is_new = data;
+    *is_new = child->generation == 1 && child->previous_node == NULL &&
+              child->wanted_index == child->epoch;
+    return *is_new;
+}
+
+/* Whether the answer has assignments, and each is the first of a new child. Nothing else may be
+ * held back: a move, a restart or a stop is somebody's downtime. */
+static bool has_only_new_children(struct request *request)
+{
+    bool only_new = false;
+    state_each_assigned(request_read_lock(request), request->arguments[0], request->index,
+                        note_is_new, &only_new);
+    request_read_unlock(request);
+    return only_new;
+}
+
+/* Until the time in request->data, or until something has come that may not be held back. */
+static void hold_assignments(struct request *request, enum wake_reason reason)
+{
+    const uint64_t *until_ms = request->data;
+    uint64_t left_ms = *until_ms - MIN(*until_ms, http_thread_now_ms(request->thread));
+    if (request->client_gone || !has_only_new_children(request))
+        answer_assignments(request, reason);
+    else if (left_ms <= HELD_LOOK_MS) reading_pause(request, left_ms, answer_assignments);
+    else reading_pause(request, MIN(left_ms / 2, HELD_LOOK_MS), hold_assignments);
+}
+
 /* For how long the answer may gather more changes: at most a fifth of the poll's wait. The agent
  * gives up after two fifths more than that wait. */
 static uint64_t hold_ms_of(struct request *request)
 {
-    uint64_t newest = state_node_wanted_index(request_read_lock(request), request->arguments[0]);
-    request_read_unlock(request);
-    if (request->index == 0 || newest <= request->index) return 0;
+    if (request->index == 0 || !has_only_new_children(request)) return 0;
     return answer_budget_spend(&request->thread->assignment_budget,
                                http_thread_now_ms(request->thread),
                                MIN(request->wait_ms / 5, HELD_MAX_MS));
@@ -197,8 +226,13 @@ static uint64_t hold_ms_of(struct request *request)
 void agents_assignments(struct request *request)
 {
     uint64_t hold_ms = hold_ms_of(request);
-    if (hold_ms > 0) reading_pause(request, hold_ms, answer_assignments);
-    else answer_assignments(request, WAKE_EVENT);
+    if (hold_ms == 0) {
+        answer_assignments(request, WAKE_EVENT);
+        return;
+    }
+    uint64_t until_ms = http_thread_now_ms(request->thread) + hold_ms;
+    request_set_data(request, g_memdup2(&until_ms, sizeof until_ms), g_free);
+    hold_assignments(request, WAKE_EVENT);
 }
 
 /* ------------------------------------------------------------------ reports */

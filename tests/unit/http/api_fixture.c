@@ -192,6 +192,13 @@ void api_fail(const char *why)
     }
 }
 
+void api_exhaust_answer_budget(void)
+{
+    struct http_server *server = trials[asked_trial].http_server;
+    for (unsigned i = 0; i < server->thread_count; i++)
+        server->threads[i].assignment_budget.full_at_ms = INT64_MAX;
+}
+
 static void proposed(struct operation *operation)
 {
     g_async_queue_push(operation->data, operation);

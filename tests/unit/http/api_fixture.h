@@ -23,6 +23,8 @@ unsigned api_port(void);
 void api_begin_era(void);
 /* As if the disk of the asked server had failed. */
 void api_fail(const char *why);
+/* As if the asked server were placing children en masse. No poll may be under way. */
+void api_exhaust_answer_budget(void);
 
 struct answer {
     unsigned status;

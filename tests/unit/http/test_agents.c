@@ -204,6 +204,36 @@ START_TEST(logs_come_from_the_agent_or_say_why_not)
 }
 END_TEST
 
+/* How long a poll takes that finds a new child during a mass placement. If `moves`, the child ends
+ * meanwhile and is placed again, as after the loss of a node. */
+static int64_t held_poll_ms(unsigned number, bool moves)
+{
+    g_autofree char *name = g_strdup_printf("child%u", number);
+    g_autofree char *restart = g_strdup_printf("/v1/children/%s/restart", name);
+    double epoch = start_child(name);
+    g_autofree char *poll =
+        g_strdup_printf("/v1/agents/n1/assignments?wait_ms=5000&index=%.0f", epoch - 1);
+    api_exhaust_answer_budget();
+    int64_t began_us = g_get_monotonic_time();
+    struct asked *asked = ask_later("GET", poll, NULL);
+    if (moves) {
+        expect(200, "POST", restart, NULL);
+        report(name, epoch, "\"state\":\"stopped\",\"ended\":true");
+    }
+    ck_assert_uint_eq(asked_answer(asked)->status, 200);
+    return (g_get_monotonic_time() - began_us) / 1000;
+}
+
+START_TEST(a_mass_placement_holds_back_only_new_children)
+{
+    join_node();
+    ck_assert_int_ge(held_poll_ms(0, false), 500);
+    /* Load can only lengthen a poll, so the shortest counts. */
+    for (unsigned number = 1; held_poll_ms(number, true) >= 500; number++)
+        ck_assert_msg(number < 8, "a child that is placed again is held back");
+}
+END_TEST
+
 TCase *agents_tests(void)
 {
     TCase *tests = tcase_create("agents");
@@ -214,6 +244,7 @@ TCase *agents_tests(void)
     tcase_add_test(tests, waiting_ends_with_the_reason_when_it_cannot_be);
     tcase_add_test(tests, one_that_runs_too_short_a_time_is_said_to);
     tcase_add_test(tests, who_only_reads_waits_for_what_comes_back_and_not_for_what_is_over);
+    tcase_add_test(tests, a_mass_placement_holds_back_only_new_children);
     tcase_add_test(tests, logs_come_from_the_agent_or_say_why_not);
     return tests;
 }
