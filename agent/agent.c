@@ -297,6 +297,14 @@ static void on_stop_signal(bool from_warden, void *data)
 
 /* ---------------------------------------------------------------- opening and closing */
 
+/* The lock on the data directory is the warden's. Without it the files may be another agent's. */
+static bool check_warden(GError **error)
+{
+    if (!warden_is_gone(WARDEN_SOCKET_FD)) return true;
+    g_set_error(error, G_IO_CHANNEL_ERROR, G_IO_CHANNEL_ERROR_PIPE, "the warden is gone");
+    return false;
+}
+
 static bool write_pid(struct agent *agent, GError **error)
 {
     char text[24];
@@ -304,7 +312,7 @@ static bool write_pid(struct agent *agent, GError **error)
                           ? g_strdup(agent->options->pid_file)
                           : g_build_filename(agent->options->data_dir, "agent.pid", NULL);
     g_snprintf(text, sizeof text, "%d\n", (int)getpid());
-    return store_write_file(agent->pid_file, text, strlen(text), error);
+    return check_warden(error) && store_write_file(agent->pid_file, text, strlen(text), error);
 }
 
 static void open_timers(struct agent *agent)
@@ -422,6 +430,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->accounts = account_lookups_open(&agent->loop);
     agent->channels = channels_open(&agent->loop);
     agent_handoff_open(agent);
+    if (!check_warden(error)) return false;
     agent->store = store_open(options->data_dir, options->secret_keys, error);
     if (agent->store == NULL) return false;
     if (store_identity(agent->store)->was_copied) {
@@ -519,7 +528,8 @@ void agent_outlive_warden(struct agent *agent)
     if (!agent->telling && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
     if (!agent_empty_leftovers(agent))
         log_warning("some processes of the dead warden cannot be killed");
-    agent_release_reserved(agent);
+    /* Our records are stale if another agent has come and gone meanwhile. */
+    if (store_read_pid(agent->pid_file) == getpid()) agent_release_reserved(agent);
     if (lock >= 0) close(lock);
 }
 

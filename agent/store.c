@@ -54,6 +54,12 @@ bool store_write_file(const char *path, const void *bytes, size_t size, GError *
     return written;
 }
 
+int64_t store_read_pid(const char *path)
+{
+    g_autofree char *text = NULL;
+    return g_file_get_contents(path, &text, NULL, NULL) ? g_ascii_strtoll(text, NULL, 10) : 0;
+}
+
 /* The children and the lease of another agent must not be adopted. */
 static bool remove_foreign(const char *directory, GError **error)
 {

@@ -58,5 +58,7 @@ char *store_read_servers(const struct store *store, const char *given);
 
 /* Replaces a file by rename, without the fsync of g_file_set_contents. Blocks; any thread. */
 bool store_write_file(const char *path, const void *bytes, size_t size, GError **error);
+/* The number in a pid file; 0 if it cannot be read. Blocks; any thread. */
+int64_t store_read_pid(const char *path);
 
 #endif

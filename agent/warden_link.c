@@ -423,6 +423,12 @@ bool warden_has_told_restarts(int socket)
 
 /* ---- opening and closing ---- */
 
+bool warden_is_gone(int socket)
+{
+    struct pollfd polled = {.fd = socket};
+    return poll(&polled, 1, 0) == 1 && (polled.revents & POLLHUP) != 0;
+}
+
 struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warden_link_hooks *hooks,
                                      GError **error)
 {

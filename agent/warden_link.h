@@ -94,4 +94,7 @@ void warden_take_announcement(int socket);
 /* Is none left unread? False also on an error. */
 bool warden_has_told_restarts(int socket);
 
+/* Has the warden closed its end of `socket`? Needs no link, and never blocks. */
+bool warden_is_gone(int socket);
+
 #endif

@@ -78,6 +78,8 @@ bool supervisor_step_restarted(struct supervisor *supervisor, const struct super
         child->live_incarnation != event->incarnation ||
         !life_rule(child->state, LIFE_RESTARTED)->possible)
         return supervisor_stale(error, event->name, "its restart is known, or was not armed");
+    /* A change may have set a time to arm it again. For a starting child that would mean ready. */
+    supervisor_set_deadline(supervisor, child, NO_DEADLINE);
     count_crash(supervisor, child, &event->exit);
     child_begin(child, supervisor->now_ms);
     if (child->state == CHILD_RECALLED) { /* adoption believes what the status says */

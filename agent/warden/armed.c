@@ -110,6 +110,8 @@ bool armed_restart(struct process *process)
     if (place == NULL || place->is_used) return false;
     if (!has_crashed(process) || !is_all_told(process) || start_refuses_all()) return false;
     if (!fence_allows_start(place->start.ends_with_lease, place->start.shutdown_ms)) return false;
+    /* While we were paused the guardian may have fenced it, and it may run elsewhere by now. */
+    if (fence_has_lapsed_since(process->started_ms)) return false;
     if (!worker_announce_restart()) return false;
     place->is_used = true;
     place->predecessor = (struct predecessor){

@@ -4,6 +4,7 @@ import os
 import pathlib
 import resource
 import signal
+import socket
 import subprocess
 import time
 
@@ -157,9 +158,7 @@ def a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
 @scenario(servers=1, agents=1, restart=False, seconds=60)
 def an_agent_that_was_halted_ends_nothing_of_the_warden_that_came_after_its_own(cluster):
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
-    with open(f"/proc/{cluster.pid('warden-n1')}/cmdline", encoding="utf-8") as file:
-        command = file.read().split("\0")[:-1]
-    command[command.index("--http") + 1] = "127.0.0.1:0"  # the halted one has the port
+    command = command_beside(cluster, "warden-n1")
     halted = cluster.kill("agent-n1", signal.SIGSTOP)
     cluster.kill("warden-n1")
     with open(os.path.join(cluster.directory, "second.log"), "wb") as log:
@@ -174,6 +173,46 @@ def an_agent_that_was_halted_ends_nothing_of_the_warden_that_came_after_its_own(
     finally:
         second.terminate()
         second.wait()
+
+
+def command_beside(cluster, unit):
+    """The command line of a unit, with another port."""
+    command = pathlib.Path(f"/proc/{cluster.pid(unit)}/cmdline").read_text().split("\0")[:-1]
+    command[command.index("--http") + 1] = "127.0.0.1:0"
+    return command
+
+
+@scenario(servers=1, agents=1, restart=False, seconds=60)
+def an_agent_that_was_halted_frees_no_incarnation_once_another_has_been_there(cluster):
+    epoch = cluster.put(cluster.witness_spec("web", "beat=0"))["epoch"]
+    log = pathlib.Path(cluster.data, "agent-n1.log")
+    wait_until("it is armed", lambda: f"web {epoch}/2: armed" in log.read_text(), 10 * cluster.slow)
+    command = command_beside(cluster, "warden-n1")
+    halted = cluster.kill("agent-n1", signal.SIGSTOP)
+    cluster.kill("warden-n1")
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as second:
+        try:
+            wait_until("it runs again", lambda: cluster.starts("web")[1:], 20 * cluster.slow)
+            agent = cluster.kill("agent-n1", signal.SIGSTOP)
+        finally:
+            second.kill()
+    os.kill(agent, signal.SIGKILL)
+    os.kill(halted, signal.SIGCONT)
+    wait_until("it runs a third time", lambda: cluster.starts("web")[2:], 20 * cluster.slow)
+    tokens = [start[1] for start in cluster.starts("web")]
+    expect(tokens[0] < tokens[1] < tokens[2], f"the fencing tokens: {tokens}")
+
+
+@scenario(servers=1, agents=1, seconds=60)
+def an_agent_whose_warden_died_before_it_began_leaves_the_pid_file_alone(cluster):
+    successor = cluster.pid("agent-n1")
+    warden, link = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    warden.close()
+    with link:
+        late = subprocess.run(["sh", "-c", 'exec "$@" 3<&0', "-", *command_beside(cluster, "agent-n1")],
+                              stdin=link, capture_output=True, text=True, check=False)
+    expect_equal(cluster.pid("agent-n1"), successor, "the pid in the file")
+    expect("the warden is gone" in late.stderr, f"it says: {late.stderr}")
 
 
 @scenario(lease_ms=2000, restart=False, seconds=60)

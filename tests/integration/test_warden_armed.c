@@ -107,6 +107,16 @@ START_TEST(nothing_is_restarted_without_a_lease)
 }
 END_TEST
 
+/* As when a paused warden reads the next lease before it sees its guardian's kill. */
+START_TEST(nothing_is_restarted_under_a_later_lease)
+{
+    start_armed(PLAIN, "/bin/sleep");
+    rig_lease(rig, rig_now_ms() + 120, 1000), rig_expect(rig, WARDEN_FENCED, NULL);
+    grant_lease();
+    kill(first, SIGKILL), expect_no_restart();
+}
+END_TEST
+
 START_TEST(nothing_is_restarted_after_a_stop)
 {
     start_armed(PLAIN, "/bin/sleep"), grant_lease();
@@ -154,6 +164,7 @@ TCase *test_warden_armed(void)
     tcase_add_test(tests, an_armed_restart_happens_once);
     tcase_add_test(tests, an_armed_restart_can_fail_like_any_start);
     tcase_add_test(tests, nothing_is_restarted_without_a_lease);
+    tcase_add_test(tests, nothing_is_restarted_under_a_later_lease);
     tcase_add_test(tests, nothing_is_restarted_after_a_stop);
     tcase_add_test(tests, nothing_is_restarted_once_it_is_disarmed);
     tcase_add_test(tests, nothing_is_restarted_for_a_former_agent);

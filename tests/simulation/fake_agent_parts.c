@@ -302,6 +302,12 @@ GQuark warden_link_error_quark(void)
     return g_quark_from_static_string("warden-link-error");
 }
 
+bool warden_is_gone(int socket)
+{
+    (void)socket;
+    return false;
+}
+
 struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warden_link_hooks *hooks,
                                      GError **error)
 {

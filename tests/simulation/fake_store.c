@@ -4,6 +4,7 @@
 #include "model/limits.h"
 #include "tests/simulation/node.h"
 #include <string.h>
+#include <unistd.h>
 
 #define HEADER_SIZE 25 /* as in record_file.c, with the end of the name */
 
@@ -170,6 +171,13 @@ char *store_read_servers(const struct store *store, const char *given)
     (void)store;
     (void)given;
     return NULL;
+}
+
+/* A node has one agent at a time here. */
+int64_t store_read_pid(const char *path)
+{
+    (void)path;
+    return getpid();
 }
 
 bool store_write_file(const char *path, const void *bytes, size_t size, GError **error)

@@ -74,6 +74,15 @@ START_TEST(a_change_disarms_and_a_restart_that_crosses_it_stands)
 }
 END_TEST
 
+START_TEST(the_time_to_arm_again_does_not_make_the_next_process_ready)
+{
+    armed("web");
+    want_up(s, "web shutdown=900"), expect(s, "disarm web"), expect_wake(s, 10);
+    restarted(s, "web", 1), timer(s), expect(s, "restarted web 1.2; report web starting");
+    started(s, "web", 72), expect(s, "report web running");
+}
+END_TEST
+
 START_TEST(a_stop_that_crosses_a_restart_is_repeated)
 {
     armed("web");
@@ -133,6 +142,7 @@ Suite *suite_armed(void)
     tcase_add_loop_test(tests, what_needs_a_decision_after_its_end_is_never_armed, 0,
                         G_N_ELEMENTS(never));
     tcase_add_test(tests, a_change_disarms_and_a_restart_that_crosses_it_stands);
+    tcase_add_test(tests, the_time_to_arm_again_does_not_make_the_next_process_ready);
     tcase_add_test(tests, a_stop_that_crosses_a_restart_is_repeated);
     tcase_add_test(tests, a_new_epoch_waits_for_the_end_of_a_restart_that_crossed_it);
     tcase_add_test(tests, the_next_agent_checks_the_readiness_of_the_new_process);
