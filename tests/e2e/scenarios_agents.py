@@ -80,6 +80,8 @@ def a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
     try:
         cluster.apply([cluster.witness_spec("w", "beat=0", count=150)])
         wait_until("all are assigned", lambda: len(cluster.children("state=starting")) == 150, 10 * cluster.slow)
+        log = pathlib.Path(cluster.data, "agent-n1.log")
+        wait_until("the burst has begun", lambda: "start name=w-" in log.read_text(), 10 * cluster.slow)
         cluster.put(cluster.witness_spec("z", "beat=0"), wait=None)
         cluster.wait_state("z", "starting")
         cluster.ask("POST", "/v1/children/z/stop", status=(200, 202))
