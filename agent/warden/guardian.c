@@ -174,7 +174,7 @@ static void start(void)
     pid_t warden = getpid();
     guardian.restart_ms = NEVER_MS;
     guardian.started_ms = clock_boot_ms();
-    pid_t pid = fork();
+    pid_t pid = _Fork(); /* see worker_start */
     if (pid == 0) guard(warden);
     if (pid > 0) {
         guardian.pid = pid;

@@ -25,6 +25,7 @@ static uint64_t ask_ms;  /* when it is asked next */
 static bool silent;      /* nobody reads … */
 static bool loses;       /* … and that costs output */
 static pid_t emptier;    /* 0: none lives */
+static bool has_emptied; /* until then the pages of `lost` are left untouched */
 
 /* What warden and emptier share. */
 struct shared {
@@ -114,6 +115,7 @@ static void start_emptier(void)
     pid_t warden = getpid();
     uint64_t silence = atomic_load(&shared->silences);
     if (emptier != 0 || !any_waits()) return;
+    has_emptied = true;
     table_set_inherited(true);
     pid_t pid = fork();
     if (pid == 0) empty_pipes(warden, silence);
@@ -123,6 +125,7 @@ static void start_emptier(void)
 
 void output_count(struct process *process)
 {
+    if (!has_emptied) return;
     uint64_t lost = atomic_exchange(&shared->lost[process->identity.slot], 0);
     if (lost == 0) return;
     process->end->lost += lost;

@@ -9,10 +9,10 @@
 
 /* The strings of a WARDEN_START, found in the message itself: NULL-terminated. */
 struct request_strings {
-    char *arguments[LIMIT_EXEC_STRINGS + 1];
-    char *variables[LIMIT_EXEC_STRINGS + 1];
     const char *directory; /* "/" when none was given */
     uint32_t cleanup_ms;   /* of WARDEN_START_RUNNER, else 0 */
+    char *arguments[LIMIT_EXEC_STRINGS + 1];
+    char *variables[LIMIT_EXEC_STRINGS + 1];
 };
 
 /* Whether the `size` bytes of `message` (aligned to 8) are one whole well-formed message that an

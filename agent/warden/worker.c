@@ -134,7 +134,9 @@ void worker_start(void)
         start_later();
         return;
     }
-    pid_t pid = fork();
+    /* fork would write to the locks of malloc and stdio, and so copy their pages. We use neither.
+     */
+    pid_t pid = _Fork();
     if (pid == 0) run(pair[1], lease_pair[1]);
     int saved = errno;
     close(pair[1]);

@@ -16,18 +16,16 @@ static void await_warden(void)
 }
 
 /* `script` prints a number once it is set up. */
-static void start_armed(const char *script, const char *successor)
+static pid_t add_armed(const char *name, const char *script, const char *successor)
 {
     static union {
         struct warden_header header;
         uint64_t words[WARDEN_ARM_SIZE_MAX / 8];
     } message;
-    rig = rig_open();
-    rig_start_script(rig, "web", script);
-    struct heard heard = rig_expect(rig, WARDEN_STARTED, "web");
-    first = heard.started.pid;
+    rig_start_script(rig, name, script);
+    struct heard heard = rig_expect(rig, WARDEN_STARTED, name);
     rig_read_number(heard.output[0]);
-    struct rig_child next = {.name = "web",
+    struct rig_child next = {.name = name,
                              .epoch = 1,
                              .incarnation = 2,
                              .ends_with_lease = true,
@@ -36,6 +34,13 @@ static void start_armed(const char *script, const char *successor)
     message.header.kind = WARDEN_ARM;
     rig_send(rig, &message, size);
     await_warden();
+    return heard.started.pid;
+}
+
+static void start_armed(const char *script, const char *successor)
+{
+    rig = rig_open();
+    first = add_armed("web", script, successor);
 }
 
 static void grant_lease(void)
@@ -87,6 +92,20 @@ START_TEST(an_armed_restart_happens_once)
     kill(first, SIGKILL);
     rig_expect(rig, WARDEN_RESTARTED, "web"), rig_expect(rig, WARDEN_STARTED, "web");
     expect_no_restart();
+}
+END_TEST
+
+START_TEST(an_armed_restart_outlasts_others_that_come_and_go)
+{
+    start_armed(PLAIN, "/no/such/program/with/a/longer/name"), grant_lease();
+    pid_t second = add_armed("second", PLAIN, "/bin/sleep");
+    send_about_first(WARDEN_DISARM);
+    pid_t third = add_armed("third", PLAIN, "/no/such");
+    kill(second, SIGKILL);
+    rig_expect(rig, WARDEN_RESTARTED, "second"), rig_expect(rig, WARDEN_STARTED, "second");
+    kill(third, SIGKILL);
+    rig_expect(rig, WARDEN_RESTARTED, "third"), rig_expect(rig, WARDEN_NOT_STARTED, "third");
+    rig_free(rig);
 }
 END_TEST
 
@@ -162,6 +181,7 @@ TCase *test_warden_armed(void)
     tcase_add_test(tests,
                    each_agent_hears_of_a_restart_and_gets_the_old_output_until_it_is_forgotten);
     tcase_add_test(tests, an_armed_restart_happens_once);
+    tcase_add_test(tests, an_armed_restart_outlasts_others_that_come_and_go);
     tcase_add_test(tests, an_armed_restart_can_fail_like_any_start);
     tcase_add_test(tests, nothing_is_restarted_without_a_lease);
     tcase_add_test(tests, nothing_is_restarted_under_a_later_lease);
