@@ -1,4 +1,5 @@
 #include "model/manifest.h"
+#include "base/decimal.h"
 #include "base/message.h"
 #include "model/json_internal.h"
 #include "model/limits.h"
@@ -179,7 +180,6 @@ static bool join_owner(Brood__ChildSpec *spec, const char *owner, const struct j
     return json_path_refuse_key(path, "owner", fault, "the owner of the manifest is '%s'", owner);
 }
 
-/* Takes over `spec`, also when it is refused. */
 static bool add_child(struct reading *reading, Brood__ChildSpec *spec, size_t position,
                       const struct json_path *path)
 {
@@ -199,14 +199,23 @@ static bool add_child(struct reading *reading, Brood__ChildSpec *spec, size_t po
     return true;
 }
 
+struct replica {
+    Brood__ChildSpec spec; /* a shallow copy */
+    char name[LIMIT_NAME_SIZE + 1 + DECIMAL_SIZE];
+};
+
 /* Makes NAME-0 … from a checked, canonical spec. */
 static bool expand(struct reading *reading, const Brood__ChildSpec *spec, size_t count,
                    size_t position, const struct json_path *path)
 {
+    g_assert(strlen(spec->name) <= LIMIT_NAME_SIZE);
+    struct replica *replicas = g_new(struct replica, count);
+    g_ptr_array_add(reading->manifest->replicas, replicas);
     for (size_t i = 0; i < count; i++) {
-        Brood__ChildSpec *copy = message_copy(&spec->base);
-        g_free(copy->name);
-        copy->name = g_strdup_printf("%s-%zu", spec->name, i);
+        Brood__ChildSpec *copy = &replicas[i].spec;
+        *copy = *spec;
+        copy->name = replicas[i].name;
+        decimal_put(stpcpy(stpcpy(copy->name, spec->name), "-"), i);
         if (!add_child(reading, copy, position, path)) return false;
         if (!name_is_valid(copy->name)) {
             return json_path_refuse_key(path, "name", reading->fault,
@@ -223,9 +232,10 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     struct fault *fault = reading->fault;
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, position);
-    message_autofree Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
+    Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
         &brood__child_spec__descriptor, object, &path, entry_keys, fault);
     if (spec == NULL) return false;
+    g_ptr_array_add(reading->manifest->specs, spec);
     char at[32];
     json_path_format(&path, at, sizeof at);
     bool counted;
@@ -238,7 +248,7 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     }
     spec_canonicalise(spec);
     if (!(counted ? expand(reading, spec, count, position, &path)
-                  : add_child(reading, g_steal_pointer(&spec), position, &path)))
+                  : add_child(reading, spec, position, &path)))
         return false;
     struct manifest_entry entry = {.object = object, .replicas = BROOD__REPLICAS__INIT};
     entry.replicas.name = member(object, "name")->valuestring;
@@ -273,7 +283,8 @@ static bool read_children(struct reading *reading, const cJSON *object)
 
 bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault)
 {
-    struct manifest made = {.supervisor = NULL};
+    struct manifest made = {.specs = g_ptr_array_new_with_free_func(message_free),
+                            .replicas = g_ptr_array_new_with_free_func(g_free)};
     struct json_path path = json_path_start("");
     struct reading reading = {.manifest = &made,
                               .children = g_ptr_array_new(),
@@ -307,8 +318,8 @@ void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *
 
 void manifest_clear(struct manifest *manifest)
 {
-    for (size_t i = 0; i < manifest->count; i++)
-        message_free(manifest->children[i]);
+    g_clear_pointer(&manifest->specs, g_ptr_array_unref);
+    g_clear_pointer(&manifest->replicas, g_ptr_array_unref);
     g_free(manifest->children);
     for (size_t i = 0; i < manifest->rule_count; i++)
         message_free(manifest->rules[i]);

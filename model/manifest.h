@@ -4,19 +4,21 @@
 
 #include "model/brood.pb-c.h"
 #include "model/fault.h"
+#include <glib.h>
 
 /* A manifest as POST /v1/apply takes it, already expanded: `count` has made NAME-0 …, every spec is
  * checked and canonical, names are unique, at most LIMIT_MANIFEST_CHILDREN. */
 struct manifest {
     char *supervisor;                       /* NULL: each child's own */
     Brood__SupervisorSpec *supervisor_spec; /* NULL: left as it is */
-    Brood__ChildSpec **children;
+    Brood__ChildSpec **children; /* the replicas of an entry share all they point to but the name */
     size_t count;
     bool prune;
     bool adopt; /* takes over children that belong to another supervisor or owner */
     Brood__Release *release;
     Brood__RolloutRule **rules;
     size_t rule_count;
+    GPtrArray *specs, *replicas; /* own the memory of `children` */
 };
 /* Reads a manifest: "supervisor" and its settings, "prune", "adopt", the fields of Release, and
  * "children", each a spec with optional "count", "after" and "start_first". `object` is a cJSON

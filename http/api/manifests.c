@@ -92,7 +92,8 @@ static void hide_foreign(struct request *request, GPtrArray *names)
 
 static void apply_done(struct request *request, struct apply_result *result)
 {
-    if (result->left_over != NULL) hide_foreign(request, result->left_over);
+    if (result->left_over != NULL && result->left_over->len > 0)
+        hide_foreign(request, result->left_over);
     request->shown_index = result->revision;
     GString *text = answer_of(result);
     if (request_parameter(request, "wait") == NULL || result->deployment == 0)

@@ -39,9 +39,9 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
                          struct apply_result *result);
 void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result);
 /* Creates or updates a child from a valid spec, as `step` says. NULL: it is put alone, and planned
- * here. */
-void child_put_spec(struct state *state, const Brood__ChildSpec *spec, const Brood__PlanStep *step,
-                    struct apply_result *result);
+ * here. Takes over `spec`, the stored form of `message`. */
+void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
+                    const Brood__PlanStep *step, struct apply_result *result);
 /* Fails with a retryable fault while the child is being removed. */
 bool check_not_removing(const struct child_record *child, const char *field, struct fault *fault);
 /* Stops the child, and removes its record as soon as its processes are gone. */

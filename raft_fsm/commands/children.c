@@ -267,11 +267,10 @@ static void child_update(struct state *state, const struct child_record *old,
     arena_end(&arena);
 }
 
-void child_put_spec(struct state *state, const Brood__ChildSpec *message,
+void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
                     const Brood__PlanStep *step, struct apply_result *result)
 {
     const struct child_record *old = state_child(state, message->name);
-    struct spec *spec = spec_new(message);
     result->created = old == NULL;
     result->changed = old == NULL || !spec_equal(old->spec, spec);
     if (old == NULL) child_create(state, message, spec);
@@ -283,7 +282,7 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     if (!may_put(state, command, result)) return;
-    child_put_spec(state, command->spec, NULL, result);
+    child_put_spec(state, command->spec, spec_new(command->spec), NULL, result);
     child_unref(result->child);
     result->child = child_ref(state_child(state, command->spec->name));
 }

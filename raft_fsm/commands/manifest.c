@@ -1,6 +1,7 @@
 /* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its children, their
  * order. */
 #include "model/manifest.h"
+#include "base/decimal.h"
 #include "base/hash.h"
 #include "base/little_endian.h"
 #include "base/message.h"
@@ -72,7 +73,9 @@ static void find_higher_numbers(const struct state *state, const Brood__ApplyMan
         uint64_t number = 0;
         g_autofree char *stem = replica_stem(command->children[i]->name, &number);
         while (stem != NULL && prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN) {
-            g_autofree char *next = g_strdup_printf("%s%" G_GUINT64_FORMAT, stem, ++number);
+            char digits[DECIMAL_SIZE];
+            decimal_put(digits, ++number);
+            g_autofree char *next = g_strconcat(stem, digits, NULL);
             const struct child_record *child = state_child(state, next);
             if (child == NULL || g_hash_table_contains(prune->wanted, next) ||
                 strcmp(child->spec->supervisor, command->children[i]->supervisor) != 0) {
@@ -352,6 +355,15 @@ static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *
     apply_result_clear(&inner);
 }
 
+/* A new reference. A deployment that this command has made has packed the spec already. */
+static struct spec *stored_form(const struct state *state, const Brood__ChildSpec *message)
+{
+    const struct step *step = state_step(state, message->name);
+    bool is_packed = step != NULL && step->deployment->head->create_index == state->revision &&
+                     strcmp(step->name, message->name) == 0;
+    return is_packed ? spec_ref(step->target) : spec_new(message);
+}
+
 static void change_all(struct state *state, const Brood__ApplyManifest *command,
                        const struct apply_result *result)
 {
@@ -361,7 +373,8 @@ static void change_all(struct state *state, const Brood__ApplyManifest *command,
         struct apply_result inner = {0};
         if (i >= command->n_children) child_remove(state, state_child(state, step->name));
         else if (strcmp(step->action, "none") != 0)
-            child_put_spec(state, command->children[i], step, &inner);
+            child_put_spec(state, command->children[i], stored_form(state, command->children[i]),
+                           step, &inner);
     }
     state->deployments->acting = 0;
 }

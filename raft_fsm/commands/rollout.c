@@ -251,7 +251,7 @@ static void step_begin(struct state *state, struct step *step)
     spec->name = step_subject(step);
     struct apply_result result = {0};
     if (may_put(state, spec, &result)) {
-        child_put_spec(state, spec, NULL, &result);
+        child_put_spec(state, spec, spec_new(spec), NULL, &result);
         retry(state, step);
     } else {
         step_fail(state, step, NULL, result.fault.detail);
