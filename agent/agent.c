@@ -147,6 +147,12 @@ static void on_lease(const struct lease *lease, void *data)
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = *lease});
 }
 
+static bool warden_has_read(void *data)
+{
+    const struct agent *agent = data;
+    return warden_link_is_read(agent->link);
+}
+
 static void on_ended_known(const Brood__ChildStatus *status, void *data)
 {
     struct supervisor_event event = {
@@ -370,6 +376,7 @@ static bool open_session(struct agent *agent, GError **error)
         .ended_known = on_ended_known,
         .left = agent_left,
         .servers = on_servers,
+        .warden_has_read = warden_has_read,
     };
     agent->session =
         session_open(&agent->loop, servers, agent->options->tls, agent->options->token,

@@ -122,6 +122,10 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
     endpoints_update(renewer->servers, (const char *const *)grant->servers, grant->n_servers);
     char *server = g_strdup(endpoints_current(renewer->servers));
     endpoints_follow(renewer->servers, grant->leader); /* forwarding would triple the cost */
+    /* The leader's address may be silent. Try it early, so that the hedged request is on time. */
+    if (!g_str_equal(server, endpoints_current(renewer->servers)))
+        renewer->lease.renew_at_ms -=
+            MIN(renewer->lease.renew_at_ms, lease_try_ms(&renewer->lease) / 2);
     tell(renewer, (struct news){.grant = grant, .server = server});
 }
 

@@ -19,6 +19,7 @@
 #define POLL_PAUSE_MS 100 /* after an answer that was of no use */
 #define REPORT_TIMEOUT_MS 2000
 #define REFUSED_RETRY_MS 1000
+#define UNREAD_RETRY_MS 5 /* no event tells when the warden has read everything */
 
 struct session {
     uv_loop_t *loop;
@@ -33,7 +34,7 @@ struct session {
     struct renewer *renewer;
     struct exchange registering, polling, reporting;
     struct deadline poll_begins; /* by when the answer to a poll must begin */
-    struct deadline leave_limit;
+    struct deadline renewals_begin, leave_limit;
     uint64_t id;              /* of the session; 0: not registered */
     uint64_t index;           /* of the assignments that were taken; 0: none in this session */
     uint64_t min_index;       /* answers below it are old */
@@ -386,6 +387,20 @@ static void on_renewal_failed(const char *server, const char *why, void *data)
 
 /* ---------------------------------------------------------------- registration */
 
+/* Leases have their own socket, so a new one could overtake a start that a paused warden has not
+ * read. If the old lease has ended, that child may run elsewhere: let the warden refuse it first.
+ */
+static void begin_renewals(void *data)
+{
+    struct session *session = data;
+    uint64_t now_ms = clock_boot_ms();
+    if (session->id == 0 || session->leaving) return;
+    bool waits =
+        now_ms >= session->lease.end_ms && !session->hooks.warden_has_read(session->hooks.data);
+    deadline_set(&session->renewals_begin, waits ? now_ms + UNREAD_RETRY_MS : UINT64_MAX);
+    if (!waits) renewer_begin(session->renewer, session->id, &session->lease);
+}
+
 static void take_registration(struct session *session, const Brood__AgentRegistered *answer)
 {
     session->id = answer->session;
@@ -402,7 +417,7 @@ static void take_registration(struct session *session, const Brood__AgentRegiste
     reports_clear(session->reports);
     session->hooks.registered(answer, session->hooks.data);
     renewer_set_servers(session->renewer, answer->servers, answer->n_servers);
-    if (!session->leaving) renewer_begin(session->renewer, session->id, &session->lease);
+    begin_renewals(session);
     if (!session->holding) exchange_later(&session->polling, 0);
     session->report_failed = false;
     session_report(session, 0);
@@ -504,6 +519,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     open_exchange(session, &session->polling, session->poll_servers, session_poll);
     open_exchange(session, &session->reporting, session->servers, session_send_reports);
     deadline_open(&session->poll_begins, loop, session_poll_is_late, session);
+    deadline_open(&session->renewals_begin, loop, begin_renewals, session);
     deadline_open(&session->leave_limit, loop, leave_limit_passed, session);
     return session;
 close_client:
@@ -558,6 +574,7 @@ void session_close(struct session *session)
     exchange_close(&session->polling);
     exchange_close(&session->reporting);
     deadline_close(&session->poll_begins);
+    deadline_close(&session->renewals_begin);
     deadline_set(&session->leave_limit, UINT64_MAX);
     client_close(session->client, client_closed, session);
 }

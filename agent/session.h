@@ -26,6 +26,7 @@ struct session_hooks {
     void (*left)(bool told, void *data); /* after session_leave */
     /* The cluster has other servers than before: "host:port,host:port". May be NULL. */
     void (*servers)(const char *servers, void *data);
+    bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
 };
 
 struct session;

@@ -2,6 +2,7 @@
 #include "model/limits.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -278,6 +279,13 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 bool warden_link_is_behind(const struct warden_link *link)
 {
     return link->waiting != NULL;
+}
+
+bool warden_link_is_read(const struct warden_link *link)
+{
+    int unread = 0;
+    ioctl(link->socket, SIOCOUTQ, &unread); /* a kernel without it must not keep a node out */
+    return link->waiting == NULL && unread == 0;
 }
 
 /* ---- the messages ---- */

@@ -82,6 +82,8 @@ bool warden_link_shutdown(struct warden_link *link, GError **error);
 bool warden_link_serving(struct warden_link *link, GError **error);
 /* Whether messages wait because the warden has a dozen or more still to read. */
 bool warden_link_is_behind(const struct warden_link *link);
+/* Whether no message waits, here or in the socket. */
+bool warden_link_is_read(const struct warden_link *link);
 
 /* For the renewer's thread, over WARDEN_LEASE_FD. Never blocks: if the socket is full the message
  * is dropped, and the next renewal replaces it. */

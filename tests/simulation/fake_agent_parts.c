@@ -343,6 +343,11 @@ bool warden_link_is_behind(const struct warden_link *link)
     return kernel_unread_by_warden(((const struct agent_node *)link)->kernel) >= 2;
 }
 
+bool warden_link_is_read(const struct warden_link *link)
+{
+    return kernel_unread_by_warden(((const struct agent_node *)link)->kernel) == 0;
+}
+
 static uint32_t add_strings(GByteArray *bytes, char *const *strings)
 {
     uint32_t count = 0;

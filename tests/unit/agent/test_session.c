@@ -1,5 +1,6 @@
 #include "agent/session.h"
 #include "base/clock.h"
+#include "base/hash.h"
 #include "client/endpoints.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/fake_server.h"
@@ -25,7 +26,8 @@ static struct control_plane plane;
 static struct session *session;
 static struct reports *reports;
 static GString *heard; /* what the hooks were called with */
-static uint64_t lease_end_ms;
+static uint64_t lease_end_ms, renew_at_ms;
+static unsigned unread; /* by the warden, which reads one message each time that it is asked */
 static _Atomic unsigned lease_ms; /* that is granted */
 
 static struct fake_answer answer_with(unsigned status, const char *format, ...)
@@ -127,6 +129,14 @@ static void on_lease(const struct lease *lease, void *data)
 {
     (void)data;
     lease_end_ms = lease->end_ms;
+    renew_at_ms = lease->renew_at_ms;
+}
+
+static bool warden_has_read(void *data)
+{
+    (void)data;
+    if (unread > 0) unread -= 1;
+    return unread == 0;
 }
 
 static void on_assignments(const Brood__Assignments *answer, bool whole, void *data)
@@ -160,8 +170,9 @@ static void on_servers(const char *servers, void *data)
 
 static void open_session(const char *servers)
 {
-    struct session_hooks hooks = {NULL,           describe,       on_registered, on_lease,
-                                  on_assignments, on_ended_known, on_left,       on_servers};
+    struct session_hooks hooks = {NULL,     describe,       on_registered,
+                                  on_lease, on_assignments, on_ended_known,
+                                  on_left,  on_servers,     warden_has_read};
     session = session_open(&loop, servers, NULL, NULL, "n1", -1, reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     session_start(session, &(struct lease){.end_ms = 0});
@@ -174,7 +185,7 @@ static void set_up(void)
     plane.server = fake_server_open(handle, &plane);
     reports = reports_new();
     heard = g_string_new(NULL);
-    lease_end_ms = 0;
+    lease_end_ms = unread = 0;
     lease_ms = 4000;
 }
 
@@ -295,6 +306,38 @@ START_TEST(renewals_go_to_the_leader_that_a_grant_names)
     open_session(pair.servers);
     UNTIL(pair.other->renewals > pair.first_asked->renewals);
     pair_close(&pair);
+}
+END_TEST
+
+START_TEST(a_leader_is_tried_so_early_that_the_hedged_request_is_on_time)
+{
+    struct pair pair;
+    pair_open(&pair, 0);
+    lease_ms = 80000;
+    plane.leader = plane.other, pair.second.leader = pair.second.other; /* each names the other */
+    open_session(pair.servers);
+    UNTIL(lease_end_ms != 0);
+    uint64_t period_ms = lease_ms / 5, phase_ms = hash_pair("n1", "") % period_ms;
+    uint64_t hedged_ms = (renew_at_ms + lease_ms / 20) % period_ms;
+    ck_assert_uint_eq(hedged_ms, phase_ms);
+    pair_close(&pair);
+}
+END_TEST
+
+START_TEST(only_a_lease_that_has_ended_waits_for_the_warden_to_read)
+{
+    lease_ms = 80000;
+    unread = 50;
+    open_session(fake_server_address(plane.server));
+    UNTIL(lease_end_ms != 0);
+    ck_assert_uint_eq(unread, 0);
+    unread = UINT_MAX;
+    plane.report_status = 409;
+    plane.refusals = 1;
+    put("job", true);
+    UNTIL(has_heard("registered 20"));
+    lease_end_ms = 0;
+    UNTIL(lease_end_ms != 0);
 }
 END_TEST
 
@@ -478,6 +521,8 @@ Suite *suite_session(void)
     tcase_add_test(servers, it_registers_renews_and_fetches);
     tcase_add_test(servers, a_slow_renewal_is_sent_to_a_second_server_as_well);
     tcase_add_test(servers, renewals_go_to_the_leader_that_a_grant_names);
+    tcase_add_test(servers, a_leader_is_tried_so_early_that_the_hedged_request_is_on_time);
+    tcase_add_test(servers, only_a_lease_that_has_ended_waits_for_the_warden_to_read);
     tcase_add_test(servers, a_mute_server_is_not_waited_for_until_all_assignments_could_have_come);
     tcase_add_test(servers, a_refused_name_is_asked_for_again);
     tcase_add_test(servers, a_server_that_does_not_answer_is_passed_over);

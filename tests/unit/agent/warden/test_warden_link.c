@@ -427,11 +427,14 @@ START_TEST(waiting_starts_go_out_without_a_turn_of_the_loop)
     while (recv(test.warden, &(char){0}, 1, MSG_DONTWAIT) > 0)
         heard += 1;
     ck_assert_uint_eq(heard, sent - 1);
+    ck_assert(!warden_link_is_read(test.link)); /* one is in the queue */
     ck_assert(warden_link_start(test.link, &example, NULL));
     ck_assert(!warden_link_is_behind(test.link));
+    ck_assert(!warden_link_is_read(test.link)); /* two are in the socket */
     while (recv(test.warden, &(char){0}, 1, MSG_DONTWAIT) > 0)
         heard += 1;
     ck_assert_uint_eq(heard, sent + 1);
+    ck_assert(warden_link_is_read(test.link));
 }
 END_TEST
 
