@@ -4,7 +4,7 @@
 #define BROOD_CONTROLPLANE_PROPOSALS_H
 
 #include "controlplane/decide/leases.h"
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include <uv.h>
 
 struct proposals;

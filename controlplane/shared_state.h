@@ -2,7 +2,7 @@
 #ifndef BROOD_CONTROLPLANE_SHARED_STATE_H
 #define BROOD_CONTROLPLANE_SHARED_STATE_H
 
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include "raft_fsm/state.h"
 
 struct raft_node;

@@ -2,9 +2,9 @@
 
 #include "base/message.h"
 #include "model/spec_privilege.h"
-#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/commands/rollout.h"
 #include "raft_fsm/deployments.h"
+#include "raft_fsm/fsm.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ

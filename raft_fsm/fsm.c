@@ -1,6 +1,354 @@
 #include "raft_fsm/fsm.h"
+#include "base/hash.h"
+#include "base/little_endian.h"
+#include "base/message.h"
+#include "model/arena.h"
+#include "model/limits.h"
+#include "model/message_check.h"
+#include "raft_fsm/access.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/rollout.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/snapshot.h"
+#include "raft_fsm/state_internal.h"
+#include <raft.h>
+#include <string.h>
+
+#define KIND(name) BROOD__COMMAND__KIND_##name
+
+static void apply_kind(struct state *state, const Brood__Command *command,
+                       struct apply_result *result)
+{
+    switch (command->kind_case) {
+    case KIND(PUT_SUPERVISOR): apply_put_supervisor(state, command->put_supervisor, result); return;
+    case KIND(DELETE_SUPERVISOR):
+        apply_delete_supervisor(state, command->delete_supervisor, result);
+        return;
+    case KIND(PUT_CHILD): apply_put_child(state, command->put_child, result); return;
+    case KIND(CHILD_REQUEST): apply_child_request(state, command->child_request, result); return;
+    case KIND(APPLY_MANIFEST): apply_apply_manifest(state, command->apply_manifest, result); return;
+    case KIND(DEPLOYMENT_REQUEST):
+        apply_deployment_request(state, command->deployment_request, result);
+        return;
+    case KIND(DEPLOYMENT_TIMEOUT):
+        apply_deployment_timeout(state, command->deployment_timeout, result);
+        return;
+    case KIND(REGISTER_NODE): apply_register_node(state, command->register_node, result); return;
+    case KIND(NODE_CHANGE): apply_node_change(state, command->node_change, result); return;
+    case KIND(ASSIGN): apply_assign(state, command->assign, result); return;
+    case KIND(REPORT): apply_report(state, command->report, result); return;
+    case KIND(FORGET): apply_forget(state, command->forget, result); return;
+    case KIND(PUT_CLUSTER): apply_put_cluster(state, command->put_cluster, result); return;
+    case KIND(CREATE_TOKEN): apply_create_token(state, command->create_token, result); return;
+    case KIND(REVOKE_TOKEN): apply_revoke_token(state, command->revoke_token, result); return;
+    case KIND(ADD_SERVER): apply_add_server(state, command->add_server, result); return;
+    case KIND(REMOVE_SERVER): apply_remove_server(state, command->remove_server, result); return;
+    case KIND(PUT_SERVER_RELEASE):
+        apply_put_server_release(state, command->put_server_release, result);
+        return;
+    case KIND(PUT_MEMBER): apply_put_member(state, command->put_member, result); return;
+    case KIND(PUT_BLOB): apply_put_blob(state, command->put_blob, result); return;
+    case KIND(DELETE_BLOB): apply_delete_blob(state, command->delete_blob, result); return;
+    case KIND(PUT_NAME): apply_put_name(state, command->put_name, result); return;
+    case KIND(DELETE_NAME): apply_delete_name(state, command->delete_name, result); return;
+    case KIND(EXPIRE_NAMES): apply_expire_names(state, command->expire_names, result); return;
+    case KIND(REBALANCE): apply_rebalance(state, command->rebalance, result); return;
+    case KIND(BEGIN_ERA): apply_begin_era(state, command->begin_era, result); return;
+    case KIND(SETTLE_ERA): apply_settle_era(state, command->settle_era, result); return;
+    /* A newer server's command, or none: refused alike everywhere. */
+    case BROOD__COMMAND__KIND__NOT_SET: break;
+    default: break;
+    }
+    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this kind of command is not known here");
+}
+
+/* ------------------------------------------------------------- idempotency */
+
+/* Identifies a request: a hash of the command without when and where it was received. */
+static uint64_t command_digest(const Brood__Command *command)
+{
+    Brood__Command bare = *command;
+    bare.has_at_ms = bare.has_taken_revision = false;
+    bare.caller = NULL;
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&bare.base, &size);
+    return hash_bytes(HASH_INIT, packed, size);
+}
+
+/* A paused server or a partition can deliver a request long after the client has retried it
+ * elsewhere, and perhaps undone it. That retry came after `taken_revision`. So an unknown key is
+ * certainly new only if no key used since then has been evicted. */
+static bool comes_in_time(const struct state *state, const Brood__Command *command,
+                          struct fault *fault)
+{
+    if (!command->has_taken_revision || command->taken_revision >= state->forgotten_revision)
+        return true;
+    return fault_set(fault, FAULT_UNAVAILABLE, "",
+                     "this request did nothing: it was held up between two servers for so long "
+                     "that an earlier one with its Idempotency-Key may have been forgotten");
+}
+
+/* True if the key was, or may have been, used before. `result` then holds the answer. */
+static bool answer_again(struct state *state, const Brood__Command *command, uint64_t digest,
+                         struct apply_result *result)
+{
+    struct idempotency *record = g_hash_table_lookup(state->idempotency, command->idempotency_key);
+    if (record == NULL) return !comes_in_time(state, command, &result->fault);
+    if (record->digest != digest) {
+        fault_set(&result->fault, FAULT_CONFLICT, "",
+                  "the Idempotency-Key '%s' was used for another request",
+                  command->idempotency_key);
+        return true;
+    }
+    const struct child_record *child =
+        record->name != NULL ? state_child(state, record->name) : NULL;
+    result->child = child != NULL ? child_ref(child) : NULL;
+    result->created = record->created;
+    result->deployment = record->deployment;
+    result->changed = true;
+    if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
+        /* What is left to do, child by child: nothing, unless somebody has changed them since. */
+        struct apply_result now = {0};
+        message_autofree Brood__Command *merged = NULL;
+        if (command_merge_secrets(state, command, &merged, &now.fault))
+            check_apply_manifest(state, (merged != NULL ? merged : command)->apply_manifest, &now);
+        result->plan = g_steal_pointer(&now.plan);
+        result->left_over = g_steal_pointer(&now.left_over);
+        apply_result_clear(&now);
+    }
+    if (command->kind_case == BROOD__COMMAND__KIND_CREATE_TOKEN &&
+        command->create_token->token->sha256 != NULL) {
+        const struct token_record *token =
+            state_token_by_hash(state, command->create_token->token->sha256);
+        result->token = token != NULL ? token_ref(token) : NULL;
+    }
+    record->revision = state->revision;
+    record->at_ms = state->steady_ms;
+    state_remember_key(state, record);
+    return true;
+}
+
+static void remember(struct state *state, const Brood__Command *command, uint64_t digest,
+                     const struct apply_result *result)
+{
+    struct idempotency *record = g_new0(struct idempotency, 1);
+    record->key = g_strdup(command->idempotency_key);
+    record->name = g_strdup(result->child != NULL ? result->child->name : NULL);
+    record->created = result->created;
+    record->deployment = result->deployment;
+    record->digest = digest;
+    record->revision = state->revision;
+    record->at_ms = state->steady_ms;
+    state_remember_key(state, record);
+}
+
+/* A new leader's clock may lag, and any clock may jump. Idempotency keys must survive that, so they
+ * age by steady_ms, which advances by at most LIMIT_STEADY_STEP_MS per command. */
+static void pass_time(struct state *state, uint64_t at_ms)
+{
+    if (at_ms > state->stamp_ms)
+        state->steady_ms += MIN(at_ms - state->stamp_ms, LIMIT_STEADY_STEP_MS);
+    state->stamp_ms = at_ms;
+    state->at_ms = MAX(state->at_ms, at_ms);
+}
+
+void state_apply(struct state *state, const Brood__Command *command, struct apply_result *result)
+{
+    uint64_t digest = 0;
+    memset(result, 0, sizeof *result);
+    state->revision += 1;
+    state->made = 0;
+    pass_time(state, command->at_ms);
+    result->revision = state->revision;
+    if (!message_check(&command->base, &result->fault)) return;
+    if (!access_command(state, command, &result->fault)) return;
+    if (command->idempotency_key != NULL) {
+        digest = command_digest(command);
+        if (answer_again(state, command, digest, result)) return;
+    }
+    state->caller = command->caller;
+    message_autofree Brood__Command *merged = NULL;
+    if (command_merge_secrets(state, command, &merged, &result->fault))
+        apply_kind(state, merged != NULL ? merged : command, result);
+    /* What merely follows from an agent's report is not that node's doing. */
+    if (command->kind_case != BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST) state->caller = NULL;
+    sibling_restarts_advance(state);
+    deployments_advance(state);
+    places_review(state);
+    state->caller = NULL;
+    if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
+        remember(state, command, digest, result);
+}
+
+void state_try(const struct state *state, const Brood__Command *command,
+               struct apply_result *result)
+{
+    memset(result, 0, sizeof *result);
+    result->revision = state->revision;
+    message_autofree Brood__Command *merged = NULL;
+    if (!command_merge_secrets(state, command, &merged, &result->fault)) return;
+    if (merged != NULL) command = merged;
+    switch (command->kind_case) {
+    case KIND(PUT_SUPERVISOR): check_put_supervisor(state, command->put_supervisor, result); return;
+    case KIND(DELETE_SUPERVISOR):
+        check_delete_supervisor(state, command->delete_supervisor, result);
+        return;
+    case KIND(PUT_CHILD): check_put_child(state, command->put_child, result); return;
+    case KIND(CHILD_REQUEST): check_child_request(state, command->child_request, result); return;
+    case KIND(APPLY_MANIFEST): check_apply_manifest(state, command->apply_manifest, result); return;
+    case KIND(DEPLOYMENT_REQUEST):
+        check_deployment_request(state, command->deployment_request, result);
+        return;
+    case KIND(REGISTER_NODE): check_register_node(state, command->register_node, result); return;
+    case KIND(NODE_CHANGE): check_node_change(state, command->node_change, result); return;
+    case KIND(REPORT): check_report(state, command->report, result); return;
+    case KIND(CREATE_TOKEN): check_create_token(state, command->create_token, result); return;
+    case KIND(REVOKE_TOKEN): check_revoke_token(state, command->revoke_token, result); return;
+    case KIND(ADD_SERVER): check_add_server(state, command->add_server, result); return;
+    case KIND(REMOVE_SERVER): check_remove_server(state, command->remove_server, result); return;
+    case KIND(PUT_SERVER_RELEASE):
+        check_put_server_release(state, command->put_server_release, result);
+        return;
+    case KIND(PUT_CLUSTER): check_put_cluster(state, command->put_cluster, result); return;
+    case KIND(PUT_MEMBER): check_put_member(state, command->put_member, result); return;
+    case KIND(PUT_BLOB): check_put_blob(state, command->put_blob, result); return;
+    case KIND(DELETE_BLOB): check_delete_blob(state, command->delete_blob, result); return;
+    case KIND(PUT_NAME): check_put_name(state, command->put_name, result); return;
+    case KIND(DELETE_NAME): check_delete_name(state, command->delete_name, result); return;
+    case KIND(REBALANCE): return; /* nothing stands against it */
+    default:
+        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command cannot be tried");
+        return;
+    }
+}
+
+bool check_condition(const Brood__Condition *condition, uint64_t modify_index, struct fault *fault)
+{
+    if (condition == NULL) return true;
+    if (condition->absent && modify_index != 0) {
+        return fault_set(fault, FAULT_PRECONDITION, "",
+                         "it exists already, and the request asks that it does not");
+    }
+    if (condition->present && modify_index == 0) {
+        return fault_set(fault, FAULT_PRECONDITION, "",
+                         "it does not exist, and the request asks that it does");
+    }
+    if (condition->has_modify_index && condition->modify_index != modify_index) {
+        return modify_index == 0
+                   ? fault_set(
+                         fault, FAULT_PRECONDITION, "",
+                         "it does not exist, and the request asks for index %" G_GUINT64_FORMAT,
+                         condition->modify_index)
+                   : fault_set(fault, FAULT_PRECONDITION, "",
+                               "it has changed: the request asks for index %" G_GUINT64_FORMAT
+                               ", but it is at %" G_GUINT64_FORMAT,
+                               condition->modify_index, modify_index);
+    }
+    return true;
+}
+
+void apply_result_clear(struct apply_result *result)
+{
+    child_unref(result->child);
+    node_unref(result->node);
+    token_unref(result->token);
+    supervisor_unref(result->supervisor);
+    name_unref(result->name);
+    message_free(result->registered);
+    if (result->plan != NULL) g_ptr_array_unref(result->plan);
+    if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
+    memset(result, 0, sizeof *result);
+}
+
+/* ------------------------------------------------------------- log entries */
+
+#define ENTRY_MAGIC 0x31646f6f7262u /* "brood1" in memory */
+
+static size_t padded(size_t size)
+{
+    return (size + 7) & ~(size_t)7;
+}
+
+size_t entry_size(const Brood__Command *command)
+{
+    return ENTRY_HEADER_SIZE + padded(brood__command__get_packed_size(command));
+}
+
+void entry_pack(const Brood__Command *command, uint64_t proposer, uint64_t sequence, uint8_t *entry)
+{
+    size_t size = brood__command__pack(command, entry + ENTRY_HEADER_SIZE);
+    memset(entry + ENTRY_HEADER_SIZE + size, 0, padded(size) - size);
+    little_endian_put(entry, ENTRY_MAGIC, 8);
+    entry_set_proposer(entry, proposer, sequence);
+    little_endian_put(entry + 24, size, 8);
+}
+
+void entry_set_proposer(uint8_t *entry, uint64_t proposer, uint64_t sequence)
+{
+    g_assert(little_endian_get(entry, 8) == ENTRY_MAGIC);
+    little_endian_put(entry + 8, proposer, 8);
+    little_endian_put(entry + 16, sequence, 8);
+}
+
+bool entry_read_header(const uint8_t *entry, size_t size, struct entry_header *header)
+{
+    if (size < ENTRY_HEADER_SIZE || little_endian_get(entry, 8) != ENTRY_MAGIC) return false;
+    uint64_t inside = little_endian_get(entry + 24, 8);
+    if (inside > size - ENTRY_HEADER_SIZE) return false;
+    header->proposer = little_endian_get(entry + 8, 8);
+    header->sequence = little_endian_get(entry + 16, 8);
+    header->size = inside;
+    return true;
+}
+
+/* Records the entry's sequence number; false for a duplicate. A proposer's numbers only grow in the
+ * log, because it has one batch in flight at a time. A full table evicts the least recent
+ * proposer. */
+static bool proposer_advance(struct state *state, const struct entry_header *header)
+{
+    size_t oldest = 0;
+    for (size_t i = 0; i < state->proposer_count; i++) {
+        struct proposer *known = &state->proposers[i];
+        if (known->session == header->proposer) {
+            if (header->sequence <= known->sequence) return false;
+            known->sequence = header->sequence;
+            known->revision = state->revision;
+            return true;
+        }
+        if (known->revision < state->proposers[oldest].revision) oldest = i;
+    }
+    if (state->proposer_count < PROPOSERS_MAX) oldest = state->proposer_count++;
+    state->proposers[oldest] = (struct proposer){
+        .session = header->proposer, .sequence = header->sequence, .revision = state->revision};
+    return true;
+}
+
+bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
+                       struct apply_result *result)
+{
+    struct entry_header header;
+    struct arena arena;
+    memset(result, 0, sizeof *result);
+    if (!entry_read_header(entry, size, &header)) return false;
+    arena_begin(&arena);
+    Brood__Command *command =
+        brood__command__unpack(&arena.allocator, header.size, entry + ENTRY_HEADER_SIZE);
+    if (command == NULL) {
+        arena_end(&arena);
+        return false;
+    }
+    if (proposer_advance(state, &header)) {
+        state_apply(state, command, result);
+    } else {
+        state->revision += 1;
+        result->revision = state->revision;
+        fault_set(&result->fault, FAULT_CONFLICT, "", "this command has been applied before");
+    }
+    arena_end(&arena); /* the state has copied what it keeps */
+    return true;
+}
+
+/* ------------------------------------------------------ what libraft calls */
 
 struct fsm {
     struct raft_fsm raft;

@@ -26,7 +26,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/state_servers.c \
 	raft_fsm/state_store.c \
 	raft_fsm/tokens.c raft_fsm/tokens.h \
-	raft_fsm/commands/apply.c raft_fsm/commands/apply.h \
 	raft_fsm/commands/apply_internal.h \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/blobs.c \
@@ -53,4 +52,4 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/start_elsewhere.c \
 	raft_fsm/commands/supervisors.c \
 	raft_fsm/commands/tokens.c
-RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(GNUTLS_LIBS)
+RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

@@ -3,7 +3,7 @@
 #include "base/fail_errno.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot.h"
 
 #include <errno.h>

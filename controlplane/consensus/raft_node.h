@@ -6,7 +6,7 @@
 #include "controlplane/guard_switch.h"
 #include "controlplane/loop_watch.h"
 #include "controlplane/peers/peer_options.h"
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -76,7 +76,7 @@ struct raft_node *raft_node_open(const struct raft_node_options *options,
  * full disk, a missing permission or a read error is no damage. */
 bool raft_node_is_damage(const GError *error);
 
-/* Proposes `count` entries (each of raft_fsm/commands/apply.h's framing, from raft_node_entry_new)
+/* Proposes `count` entries (each of raft_fsm/fsm.h's framing, from raft_node_entry_new)
  * as one batch. Only while no batch is in flight, and raft_node_is_ready. Takes the entries over in
  * any case. False: not proposed (it does not lead); the entries are freed. Their outcome is
  * reported by hooks->applied, one by one, then hooks->batch_over. */

@@ -6,7 +6,7 @@
 #ifndef BROOD_RAFT_FSM_COMMANDS_APPLY_INTERNAL_H
 #define BROOD_RAFT_FSM_COMMANDS_APPLY_INTERNAL_H
 
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include "raft_fsm/state_internal.h"
 
 /* ---- supervisors.c */

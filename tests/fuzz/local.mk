@@ -46,11 +46,11 @@ if HAVE_CHECK
 check_PROGRAMS += tests/fuzz/fuzz_log tests/fuzz/fuzz_snapshot
 tests_fuzz_fuzz_log_SOURCES = tests/fuzz/fuzz_log.c $(FUZZ_STATE) $(FUZZ_DRIVER)
 tests_fuzz_fuzz_log_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_log_LDADD = $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_fuzz_fuzz_log_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 tests_fuzz_fuzz_log_DEPENDENCIES = raft_fsm/libraft_fsm.a model/libmodel.a
 tests_fuzz_fuzz_snapshot_SOURCES = tests/fuzz/fuzz_snapshot.c $(FUZZ_STATE) $(FUZZ_DRIVER)
 tests_fuzz_fuzz_snapshot_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_snapshot_LDADD = $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_fuzz_fuzz_snapshot_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 tests_fuzz_fuzz_snapshot_DEPENDENCIES = raft_fsm/libraft_fsm.a model/libmodel.a
 endif
 

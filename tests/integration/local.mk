@@ -22,7 +22,7 @@ tests_integration_test_supervision_SOURCES = tests/integration/test_restarts.c \
 	tests/integration/cores_rig.c tests/integration/cores_rig.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
 tests_integration_test_supervision_LDADD = $(AGENT_LIBS) controlplane/libcontrolplane.a \
-	$(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+	$(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 PEER_FILES = tests/integration/peer_files.c tests/integration/peer_files.h
 SCRATCH = tests/integration/scratch.c tests/integration/scratch.h tests/unit/ports.c tests/unit/ports.h

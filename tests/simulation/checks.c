@@ -1,7 +1,7 @@
 #include "tests/simulation/checks.h"
 #include "agent/session.h"
-#include "raft_fsm/commands/apply.h"
 #include "raft_fsm/era.h"
+#include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include "tests/simulation/coverage.h"
@@ -10,6 +10,7 @@
 #include "tests/simulation/process_habits.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
+#include <raft.h>
 #include <string.h>
 
 #define DIGEST_EVERY 100 /* revisions */
@@ -442,23 +443,46 @@ static void check_digest(const struct state *state)
     }
 }
 
-/* The linker wraps the product's function with this one (see local.mk). */
-bool __real_state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
-                              struct apply_result *result);
-bool __wrap_state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
-                              struct apply_result *result);
+/* The product's functions, which are the same on all servers, and what they are applying. */
+static struct {
+    int (*apply)(struct raft_fsm *raft, const struct raft_buffer *entry, void **result);
+    struct fsm_hooks hooks;
+    const struct state *state;
+    const struct raft_buffer *entry;
+} watched;
 
-bool __wrap_state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
-                              struct apply_result *result)
+static int on_apply(struct raft_fsm *raft, const struct raft_buffer *entry, void **result)
 {
-    rollouts_before(state);
-    bool applied = __real_state_apply_entry(state, entry, size, result);
-    uint64_t revision = state_revision(state);
+    watched.state = fsm_state(raft->data);
+    watched.entry = entry;
+    rollouts_before(watched.state);
+    int status = watched.apply(raft, entry, result);
+    if (status != 0) world_fail("an entry cannot be applied: %s", raft_strerror(status));
+    return status;
+}
+
+static void on_applied(void *data, const struct entry_header *header, struct apply_result *result)
+{
+    uint64_t revision = state_revision(watched.state);
     checks.applied = MAX(checks.applied, revision);
-    check_entry(revision, entry, size);
-    check_once(state, entry, size, result);
-    if (revision % DIGEST_EVERY == 0) check_digest(state);
-    return applied;
+    check_entry(revision, watched.entry->base, watched.entry->len);
+    check_once(watched.state, watched.entry->base, watched.entry->len, result);
+    if (revision % DIGEST_EVERY == 0) check_digest(watched.state);
+    watched.hooks.applied(data, header, result);
+}
+
+/* The linker wraps the product's function with this one (see local.mk). */
+struct fsm *__real_fsm_new(const struct fsm_hooks *hooks);
+struct fsm *__wrap_fsm_new(const struct fsm_hooks *hooks);
+
+struct fsm *__wrap_fsm_new(const struct fsm_hooks *hooks)
+{
+    struct fsm_hooks ours = watched.hooks = *hooks;
+    ours.applied = on_applied;
+    struct fsm *fsm = __real_fsm_new(&ours);
+    watched.apply = fsm_raft(fsm)->apply;
+    fsm_raft(fsm)->apply = on_apply;
+    return fsm;
 }
 
 void checks_states(void)

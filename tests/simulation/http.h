@@ -6,7 +6,7 @@
 #define BROOD_SIMULATION_HTTP_H
 
 #include "model/brood.pb-c.h"
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include "tests/simulation/world.h"
 
 /* What a server says. */

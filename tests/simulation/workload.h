@@ -4,7 +4,7 @@
 #define BROOD_SIMULATION_WORKLOAD_H
 
 #include "model/brood.pb-c.h"
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include "tests/simulation/world.h"
 
 struct workload_options {

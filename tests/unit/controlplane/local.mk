@@ -5,11 +5,11 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_decisions.c tests/unit/controlplane/test_bad_nodes.c tests/unit/controlplane/test_brake.c tests/unit/controlplane/test_name_leases.c tests/unit/controlplane/test_rebalance.c tests/unit/controlplane/test_waiting.c tests/unit/controlplane/decisions.h \
 	tests/unit/controlplane/test_reconciler.c tests/unit/controlplane/test_scheduler.c \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_leases
 tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c
-tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_raft_guard
 # The guard as a test may take it out: built again, instead of what is in the archive.
@@ -31,10 +31,10 @@ tests_unit_controlplane_test_aio_release_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LI
 check_PROGRAMS += tests/unit/controlplane/test_bootstrap
 tests_unit_controlplane_test_bootstrap_SOURCES = tests/unit/controlplane/test_bootstrap.c \
 	tests/unit/controlplane/bootstrap_rig.c tests/unit/controlplane/bootstrap_rig.h
-tests_unit_controlplane_test_bootstrap_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_bootstrap_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_disk
 tests_unit_controlplane_test_disk_SOURCES = tests/unit/controlplane/test_disk.c
-tests_unit_controlplane_test_disk_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_disk_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_peer
 tests_unit_controlplane_test_peer_SOURCES = tests/unit/controlplane/test_peer.c
 tests_unit_controlplane_test_peer_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
@@ -43,7 +43,7 @@ tests_unit_controlplane_test_peer_credentials_SOURCES = tests/unit/controlplane/
 tests_unit_controlplane_test_peer_credentials_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_membership
 tests_unit_controlplane_test_membership_SOURCES = tests/unit/controlplane/test_membership.c
-tests_unit_controlplane_test_membership_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(RAFT_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_test_membership_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_copy_folder
 tests_unit_controlplane_test_copy_folder_SOURCES = tests/unit/controlplane/test_copy_folder.c
 tests_unit_controlplane_test_copy_folder_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)

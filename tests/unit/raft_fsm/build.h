@@ -2,7 +2,7 @@
 #ifndef BROOD_TESTS_UNIT_RAFT_FSM_BUILD_H
 #define BROOD_TESTS_UNIT_RAFT_FSM_BUILD_H
 
-#include "raft_fsm/commands/apply.h"
+#include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot.h"
 #include <check.h>
 
