@@ -28,8 +28,10 @@ def start_all(cluster, label):
             for kind, prefix in (("server", "server-"), ("agent", "agent-n"), ("warden", "warden-n"))}
     before = {kind: sum(map(cpu_ns, pids[kind])) for kind in pids}
     began = time.monotonic()
-    cluster.apply([{"name": "many", "count": COUNT, "command": COMMAND, "env": ENVIRONMENT}])
-    applied = time.monotonic() - began
+    manifest = {"children": [{"name": "many", "count": COUNT, "command": COMMAND, "env": ENVIRONMENT}]}
+    answer = cluster.request("POST", "/v1/apply", manifest, server=leader)
+    applied = time.monotonic() - began  # with its last byte; to parse it would take Python 2 to 14 ms among the busy servers
+    expect(answer.status == 200, f"the apply: {answer}")
     # To list the children again and again would take a sixth of the processor time.
     all_run = re.compile(rf'^brood_children{{state="running"}} {COUNT}$', re.M)
     wait_until("all run", lambda: all_run.search(cluster.get("/metrics", server=leader).text), 60, 0.025)
