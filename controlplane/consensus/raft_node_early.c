@@ -119,6 +119,7 @@ static void on_idle(uv_timer_t *timer)
 
 void raft_node_announce_commit(struct raft_node *node)
 {
+    uv_update_time(node->idle_timer.loop); /* applying the batch may have taken longer than that */
     uv_timer_start(&node->idle_timer, on_idle, IDLE_MS, 0);
 }
 
