@@ -84,6 +84,8 @@ static void begin_doubt(struct kernel *kernel)
     world_in(SECOND, NULL, question, g_free, doubt);
 }
 
+static void call_guard_at(void *data, uint64_t time_ms);
+
 /* The guardian is a separate process: only a suspended machine keeps it from running. */
 static void guard(void *data)
 {
@@ -92,8 +94,13 @@ static void guard(void *data)
         world_in(10 * MILLISECOND, NULL, guard, NULL, kernel);
         return;
     }
-    if (!kernel->warden->alive || machine_boot_us(kernel->machine) / 1000 < kernel->guard_ms)
+    if (!kernel->warden->alive) return;
+    if (machine_boot_us(kernel->machine) / 1000 < kernel->guard_ms) {
+        /* A real timer follows its clock, which may have been slowed since it was set. */
+        if (kernel->guard_ms != UINT64_MAX && world_now() >= kernel->guard_due)
+            call_guard_at(kernel, kernel->guard_ms);
         return;
+    }
     for (guint i = 0; i < kernel->cgroups->len; i++) {
         struct cgroup *cgroup = kernel->cgroups->pdata[i];
         if (cgroup->fence && cgroup->tasks->len > 0) {
@@ -109,7 +116,8 @@ static void call_guard_at(void *data, uint64_t time_ms)
 {
     struct kernel *kernel = data;
     kernel->guard_ms = time_ms;
-    world_at(machine_when_boot(kernel->machine, time_ms * 1000), NULL, guard, NULL, kernel);
+    kernel->guard_due = machine_when_boot(kernel->machine, time_ms * 1000);
+    world_at(kernel->guard_due, NULL, guard, NULL, kernel);
 }
 
 static void call_log(void *data, const char *line)

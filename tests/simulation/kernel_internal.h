@@ -43,6 +43,7 @@ struct kernel {
     void *hear_data;
     uint64_t lease_end_ms;  /* that the warden was told last */
     uint64_t guard_ms;      /* when the guardian kills what is fenced */
+    moment guard_due;       /* guard_ms in the time of the world, when that was set */
     bool starting_missing;  /* the program being started does not exist */
     bool starting_fence;    /* the child being started is fenced */
     unsigned announcements; /* WARDEN_RESTARTING that the agent has not read */
