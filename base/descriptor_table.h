@@ -9,8 +9,8 @@
 #define DESCRIPTOR_TABLE_SIZE 8192 /* 64 KiB in the kernel; beyond that it grows as usual */
 
 /* Raises the limit, often 1024, to the hard one, and grows the kernel's table now. Call it before
- * the first thread: each doubling of a table that is shared blocks for an RCU grace period
- * (findings/linux-descriptor-table-growth.sh). Best effort. */
+ * the first thread: each doubling of a table that is shared blocks for an RCU grace period.
+ * Best effort. */
 static inline void descriptor_table_enlarge(void)
 {
     struct rlimit limit;
