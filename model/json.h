@@ -47,8 +47,9 @@ cJSON *json_encode(const ProtobufCMessage *message);
 /* The same as compact text, for g_free. This is the fast path of every response: it builds no
  * tree. */
 char *json_encode_text(const ProtobufCMessage *message, size_t *size);
-/* The same, but a plain secret appears as its value. Only for the node that runs the child. */
-char *json_encode_with_secrets(const ProtobufCMessage *message, size_t *size);
+/* The same, but a plain secret appears as its value: only for the node that runs the child. Nested
+ * messages leave out their null and empty fields, which decodes alike in half the time. */
+char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size);
 
 /* An enum value's name in JSON, such as "running"; NULL when the number is not in the enum. The
  * string is static. */

@@ -9,7 +9,7 @@
 struct text {
     char *data;
     size_t size, capacity;
-    bool with_secrets;
+    bool for_agent;
 };
 
 #define FIRST_CAPACITY 2048 /* on the stack; a child with an ordinary spec fits */
@@ -240,6 +240,16 @@ static void put_repeated(struct text *text, const ProtobufCFieldDescriptor *fiel
     text_put_char(text, ']');
 }
 
+static inline bool is_set(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *message)
+{
+    if (field->label == PROTOBUF_C_LABEL_REPEATED)
+        return JSON_CONST_MEMBER(size_t, message, field->quantifier_offset) > 0;
+    if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE)
+        return JSON_CONST_MEMBER(void *, message, field->offset) != NULL;
+    return field->label != PROTOBUF_C_LABEL_OPTIONAL ||
+           JSON_CONST_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
+}
+
 static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
                       const ProtobufCMessage *message)
 {
@@ -247,12 +257,7 @@ static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
         put_repeated(text, field, message);
         return;
     }
-    bool has = true;
-    if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE)
-        has = JSON_CONST_MEMBER(void *, message, field->offset) != NULL;
-    else if (field->label == PROTOBUF_C_LABEL_OPTIONAL)
-        has = JSON_CONST_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
-    if (has) put_value(text, field, (const char *)message + field->offset);
+    if (is_set(field, message)) put_value(text, field, (const char *)message + field->offset);
     else if (field->default_value == NULL) TEXT_PUT_LITERAL(text, "null");
     else if (field->type == PROTOBUF_C_TYPE_STRING) put_string(text, field->default_value);
     else put_value(text, field, field->default_value);
@@ -272,16 +277,19 @@ static void put_key(struct text *text, char before, const char *name)
 static void put_message(struct text *text, const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
-    if (text->with_secrets && type == &brood__secret__descriptor &&
+    if (text->for_agent && type == &brood__secret__descriptor &&
         secret_is_plain((const Brood__Secret *)message)) {
         g_autofree char *value = secret_text((const Brood__Secret *)message);
         put_string(text, value);
         return;
     }
+    bool terse = text->for_agent && text->size > 0;
     char before = '{';
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         if (json_field_hidden(field)) continue;
+        /* Defaults are written out: those of an agent of another release may differ. */
+        if (terse && field->default_value == NULL && !is_set(field, message)) continue;
         put_key(text, before, field->name);
         before = ',';
         put_field(text, field, message);
@@ -290,10 +298,10 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
     text_put_char(text, '}');
 }
 
-static char *encode(const ProtobufCMessage *message, bool with_secrets, size_t *size)
+static char *encode(const ProtobufCMessage *message, bool for_agent, size_t *size)
 {
     char first[FIRST_CAPACITY];
-    struct text text = {.data = first, .capacity = sizeof first, .with_secrets = with_secrets};
+    struct text text = {.data = first, .capacity = sizeof first, .for_agent = for_agent};
     put_message(&text, message);
     text_put_char(&text, '\0');
     if (size != NULL) *size = text.size - 1;
@@ -305,7 +313,7 @@ char *json_encode_text(const ProtobufCMessage *message, size_t *size)
     return encode(message, false, size);
 }
 
-char *json_encode_with_secrets(const ProtobufCMessage *message, size_t *size)
+char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size)
 {
     return encode(message, true, size);
 }

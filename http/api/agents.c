@@ -160,7 +160,7 @@ static void answer_with_secrets(struct request *request, Brood__Assignments *ans
     size_t size = 0;
     for (size_t i = 0; i < answer->n_assignments; i++)
         secret_keys_open(keys, answer->assignments[i]->spec);
-    char *text = json_encode_with_secrets(&answer->base, &size);
+    char *text = json_encode_for_agent(&answer->base, &size);
     response_json(request, MHD_HTTP_OK, text, size);
 }
 

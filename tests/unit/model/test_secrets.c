@@ -10,7 +10,7 @@
 
 static void expect_values(const Brood__ChildSpec *spec, const char *quoted)
 {
-    g_autofree char *text = json_encode_with_secrets(&spec->base, NULL), *wanted = json_of(quoted);
+    g_autofree char *text = json_encode_for_agent(&spec->base, NULL), *wanted = json_of(quoted);
     ck_assert_msg(strstr(text, wanted) != NULL, "%s", text);
 }
 
@@ -21,6 +21,25 @@ START_TEST(json_shows_a_value_only_when_it_is_asked_to)
     ck_assert_ptr_null(strstr(text, "hunter2"));
     ck_assert_ptr_nonnull(strstr(text, "\"A\":{\"set\":true"));
     expect_values(spec, "{'A':'hunter2','B':''}");
+}
+END_TEST
+
+START_TEST(what_an_agent_is_not_told_makes_no_difference)
+{
+    message_autofree Brood__ChildSpec *spec =
+        good_spec("{'name':'web','command':['/bin/true',''],'backoff':{'initial_ms':0}}");
+    Brood__Assignment assignment = BROOD__ASSIGNMENT__INIT;
+    assignment.spec = spec;
+    g_autofree char *terse = json_encode_for_agent(&assignment.base, NULL);
+    g_autofree char *whole = json_encode_text(&assignment.base, NULL);
+    ck_assert_ptr_null(strstr(terse, "\"cwd\""));
+    ck_assert_ptr_nonnull(strstr(terse, "\"shutdown_ms\""));
+
+    struct fault fault;
+    const ProtobufCMessageDescriptor *type = &brood__assignment__descriptor;
+    message_autofree ProtobufCMessage *a = json_decode_text(type, terse, strlen(terse), &fault);
+    message_autofree ProtobufCMessage *b = json_decode_text(type, whole, strlen(whole), &fault);
+    ck_assert(message_equal(a, b));
 }
 END_TEST
 
@@ -105,6 +124,7 @@ Suite *secrets_suite(void)
     Suite *suite = suite_create("secrets");
     TCase *cases = tcase_create("secrets");
     tcase_add_test(cases, json_shows_a_value_only_when_it_is_asked_to);
+    tcase_add_test(cases, what_an_agent_is_not_told_makes_no_difference);
     tcase_add_loop_test(cases, a_refusal_names_the_field_and_quotes_no_value, 0,
                         (int)G_N_ELEMENTS(refusals));
     tcase_add_test(cases, a_write_changes_only_the_secrets_that_it_gives_or_removes);
