@@ -87,8 +87,14 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
 
 struct spec *spec_new(const Brood__ChildSpec *message)
 {
-    struct spec *spec = spec_alloc(message, brood__child_spec__get_packed_size(message));
-    brood__child_spec__pack(message, spec->packed);
+    /* To ask for the size first would walk all fields twice. */
+    uint8_t usual[1024];
+    ProtobufCBufferSimple buffer = PROTOBUF_C_BUFFER_SIMPLE_INIT(usual);
+    size_t size = brood__child_spec__pack_to_buffer(message, &buffer.base);
+    g_assert(buffer.len == size); /* else memory has ended */
+    struct spec *spec = spec_alloc(message, size);
+    memcpy(spec->packed, buffer.data, size);
+    if (buffer.must_free_data) g_free(buffer.data);
     spec_take_facts(spec, message);
     return spec;
 }

@@ -93,6 +93,12 @@ static struct step *add_step(const struct state *state, struct deployment *deplo
     return step;
 }
 
+static void add_to_digest(struct deployment *deployment, const struct spec *spec)
+{
+    deployment->digest = hash_bytes(deployment->digest, spec->packed, spec->size);
+}
+
+/* Also adds each spec to the deployment's digest, now that all are at hand in packed form. */
 static void add_steps(const struct state *state, struct deployment *deployment,
                       const Brood__ApplyManifest *command, const struct apply_result *result)
 {
@@ -103,13 +109,16 @@ static void add_steps(const struct state *state, struct deployment *deployment,
                                 GUINT_TO_POINTER(i + 1));
     for (guint i = 0; i < result->plan->len; i++) {
         const Brood__PlanStep *planned = result->plan->pdata[i];
-        if (strcmp(planned->action, "none") == 0 &&
-            !needs_watching(state, state_child(state, planned->name),
-                            deployment->gradual && result->changed))
-            continue;
+        const struct child_record *unchanged =
+            strcmp(planned->action, "none") == 0 ? state_child(state, planned->name) : NULL;
+        if (unchanged != NULL) {
+            add_to_digest(deployment, unchanged->spec);
+            if (!needs_watching(state, unchanged, deployment->gradual && result->changed)) continue;
+        }
         struct step *step = add_step(state, deployment, planned,
                                      i < command->n_children ? command->children[i] : NULL);
         step->rule = (uint16_t)GPOINTER_TO_UINT(g_hash_table_lookup(rules, step->name));
+        if (unchanged == NULL && step->target != NULL) add_to_digest(deployment, step->target);
     }
 }
 
@@ -148,13 +157,14 @@ static Brood__Deployment *head_of(const struct state *state, const Brood__ApplyM
 
 /* -------------------------------------------------- the same manifest again */
 
-/* Of what the manifest asks for, whoever asks and why. */
+/* Of what the manifest asks for besides its children, whoever asks and why. */
 static uint64_t digest_of(const Brood__ApplyManifest *command)
 {
     Brood__ApplyManifest bare = *command;
     Brood__Release release = *command->release;
     release.message = release.git_sha = release.by = NULL;
     bare.release = &release;
+    bare.n_children = 0;
     bare.has_if_index = bare.has_if_plan = false;
     size_t size;
     g_autofree uint8_t *packed = message_pack(&bare.base, &size);

@@ -220,17 +220,39 @@ static void share_places(const struct state *state, const Brood__ApplyManifest *
     qsort(*given, count, sizeof **given, compare_positions);
 }
 
-/* Whether the child's place changes. Order does not matter under one_for_one. */
+/* It does not under one_for_one. */
+static bool order_matters(const struct state *state, const char *supervisor_name)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, supervisor_name);
+    return supervisor != NULL && supervisor_is_ordered(supervisor);
+}
+
+/* Whether the child's place changes. */
 static bool is_out_of_order(const struct state *state, const struct rank *had,
                             const struct rank *given)
 {
-    const struct supervisor_record *supervisor = state_supervisor(state, had->supervisor);
-    return had->position != given->position && supervisor != NULL &&
-           supervisor_is_ordered(supervisor);
+    return had->position != given->position && order_matters(state, had->supervisor);
+}
+
+/* Most children have the supervisor of the one before them, which need not be looked at again. */
+static bool repeats_supervisor(const Brood__ApplyManifest *command, size_t i)
+{
+    return i > 0 &&
+           strcmp(command->children[i]->supervisor, command->children[i - 1]->supervisor) == 0;
+}
+
+static bool has_ordered(const struct state *state, const Brood__ApplyManifest *command)
+{
+    for (size_t i = 0; i < command->n_children; i++)
+        if (!repeats_supervisor(command, i) &&
+            order_matters(state, command->children[i]->supervisor))
+            return true;
+    return false;
 }
 
 static bool changes_order(const struct state *state, const Brood__ApplyManifest *command)
 {
+    if (!has_ordered(state, command)) return false;
     g_autofree struct rank *had = NULL, *given = NULL;
     bool changes = false;
     share_places(state, command, &had, &given);
@@ -242,6 +264,7 @@ static bool changes_order(const struct state *state, const Brood__ApplyManifest 
 /* Of the children that are there: those that a rollout creates later come last. */
 static void set_order(struct state *state, const Brood__ApplyManifest *whole)
 {
+    if (!has_ordered(state, whole)) return;
     g_autoptr(GPtrArray) ordered = g_ptr_array_new();
     for (size_t i = 0; i < whole->n_children; i++) {
         const struct child_record *child = state_child(state, whole->children[i]->name);
@@ -334,6 +357,7 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     /* In the order of the children, not of the hash, so that every server finds the same fault
      * first. */
     for (size_t i = 0; i < command->n_children; i++) {
+        if (repeats_supervisor(command, i)) continue;
         const char *supervisor = command->children[i]->supervisor;
         size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, supervisor));
         if (!check_room(state, command, supervisor, count, prune.count, &result->fault))
