@@ -41,16 +41,21 @@ bool data_directory_claim(const char *path, const struct warden_start *start,
     return (gives ? g_mkdir_with_parents(mark, 0711) : rmdir(mark)) == 0 || fail(path, failure);
 }
 
+static bool make_with_parents(const char *path)
+{
+    if (mkdir(path, 0700) == 0) return true;
+    if (errno != ENOENT) return false;
+    g_autofree char *parent = g_path_get_dirname(path);
+    return g_mkdir_with_parents(parent, 0711) == 0 && mkdir(path, 0700) == 0;
+}
+
 bool data_directory_make(const char *path, const struct warden_start *start,
                          struct start_failure *failure)
 {
     struct stat status;
     /* stat first: mkdir can block on a frozen disk even if the directory exists. */
     bool there = stat(path, &status) == 0;
-    if (!there && mkdir(path, 0700) != 0 && errno == ENOENT) {
-        g_autofree char *parent = g_path_get_dirname(path);
-        if (g_mkdir_with_parents(parent, 0711) == 0) mkdir(path, 0700);
-    }
+    if (!there && make_with_parents(path) && !start->set_user) return true;
     there = (there || stat(path, &status) == 0) && S_ISDIR(status.st_mode);
     bool is_own = there && status.st_uid == start->uid && status.st_gid == start->gid;
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)

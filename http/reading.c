@@ -15,6 +15,7 @@
 
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field)
 {
+    if (index == 0) return false; /* none was given: spare every plain read the lock */
     bool lost = state_index_is_lost(request_read_lock(request), index);
     request_read_unlock(request);
     if (lost) {
