@@ -45,11 +45,21 @@ void kernel_send(void *data, const void *message, size_t size)
 }
 
 /* When the lease expires, no fenced child may be alive. */
+static void await_lease_end(struct kernel *kernel);
+
 static void lease_ends(void *data)
 {
     struct kernel *kernel = data;
     uint64_t now_ms = machine_boot_us(kernel->machine) / 1000;
-    if (now_ms >= kernel->lease_end_ms && kernel->warden->alive) checks_lease_ended(kernel->number);
+    if (!kernel->warden->alive) return;
+    if (now_ms >= kernel->lease_end_ms) checks_lease_ended(kernel->number);
+    else if (world_now() >= kernel->lease_due) await_lease_end(kernel); /* its clock was slowed */
+}
+
+static void await_lease_end(struct kernel *kernel)
+{
+    kernel->lease_due = machine_when_boot(kernel->machine, kernel->lease_end_ms * 1000);
+    world_at(kernel->lease_due, NULL, lease_ends, NULL, kernel);
 }
 
 static void note_message(struct kernel *kernel, const void *message)
@@ -63,8 +73,7 @@ static void note_message(struct kernel *kernel, const void *message)
     } else if (lease->header.kind == WARDEN_LEASE && lease->end_ms > kernel->lease_end_ms) {
         kernel->lease_end_ms = lease->end_ms;
         checks_lease(kernel->number, lease->end_ms);
-        world_at(machine_when_boot(kernel->machine, lease->end_ms * 1000), NULL, lease_ends, NULL,
-                 kernel);
+        await_lease_end(kernel);
     }
 }
 
