@@ -148,7 +148,7 @@ int undrain_command(int argc, char **argv)
     reply_autoclear struct reply reply = {0};
     if (api_ask(api, &(struct question){.method = "POST", .path = path}, &reply)) {
         print_node(line.arguments[0], &reply);
-        if (global_options.output == OUTPUT_TABLE && json_number(reply.json, "children") == 0)
+        if (global_options.output == OUTPUT_TABLE)
             puts("What was moved away stays where it is now; brood rebalance evens the nodes out.");
     } else {
         exit_code = reply_fail(&reply);
