@@ -1,7 +1,8 @@
 /* clock.c — preloaded into brood's programs: clocks that are wrong.
- *   BROOD_CLOCK_RATE   how fast the clocks since boot run (1.02: 2 % too fast), and with them every
- * wait BROOD_CLOCK_STEP   a file of one number: seconds by which the time of day is off; read at
- * each call libfaketime answers CLOCK_BOOTTIME with a time of day, so it cannot be used for either.
+ *   BROOD_CLOCK_RATE   how fast the clocks since boot run (1.02: 2 % too fast), and all waits
+ *   BROOD_CLOCK_STEP   a file with the seconds by which the time of day is off; read at each call
+ *
+ * libfaketime answers CLOCK_BOOTTIME with a time of day, so it cannot be used for either.
  * The warden is linked statically and keeps the true clock: a wrong rate is therefore a server's,
  * against the nodes'. */
 #include <dlfcn.h>
@@ -9,6 +10,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
@@ -19,13 +21,14 @@ static struct {
     double rate;
     long long begun_ns[16]; /* of each clock since boot, when we were loaded */
     const char *step_file;
+    int (*next)(clockid_t, struct timespec *);
 } clocks = {.rate = 1.0};
 
 static int true_time(clockid_t clock, struct timespec *now)
 {
-    static int (*next)(clockid_t, struct timespec *);
-    if (next == NULL) *(void **)&next = dlsym(RTLD_NEXT, "clock_gettime");
-    return next(clock, now);
+    /* A sanitizer's allocator asks before open_clocks has run; dlsym must not be called there. */
+    if (clocks.next == NULL) return (int)syscall(SYS_clock_gettime, clock, now);
+    return clocks.next(clock, now);
 }
 
 static int is_since_boot(clockid_t clock)
@@ -37,6 +40,7 @@ static int is_since_boot(clockid_t clock)
 __attribute__((constructor)) static void open_clocks(void)
 {
     const char *rate = getenv("BROOD_CLOCK_RATE");
+    *(void **)&clocks.next = dlsym(RTLD_NEXT, "clock_gettime");
     for (clockid_t clock = 0; clock < 16; clock++) {
         struct timespec now;
         if (is_since_boot(clock) && true_time(clock, &now) == 0)
