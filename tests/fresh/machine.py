@@ -1,4 +1,4 @@
-"""A minimal Debian in namespaces of its own. Of the network it has only what leads to its apt mirror."""
+"""A minimal Debian in namespaces of its own. Of the network it has only what leads to its apt mirror, and on request to npm's registry."""
 
 import contextlib
 import ctypes
@@ -17,6 +17,7 @@ from harness import call, expect
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLONE_NEWNET, PR_SET_PDEATHSIG = 0x40000000, 1
+NPM_REGISTRY, NPM_RELAY = "registry.npmjs.org", "127.0.4.43"
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -151,6 +152,20 @@ class Machine:
     def run(self, user, command, **options):
         inside = ["nsenter", "--target", self.first, "--mount", "--pid", "--ipc", "--uts", "--net", "--root", "--wd=/"]
         return subprocess.run([*inside, "su", "-", user, "-c", command], preexec_fn=self.enter, check=False, **options)
+
+    def reach_npm(self):
+        """Opens the way to npm's registry. Node.js there trusts the authorities that it was given here, as behind a proxy."""
+        with open("/proc/self/ns/net", encoding="utf-8") as own, open(f"/proc/{self.first}/ns/net", encoding="utf-8") as its:
+            expect(libc.setns(its.fileno(), CLONE_NEWNET) == 0, f"enter the machine's network: {os.strerror(ctypes.get_errno())}")
+            try:
+                listener = socket.create_server((NPM_RELAY, 443))
+            finally:
+                libc.setns(own.fileno(), CLONE_NEWNET)
+        threading.Thread(target=relay, args=(listener, (NPM_REGISTRY, 443)), daemon=True).start()
+        self.run("root", f"echo {NPM_RELAY} {NPM_REGISTRY} >>/etc/hosts").check_returncode()
+        if authorities := os.environ.get("NODE_EXTRA_CA_CERTS"):
+            with open(authorities, "rb") as file:
+                self.run("root", "cat >/etc/npm.pem && echo NODE_EXTRA_CA_CERTS=/etc/npm.pem >>/etc/environment", stdin=file).check_returncode()
 
     def leave_mirror(self):
         """Frees the mirror's port, usually 80."""
