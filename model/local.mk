@@ -30,7 +30,7 @@ model_libmodel_a_SOURCES = \
 	model/spec_diff.c model/spec_diff.h \
 	model/spec_checks.c \
 	model/spec_daemon.c \
-	model/spec_rules.c model/spec_rules.h \
+	model/spec_helpers.c model/spec_helpers.h \
 	model/variables.c model/variables.h \
 	model/spec_form.c
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h

@@ -7,7 +7,7 @@
 #include "model/json_path.h"
 #include "model/limits.h"
 #include "model/secrets.h"
-#include "model/spec_rules.h"
+#include "model/spec_helpers.h"
 #include <glib.h>
 #include <string.h>
 

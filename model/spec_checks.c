@@ -1,6 +1,6 @@
 /* spec_checks.c — the rules for `ready` and `health`. */
 #include "base/address.h"
-#include "model/spec_rules.h"
+#include "model/spec_helpers.h"
 #include <glib.h>
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #include "model/attributes.h"
 #include "model/limits.h"
 #include "model/spec.h"
-#include "model/spec_rules.h"
+#include "model/spec_helpers.h"
 #include <glib.h>
 #include <string.h>
 

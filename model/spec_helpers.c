@@ -1,4 +1,4 @@
-#include "model/spec_rules.h"
+#include "model/spec_helpers.h"
 #include "model/limits.h"
 #include "model/signals.h"
 #include <glib.h>

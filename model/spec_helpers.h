@@ -1,7 +1,7 @@
-/* spec_rules.h — what the files that validate a spec share. A check returns false with a fault that
- * names the place `at`, or its member `key`. Pure. */
-#ifndef BROOD_MODEL_SPEC_RULES_H
-#define BROOD_MODEL_SPEC_RULES_H
+/* spec_helpers.h — what the files that validate a spec share. A check returns false with a fault
+ * that names the place `at`, or its member `key`. Pure. */
+#ifndef BROOD_MODEL_SPEC_HELPERS_H
+#define BROOD_MODEL_SPEC_HELPERS_H
 
 #include "model/brood.pb-c.h"
 #include "model/json_path.h"
