@@ -229,7 +229,7 @@ static void answer_assignments(struct server *server, struct request *request, c
     if (taken.known) {
         size_t size;
         Brood__Assignments *message = agent_assignments_answer(&taken);
-        answer(server, request, 200, json_encode_text(&message->base, &size));
+        answer(server, request, 200, json_encode_for_agent(&message->base, &size));
         brood__assignments__free_unpacked(message, NULL);
     } else {
         refuse(server, request, FAULT_NOT_FOUND, "this server knows no such node");
