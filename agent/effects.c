@@ -201,21 +201,22 @@ static void add_record(const struct agent *agent, const char *name, GPtrArray *r
     g_ptr_array_add(records, g_bytes_new_take(bytes, size));
 }
 
-/* Takes unsaved records along, but no ends: those have a report waiting (agent_save_again). */
-static bool save_batch(struct agent *agent, GPtrArray *records)
+/* As store_save_many. Takes unsaved records along, but no ends: those have a report waiting
+ * (agent_save_again). */
+static size_t save_batch(struct agent *agent, GPtrArray *records)
 {
     gpointer names[4 * BATCH_STARTS];
-    size_t count = 0;
+    size_t given = records->len, count = 0;
     GHashTableIter iterator;
     g_hash_table_iter_init(&iterator, agent->unsaved);
     while (count < G_N_ELEMENTS(names) && g_hash_table_iter_next(&iterator, &names[count], NULL)) {
         const Brood__ChildStatus *status = supervisor_status(agent->supervisor, names[count]);
         if (status != NULL && !status->ended) add_record(agent, names[count++], records);
     }
-    if (!store_save_all(agent->store, records, NULL)) return false;
-    for (size_t i = 0; i < count; i++)
-        g_hash_table_remove(agent->unsaved, names[i]);
-    return true;
+    size_t saved = store_save_many(agent->store, records, NULL);
+    for (size_t i = given; i < saved; i++)
+        g_hash_table_remove(agent->unsaved, names[i - given]);
+    return saved;
 }
 
 /* Starts the first of the queue. Where a step fails, start_as repeats it and tells why. */
@@ -231,10 +232,12 @@ static void start_batch(struct agent *agent)
         prepared[count] = prepare_start(agent, &awaited->effect, &failure);
         if (prepared[count++]) add_record(agent, awaited->name, records);
     }
-    bool saved = save_batch(agent, records);
+    size_t saved = save_batch(agent, records), used = 0;
     for (size_t i = 0; i < count; i++) {
         const struct awaited_start *awaited = g_queue_peek_head(&agent->queued_starts);
-        start_as(agent, &awaited->effect, NULL, prepared[i] && saved);
+        bool recorded = prepared[i] && saved > 0;
+        if (recorded && used++ == saved) return; /* the disk is slow: the rest stays queued */
+        start_as(agent, &awaited->effect, NULL, recorded);
         g_hash_table_remove(agent->awaited, awaited->name);
     }
 }

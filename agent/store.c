@@ -16,6 +16,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define MANY_US (100 * G_TIME_SPAN_MILLISECOND) /* far below the disk thread's patience */
+
 /* One change on the disk. */
 struct write {
     enum { WRITE_FILE, WRITE_RECORD, WRITE_RECORDS, WRITE_END, WRITE_GONE } kind;
@@ -24,7 +26,8 @@ struct write {
     size_t size;
     uint64_t epoch; /* WRITE_END: which one has ended, and how */
     uint32_t mark;
-    GPtrArray *records; /* WRITE_RECORDS */
+    GPtrArray *records; /* WRITE_RECORDS, and how many of them are done */
+    size_t done;
 };
 
 struct store {
@@ -160,25 +163,27 @@ static void write_record(struct store *store, const struct write *write, GError 
     }
 }
 
-static void write_records(struct store *store, const GPtrArray *records, GError **error)
+static void write_records(struct store *store, struct write *write, GError **error)
 {
-    for (guint i = 0; i < records->len && *error == NULL; i++) {
+    gint64 end_us = g_get_monotonic_time() + MANY_US;
+    while (write->done < write->records->len && *error == NULL) {
         struct write one = {.kind = WRITE_RECORD};
-        one.bytes = g_bytes_get_data(g_ptr_array_index(records, i), &one.size);
+        one.bytes = g_bytes_get_data(g_ptr_array_index(write->records, write->done++), &one.size);
         write_record(store, &one, error);
+        if (g_get_monotonic_time() >= end_us) return;
     }
 }
 
 static void write_in_thread(void *data)
 {
     struct store *store = data;
-    const struct write *write = &store->write;
+    struct write *write = &store->write;
     GError **error = &store->error;
     unsigned wait = waits_begin("writing to '%s'", store->directory);
     switch (write->kind) {
     case WRITE_FILE: store_write_file(write->name, write->bytes, write->size, error); break;
     case WRITE_RECORD: write_record(store, write, error); break;
-    case WRITE_RECORDS: write_records(store, write->records, error); break;
+    case WRITE_RECORDS: write_records(store, write, error); break;
     case WRITE_END: write_end(store->records, write, error); break;
     case WRITE_GONE:
         if (record_file_mark(store->records, write->name, RECORD_GONE, error))
@@ -215,9 +220,10 @@ bool store_save(struct store *store, const char *name, const uint8_t *bytes, siz
     return submit(store, (struct write){WRITE_RECORD, name, bytes, .size = size}, error);
 }
 
-bool store_save_all(struct store *store, GPtrArray *records, GError **error)
+size_t store_save_many(struct store *store, GPtrArray *records, GError **error)
 {
-    return submit(store, (struct write){WRITE_RECORDS, .records = records}, error);
+    if (!submit(store, (struct write){WRITE_RECORDS, .records = records}, error)) return 0;
+    return store->write.done;
 }
 
 bool store_forget(struct store *store, const char *name, GError **error)

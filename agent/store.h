@@ -28,9 +28,9 @@ const struct identity *store_identity(const struct store *store);
 /* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
                 GError **error);
-/* The same for the GBytes of several, which must not change afterwards, in one wait. On an error
- * some of them may be saved. */
-bool store_save_all(struct store *store, GPtrArray *records, GError **error);
+/* The same for the GBytes of several, which must not change afterwards, in one wait. Returns how
+ * many are saved, from the first on: on a slow disk not all. 0 on an error; some may be saved. */
+size_t store_save_many(struct store *store, GPtrArray *records, GError **error);
 /* Deletes the record of `name`. Works on a full disk. */
 bool store_forget(struct store *store, const char *name, GError **error);
 /* Marks the child's record as ended (end_mark.h), or deletes it if it is of another epoch. Works on

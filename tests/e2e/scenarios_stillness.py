@@ -7,6 +7,7 @@ import http.client
 import os
 import shutil
 import signal
+import struct
 import subprocess
 import time
 
@@ -109,6 +110,22 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
     cluster.wait_state("stopped", "stopped", seconds=30 * cluster.slow)
     wait_until("what had crashed runs again", lambda: cluster.child("crashed")["pid"] not in (None, pids["crashed"]), 60 * cluster.slow)
     expect_equal(cluster.child("quiet")["pid"], pids["quiet"], "the process of a child that has nothing to do with it")
+
+
+@scenario(servers=1, agents=1, seconds=120)
+def a_slow_disk_slows_a_burst_of_starts_and_fails_none(cluster):
+    steering, slow, other_files, count = os.path.join(cluster.directory, "steering"), 5, 8, 40  # see failing_disk.c
+    with open(steering, "wb") as file:
+        file.write(struct.pack("=4I", slow, other_files, 0, 2 ** 31).ljust(4096, b"\0"))
+    cluster.stop()
+    cluster.programs["dev"].environment = {"LD_PRELOAD": os.path.join(cluster.build, "tests/torture/failing_disk.so"),
+                                           "BROOD_FAILING_DISK": steering, "BROOD_FAILING_DISK_DIR": os.path.join(cluster.data, "agent-n1")}
+    cluster.start()
+    cluster.apply([{"name": "once", "count": count, "command": ["/bin/sleep", "100000"], "restart": "temporary"}])
+    wait_until("each runs or has failed", lambda: all(child["state"] in ("running", "failed") for child in cluster.children()), 60 * cluster.slow, 0.1)
+    expect_equal([child["reason"] for child in cluster.children("state=failed")][:1], [], "reasons of failures")
+    with open(steering, "rb") as file:
+        expect(struct.unpack_from("=I", file.read(), 16)[0] >= count, "the disk was not slow")
 
 
 def peak_memory_mib(pid):

@@ -67,7 +67,7 @@ bool store_save(struct store *store, const char *name, const uint8_t *bytes, siz
     return true;
 }
 
-bool store_save_all(struct store *store, GPtrArray *records, GError **error)
+size_t store_save_many(struct store *store, GPtrArray *records, GError **error)
 {
     bool saved = true;
     for (guint i = 0; i < records->len && saved; i++) {
@@ -77,7 +77,7 @@ bool store_save_all(struct store *store, GPtrArray *records, GError **error)
         saved = store_save(store, record->status->name, bytes, size, error);
         brood__agent_record__free_unpacked(record, NULL);
     }
-    return saved;
+    return saved ? records->len : 0;
 }
 
 /* In place, as a full disk lets it be done. */

@@ -1,5 +1,5 @@
-/* failing_disk.c — preloaded into a server: makes some of its writes to its data directory fail, as
- * a disk does that is broken or full. Steered from outside through a mapped file.
+/* failing_disk.c — preloaded into brood: makes some of its writes to its data directory fail or
+ * wait, as a disk does that is broken, full or slow. Steered from outside through a mapped file.
  *
  * libraft 0.15 writes its log by io_submit, which it calls through syscall(), from the loop and
  * from libuv's threads; it asks for room by posix_fallocate, and writes terms, votes and snapshots
@@ -31,7 +31,9 @@ enum kind {
     KIND_REPORTED, /* all is written, and EIO reported afterwards */
     KIND_FULL,     /* ENOSPC */
     KIND_SHORT,    /* a part is written, and no error reported */
+    KIND_SLOW,     /* it succeeds after SLOW_US */
 };
+#define SLOW_US 40000
 enum target { TARGET_LOG, TARGET_METADATA, TARGET_SNAPSHOT, TARGET_OTHER, TARGETS };
 
 /* tests/torture/faults.py writes it; `kind` last. */
@@ -133,7 +135,9 @@ static enum kind next_fault(int file)
     if (take_one(&steering->skip)) return KIND_NONE;
     if (!take_one(&steering->times)) return KIND_NONE;
     __atomic_add_fetch(&steering->hits, 1, __ATOMIC_RELAXED);
-    return kind;
+    if (kind != KIND_SLOW) return kind;
+    usleep(SLOW_US);
+    return KIND_NONE;
 }
 
 static int error_of(enum kind kind)
@@ -219,6 +223,7 @@ static long failing_submit(long context, long count, struct iocb **blocks)
         result = submit(context, count, blocks);
         if (result != 1) is_reported((uint64_t)(uintptr_t)blocks[0]);
         return result;
+    case KIND_SLOW:
     case KIND_NONE: break;
     }
     return submit(context, count, blocks);
