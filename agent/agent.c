@@ -313,12 +313,10 @@ static bool check_warden(GError **error)
 
 static bool write_pid(struct agent *agent, GError **error)
 {
-    char text[24];
     agent->pid_file = agent->options->pid_file != NULL
                           ? g_strdup(agent->options->pid_file)
                           : g_build_filename(agent->options->data_dir, "agent.pid", NULL);
-    g_snprintf(text, sizeof text, "%d\n", (int)getpid());
-    return check_warden(error) && store_write_file(agent->pid_file, text, strlen(text), error);
+    return check_warden(error) && store_claim(agent->store, agent->pid_file, error);
 }
 
 static void open_timers(struct agent *agent)
@@ -535,8 +533,7 @@ void agent_outlive_warden(struct agent *agent)
     if (!agent->telling && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
     if (!agent_empty_leftovers(agent))
         log_warning("some processes of the dead warden cannot be killed");
-    /* Our records are stale if another agent has come and gone meanwhile. */
-    if (store_read_pid(agent->pid_file) == getpid()) agent_release_reserved(agent);
+    agent_release_reserved(agent);
     if (lock >= 0) close(lock);
 }
 

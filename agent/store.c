@@ -36,6 +36,8 @@ struct store {
     struct record_file *records;
     struct secret_files *secrets;
     struct identity identity;
+    pid_t warden;
+    char *pid_file; /* NULL: not claimed yet */
     /* The disk thread's while it is busy. A write may outlast its caller, so it points to copies.
      */
     struct write write;
@@ -55,12 +57,6 @@ bool store_write_file(const char *path, const void *bytes, size_t size, GError *
     if (written && rename(new_path, path) != 0) written = fail_errno(error, "rename to", path);
     if (!written) unlink(new_path); /* on a full disk each byte counts */
     return written;
-}
-
-int64_t store_read_pid(const char *path)
-{
-    g_autofree char *text = NULL;
-    return g_file_get_contents(path, &text, NULL, NULL) ? g_ascii_strtoll(text, NULL, 10) : 0;
 }
 
 /* The children and the lease of another agent must not be adopted. */
@@ -90,6 +86,7 @@ struct store *store_open(const char *directory, const struct secret_keys *keys, 
     }
     struct store *store = g_new0(struct store, 1);
     store->directory = g_strdup(directory);
+    store->warden = getppid();
     g_autofree char *records = g_build_filename(directory, "children.records", NULL);
     if (open_identity(store, error) &&
         (store->records = record_file_open(records, error)) != NULL) {
@@ -114,6 +111,7 @@ void store_close(struct store *store)
     if (store == NULL || !disk_thread_close(store->disk)) return;
     clear_write(store);
     g_free(store->directory);
+    g_free(store->pid_file);
     record_file_close(store->records);
     secret_files_close(store->secrets);
     identity_close(&store->identity);
@@ -123,6 +121,23 @@ void store_close(struct store *store)
 const struct identity *store_identity(const struct store *store)
 {
     return &store->identity;
+}
+
+bool store_claim(struct store *store, const char *pid_file, GError **error)
+{
+    g_autofree char *text = g_strdup_printf("%d\n", (int)getpid());
+    store->pid_file = g_strdup(pid_file);
+    return store_write_file(pid_file, text, strlen(text), error);
+}
+
+static bool check_claim(const struct store *store, GError **error)
+{
+    if (store->pid_file == NULL || getppid() == store->warden) return true;
+    g_autofree char *text = small_file_read(store->pid_file, NULL);
+    if (text != NULL && g_ascii_strtoll(text, NULL, 10) == getpid()) return true;
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_PERM,
+                "write to '%s': another agent has taken over", store->directory);
+    return false;
 }
 
 /* ---------------------------------------------------------------- writing */
@@ -174,12 +189,8 @@ static void write_records(struct store *store, struct write *write, GError **err
     }
 }
 
-static void write_in_thread(void *data)
+static void carry_out(struct store *store, struct write *write, GError **error)
 {
-    struct store *store = data;
-    struct write *write = &store->write;
-    GError **error = &store->error;
-    unsigned wait = waits_begin("writing to '%s'", store->directory);
     switch (write->kind) {
     case WRITE_FILE: store_write_file(write->name, write->bytes, write->size, error); break;
     case WRITE_RECORD: write_record(store, write, error); break;
@@ -190,6 +201,13 @@ static void write_in_thread(void *data)
             secret_files_remove(store->secrets, write->name, error);
         break;
     }
+}
+
+static void write_in_thread(void *data)
+{
+    struct store *store = data;
+    unsigned wait = waits_begin("writing to '%s'", store->directory);
+    if (check_claim(store, &store->error)) carry_out(store, &store->write, &store->error);
     waits_end(wait);
 }
 

@@ -24,6 +24,10 @@ struct store *store_open(const char *directory, const struct secret_keys *keys, 
 void store_close(struct store *store);
 /* A copied directory gets a new identity, and loses the records and the lease. */
 const struct identity *store_identity(const struct store *store);
+/* Writes our pid to `pid_file`. The directory's lock is the warden's, so once
+ * that has died, every write fails unless the file still names us: an agent that was paused must
+ * not write over its successor. */
+bool store_claim(struct store *store, const char *pid_file, GError **error);
 
 /* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
@@ -58,7 +62,5 @@ char *store_read_servers(const struct store *store, const char *given);
 
 /* Replaces a file by rename, without the fsync of g_file_set_contents. Blocks; any thread. */
 bool store_write_file(const char *path, const void *bytes, size_t size, GError **error);
-/* The number in a pid file; 0 if it cannot be read. Blocks; any thread. */
-int64_t store_read_pid(const char *path);
 
 #endif

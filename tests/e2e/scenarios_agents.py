@@ -205,6 +205,31 @@ def an_agent_that_was_halted_frees_no_incarnation_once_another_has_been_there(cl
     expect(tokens[0] < tokens[1] < tokens[2], f"the fencing tokens: {tokens}")
 
 
+@scenario(servers=1, agents=1, restart=False, seconds=60)
+def an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster):
+    cluster.put(cluster.witness_spec("web", "beat=0"))
+    log, records = pathlib.Path(cluster.data, "agent-n1.log"), pathlib.Path(cluster.data, "agent-n1", "children.records")
+    command = command_beside(cluster, "warden-n1")
+    halted = cluster.kill("agent-n1", signal.SIGSTOP)
+    os.kill(cluster.child("web")["pid"], signal.SIGKILL)  # news that it will want to record
+    wait_until("the warden has seen the end", lambda: "ended by signal 9" in log.read_text(), 10 * cluster.slow)
+    cluster.kill("warden-n1")
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as second:
+        try:
+            wait_until("it runs under the second warden", lambda: cluster.pid("agent-n1") not in (None, halted) and any(
+                process_lives(start[2]) for start in cluster.starts("web")), 20 * cluster.slow)
+            successor = cluster.kill("agent-n1", signal.SIGSTOP)
+            wait_until("the successor stands", lambda: all(
+                stat.read_text().split()[2] == "T" for stat in pathlib.Path(f"/proc/{successor}/task").glob("*/stat")), 10 * cluster.slow)
+            before = records.read_bytes()
+            os.kill(halted, signal.SIGCONT)
+            wait_until("the halted agent ends", lambda: not process_lives(halted), 20 * cluster.slow)
+            expect(records.read_bytes() == before, "the successor's records have been changed")
+        finally:
+            cluster.kill("agent-n1", signal.SIGCONT)
+            second.terminate()
+
+
 @scenario(servers=1, agents=1, seconds=60)
 def an_agent_whose_warden_died_before_it_began_leaves_the_pid_file_alone(cluster):
     successor = cluster.pid("agent-n1")

@@ -4,7 +4,6 @@
 #include "model/limits.h"
 #include "tests/simulation/node.h"
 #include <string.h>
-#include <unistd.h>
 
 #define HEADER_SIZE 25 /* as in record_file.c, with the end of the name */
 
@@ -174,10 +173,12 @@ char *store_read_servers(const struct store *store, const char *given)
 }
 
 /* A node has one agent at a time here. */
-int64_t store_read_pid(const char *path)
+bool store_claim(struct store *store, const char *pid_file, GError **error)
 {
-    (void)path;
-    return getpid();
+    (void)store;
+    (void)pid_file;
+    (void)error;
+    return true;
 }
 
 bool store_write_file(const char *path, const void *bytes, size_t size, GError **error)
