@@ -5,7 +5,7 @@
 #define BROOD_AGENT_SECRET_FILES_H
 
 #include "agent/record_file.h"
-#include "model/secret_keys.h"
+#include "model/secret_sealing.h"
 
 struct secret_files;
 /* Removes the files of children that are not in `records`. Borrows `keys`; NULL: no sealing. */

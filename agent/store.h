@@ -11,7 +11,7 @@
 
 #include "agent/identity.h"
 #include "model/brood.pb-c.h"
-#include "model/secret_keys.h"
+#include "model/secret_sealing.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_CLI_SECRETS_H
 #define BROOD_CLI_SECRETS_H
 
-#include "model/secret_keys.h"
+#include "model/secret_sealing.h"
 #include <cjson/cJSON.h>
 #include <glib.h>
 

@@ -8,7 +8,7 @@
 #include "http/sender.h"
 #include "model/json.h"
 #include "model/limits.h"
-#include "model/secret_keys.h"
+#include "model/secret_sealing.h"
 #include "model/secrets.h"
 
 #include <string.h>

@@ -22,7 +22,7 @@ model_libmodel_a_SOURCES = \
 	model/spec_privilege.c model/spec_privilege.h \
 	model/token.c model/token.h \
 	model/nearest.c model/nearest.h \
-	model/secret_keys.c model/secret_keys.h \
+	model/secret_sealing.c model/secret_sealing.h \
 	model/secrets.c model/secrets.h \
 	model/secrets_merge.c \
 	model/signals.c model/signals.h \

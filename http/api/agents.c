@@ -10,7 +10,7 @@
 #include "model/json.h"
 #include "model/limits.h"
 #include "model/message_check.h"
-#include "model/secret_keys.h"
+#include "model/secret_sealing.h"
 #include "model/spec.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* test_secrets.c — secrets in JSON, what a write does to them, and sealing. */
 #include "base/message.h"
-#include "model/secret_keys.h"
+#include "model/secret_sealing.h"
 #include "model/secrets.h"
 #include "tests/unit/model/model_test.h"
 

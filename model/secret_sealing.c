@@ -1,4 +1,4 @@
-#include "model/secret_keys.h"
+#include "model/secret_sealing.h"
 #include "model/limits.h"
 #include "model/secrets.h"
 #include <glib.h>

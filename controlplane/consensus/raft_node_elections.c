@@ -1,4 +1,4 @@
-/* raft_node_early.c — two things that libraft would do at a later tick: an election when the
+/* raft_node_elections.c — two things that libraft would do at a later tick: an election when the
  * leader has ended or is silent, and telling the followers what is committed.
  *
  * Only timers are moved, and Raft's safety does not depend on timers. An election still begins with

@@ -1,8 +1,8 @@
-/* secret_keys.h — seals and opens the secrets of a spec with AES-256-SIV (RFC 5297). Pure; any
+/* secret_sealing.h — seals and opens the secrets of a spec with AES-256-SIV (RFC 5297). Pure; any
  * thread. Equal values of a variable give equal bytes: see docs/decisions/0020-secrets-and-dns.md.
  */
-#ifndef BROOD_MODEL_SECRET_KEYS_H
-#define BROOD_MODEL_SECRET_KEYS_H
+#ifndef BROOD_MODEL_SECRET_SEALING_H
+#define BROOD_MODEL_SECRET_SEALING_H
 
 #include "model/brood.pb-c.h"
 #include "model/fault.h"
