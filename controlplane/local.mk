@@ -21,9 +21,9 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/consensus/raft_guard_reads.c \
 	controlplane/consensus/raft_inspect.c controlplane/consensus/raft_inspect.h \
 	controlplane/consensus/raft_node.c controlplane/consensus/raft_node.h \
+	controlplane/consensus/raft_node_elections.c \
 	controlplane/consensus/raft_node_internal.h \
 	controlplane/consensus/raft_node_open.c \
-	controlplane/consensus/raft_node_elections.c \
 	controlplane/consensus/raft_node_snapshot.c \
 	controlplane/consensus/raft_recovery.c controlplane/consensus/raft_recovery.h \
 	controlplane/consensus/raft_segment.c controlplane/consensus/raft_segment.h \

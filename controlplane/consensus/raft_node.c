@@ -105,6 +105,27 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
                                      .snapshot_put = raft_node_snapshot_put};
 }
 
+/* ---- telling the followers what is committed, before the next heartbeat would */
+
+#define IDLE_MS 2 /* a batch that follows within this time carries the commit index for free */
+
+static void on_idle(uv_timer_t *timer)
+{
+    struct raft_node *node = timer->data;
+    if (!node->closing && node->batch == NULL) raft_guard_heartbeat(node->guard);
+}
+
+static void announce_commit(struct raft_node *node)
+{
+    uv_update_time(node->idle_timer.loop); /* applying the batch may have taken longer than that */
+    uv_timer_start(&node->idle_timer, on_idle, IDLE_MS, 0);
+}
+
+void raft_node_hasten_commit(struct raft_node *node)
+{
+    if (!node->closing) uv_timer_start(&node->idle_timer, on_idle, 0, 0);
+}
+
 /* ---- the batch in flight */
 
 static void batch_called(struct batch *batch)
@@ -202,7 +223,7 @@ static void node_finish_batch(struct raft_node *node)
     bool leads = raft_node_is_ready(node) && node->raft.current_term == batch->term;
     bool lost = !batch->done && (batch->lost || !leads);
     if (!batch->done && !lost) return;
-    if (!lost && batch->count > 0) raft_node_announce_commit(node);
+    if (!lost && batch->count > 0) announce_commit(node);
     node->batch = NULL;
     batch->node = NULL;
     if (batch->called) g_free(batch);

@@ -1,15 +1,11 @@
-/* raft_node_elections.c — two things that libraft would do at a later tick: an election when the
- * leader has ended or is silent, and telling the followers what is committed.
+/* raft_node_elections.c — an election as soon as the leader has ended or is silent, and not at a
+ * later tick of libraft.
  *
  * Only timers are moved, and Raft's safety does not depend on timers. An election still begins with
  * a pre-vote (Ongaro, "Consensus", 9.6), so one follower's false alarm deposes nobody. */
 #include "controlplane/consensus/raft_node_internal.h"
 
 #define DRAIN_MS 2 /* to read the leader's last messages, which would make it look alive */
-#define IDLE_MS 2  /* a batch that follows within this time carries the commit index for free */
-
-/* ---- elections */
-
 #define TURNS_PER_HEARTBEAT 3 /* voters campaign in turns, so that they do not split the vote */
 #define LOOKS_PER_TIMEOUT 3
 #define GREETINGS 2 /* the first write to a closed connection succeeds; only the second fails */
@@ -107,23 +103,4 @@ void raft_node_open_lookout(struct raft_node *node)
     uv_timer_init(node->loop, &node->lookout.timer);
     node->lookout.timer.data = node;
     on_look(&node->lookout.timer);
-}
-
-/* ---- the commit index */
-
-static void on_idle(uv_timer_t *timer)
-{
-    struct raft_node *node = timer->data;
-    if (!node->closing && node->batch == NULL) raft_guard_heartbeat(node->guard);
-}
-
-void raft_node_announce_commit(struct raft_node *node)
-{
-    uv_update_time(node->idle_timer.loop); /* applying the batch may have taken longer than that */
-    uv_timer_start(&node->idle_timer, on_idle, IDLE_MS, 0);
-}
-
-void raft_node_hasten_commit(struct raft_node *node)
-{
-    if (!node->closing) uv_timer_start(&node->idle_timer, on_idle, 0, 0);
 }

@@ -116,10 +116,6 @@ void raft_node_set_install_timeout(struct raft_node *node);
 /* The clock of `newest_ms` and `failed_ms`: never 0. */
 uint64_t raft_node_now_ms(void);
 
-/* raft_node_elections.c: commands were committed. Followers hear of it before the next heartbeat.
- */
-void raft_node_announce_commit(struct raft_node *node);
-
 /* raft_node_elections.c: starts the timer of `lookout`, which runs until it is closed. */
 void raft_node_open_lookout(struct raft_node *node);
 
