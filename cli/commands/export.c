@@ -3,6 +3,7 @@
 #include "cli/manifest_vars.h"
 #include "cli/pages.h"
 #include "cli/yaml.h"
+#include "model/brood.pb-c.h"
 #include "model/limits.h"
 #include <stdio.h>
 #include <string.h>
@@ -10,14 +11,14 @@
 /* A manifest with a supervisor's settings, under the names that they have there. */
 static cJSON *manifest_new(const cJSON *supervisor)
 {
-    static const char *const settings[] = {"strategy", "max_children", "max_restarts",
-                                           "max_seconds", "on_limit"};
+    const ProtobufCMessageDescriptor *settings = &brood__supervisor_spec__descriptor;
     cJSON *manifest = cJSON_CreateObject();
     cJSON_AddStringToObject(manifest, "supervisor", json_text(supervisor, "name"));
-    for (size_t i = 0; i < G_N_ELEMENTS(settings); i++) {
-        const cJSON *value = json_member(supervisor, settings[i]);
-        if (value != NULL && !cJSON_IsNull(value))
-            cJSON_AddItemToObject(manifest, settings[i], cJSON_Duplicate(value, true));
+    for (size_t i = 0; i < settings->n_fields; i++) {
+        const char *field = settings->fields[i].name;
+        const cJSON *value = json_member(supervisor, field);
+        if (value != NULL && !cJSON_IsNull(value) && strcmp(field, "name") != 0)
+            cJSON_AddItemToObject(manifest, field, cJSON_Duplicate(value, true));
     }
     cJSON_AddArrayToObject(manifest, "children");
     return manifest;
