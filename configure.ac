@@ -48,6 +48,8 @@ AC_SUBST([LIBRAFT_PREFIX])
 AC_SUBST([RAFT_CFLAGS], ["-I$LIBRAFT_PREFIX/include"])
 # Of lz4 it needs the library alone, which every Debian has, and none of its development files.
 AC_SUBST([RAFT_LIBS], ["${raft_pc%/pkgconfig/*}/libraft.a -l:liblz4.so.1 $UV_LIBS"])
+# See controlplane/consensus/aio_release.h. Our archive comes before libraft's, so the wrapper has to be asked for.
+AC_SUBST([WRAP_AIO], ["-Wl,--wrap=io_destroy,--undefined=__wrap_io_destroy"])
 AC_MSG_CHECKING([whether raft.h is the one that the guard knows])
 saved_CPPFLAGS=$CPPFLAGS saved_LIBS=$LIBS
 CPPFLAGS="$CPPFLAGS $RAFT_CFLAGS" LIBS="$RAFT_LIBS $LIBS"

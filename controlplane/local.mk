@@ -55,4 +55,4 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/peers/peer_pump.c \
 	controlplane/peers/peer_stream.c controlplane/peers/peer_stream.h \
 	controlplane/peers/peer_tls.c controlplane/peers/peer_tls.h
-CONTROLPLANE_LIBS = controlplane/libcontrolplane.a $(TLS_LIBS) $(RAFT_FSM_LIBS) $(UV_LIBS)
+CONTROLPLANE_LIBS = controlplane/libcontrolplane.a $(TLS_LIBS) $(RAFT_FSM_LIBS) $(UV_LIBS) $(WRAP_AIO)

@@ -3,10 +3,9 @@
  * libraft gives each segment of its log a kernel context for asynchronous I/O, and ends that with
  * io_destroy when the segment is full and after each snapshot. The kernel then waits until all
  * processors have taken note, 25 to 50 ms, in which the loop would neither commit nor send a
- * heartbeat. libraft has no hook there, but makes the call through the C library's syscall(). So
- * this module defines that function for the whole program. It passes every call on but io_destroy,
- * which it leaves to a thread of its own. That is sound because libraft ends a context only after
- * its last write has been answered, and never names it again. */
+ * heartbeat. libraft has no hook there, but it is linked statically, so the linker sends its calls
+ * of io_destroy here, and they are left to a thread. That is sound because libraft ends a context
+ * only after its last write has been answered, and never names it again. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_AIO_RELEASE_H
 #define BROOD_CONTROLPLANE_CONSENSUS_AIO_RELEASE_H
 

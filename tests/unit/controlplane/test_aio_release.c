@@ -5,11 +5,11 @@
 #include <linux/aio_abi.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+int io_destroy(aio_context_t context); /* libraft's */
 
 static aio_context_t context_new(void)
 {
@@ -36,9 +36,9 @@ START_TEST(before_it_begins_contexts_are_ended_by_whoever_asks)
 {
     aio_context_t context = context_new();
     ck_assert(context_lives(context));
-    ck_assert_int_eq(syscall(SYS_io_destroy, context), 0);
+    ck_assert_int_eq(io_destroy(context), 0);
     ck_assert(!context_lives(context));
-    ck_assert_int_eq(syscall(SYS_io_destroy, context), -1);
+    ck_assert_int_eq(io_destroy(context), -1);
     ck_assert_int_eq(errno, EINVAL);
     ck_assert_uint_eq(aio_release_count(), 0);
 }
@@ -52,23 +52,10 @@ START_TEST(contexts_are_ended_by_the_thread)
     for (size_t i = 0; i < 8; i++)
         contexts[i] = context_new();
     for (size_t i = 0; i < 8; i++)
-        ck_assert_int_eq(syscall(SYS_io_destroy, contexts[i]), 0);
+        ck_assert_int_eq(io_destroy(contexts[i]), 0);
     ck_assert_uint_eq(aio_release_count(), 8);
     for (size_t i = 0; i < 8; i++)
         await_end(contexts[i]);
-}
-END_TEST
-
-START_TEST(every_other_call_is_passed_on_with_all_it_has)
-{
-    ck_assert_int_eq(syscall(SYS_getpid), getpid());
-    long page =
-        syscall(SYS_mmap, NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    ck_assert_int_ne(page, -1);
-    memset((void *)page, 1, 4096);
-    ck_assert_int_eq(syscall(SYS_munmap, page, 4096), 0);
-    ck_assert_int_eq(syscall(SYS_close, -1), -1);
-    ck_assert_int_eq(errno, EBADF);
 }
 END_TEST
 
@@ -79,7 +66,6 @@ int main(void)
     tcase_set_timeout(tests, 30);
     tcase_add_test(tests, before_it_begins_contexts_are_ended_by_whoever_asks);
     tcase_add_test(tests, contexts_are_ended_by_the_thread);
-    tcase_add_test(tests, every_other_call_is_passed_on_with_all_it_has);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
