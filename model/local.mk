@@ -28,7 +28,6 @@ model_libmodel_a_SOURCES = \
 	model/signals.c model/signals.h \
 	model/spec.c model/spec.h \
 	model/spec_diff.c model/spec_diff.h \
-	model/spec_checks.c \
 	model/spec_daemon.c \
 	model/spec_helpers.c model/spec_helpers.h \
 	model/variables.c model/variables.h \

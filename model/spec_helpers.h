@@ -30,9 +30,4 @@ bool check_arguments(char *const *command, size_t count, const struct json_path 
 /* spec_daemon.c */
 bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
 
-/* spec_checks.c */
-bool check_ready(const Brood__ChildSpec *spec, const struct json_path *parent, struct fault *fault);
-bool check_health(const Brood__ChildSpec *spec, const struct json_path *parent,
-                  struct fault *fault);
-
 #endif
