@@ -9,6 +9,7 @@ base_libbase_a_SOURCES = \
 	base/delta.c base/delta.h \
 	base/disk_room.h \
 	base/fail_errno.c base/fail_errno.h \
+	base/folder.c base/folder.h \
 	base/hash.h \
 	base/heap_trim.c base/heap_trim.h \
 	base/hex.h \

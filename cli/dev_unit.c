@@ -2,7 +2,6 @@
 #include "base/random.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <linux/close_range.h>
 #include <poll.h>
 #include <signal.h>
@@ -252,18 +251,4 @@ bool dev_secret_write(const struct dev_settings *settings, GError **error)
     if (secret == NULL) return false;
     g_autofree char *line = g_strconcat(secret, "\n", NULL);
     return g_file_set_contents_full(path, line, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, error);
-}
-
-static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *place)
-{
-    (void)status, (void)kind, (void)place;
-    return remove(path);
-}
-
-bool dev_remove_directory(const char *path, GError **error)
-{
-    if (nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS) == 0) return true;
-    g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "remove %s: %s", path,
-                g_strerror(errno));
-    return false;
 }

@@ -53,7 +53,4 @@ pid_t dev_process_leftover(const char *pid_file, const char *word);
 /* Kills all our descendants; false if some are still there after 5 s. */
 bool dev_process_kill_rest(void);
 
-/* Removes a folder with all that is in it; links are not followed. */
-bool dev_remove_directory(const char *path, GError **error);
-
 #endif

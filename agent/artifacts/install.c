@@ -1,4 +1,5 @@
 #include "agent/artifacts/install.h"
+#include "base/folder.h"
 #include "agent/artifacts/tree.h"
 #include "base/clock.h"
 #include "base/fail_errno.h"
@@ -140,7 +141,7 @@ static bool make_folder(const char *path, mode_t mode, GError **error)
 static bool fill(const struct install *install, GError **error)
 {
     const char *root = install->root;
-    return tree_remove(root, error) && make_folder(root, 0755, error) &&
+    return folder_remove(root, error) && make_folder(root, 0755, error) &&
            for_each(install, fetch, error) && for_each(install, unpack, error) &&
            tree_adopt(root, error) && for_each(install, place_file, error) &&
            tree_adopt(root, error) && tree_sync(root, error);
@@ -158,7 +159,7 @@ bool artifacts_install(const struct artifact_order *order, const char *path, con
     bool done = make_folder(cache, 0711, error) && make_folder(part, 0700, error) &&
                 fill(&install, error) &&
                 (rename(root, path) == 0 || fail_errno(error, "make", path));
-    if (!g_error_matches(*error, G_FILE_ERROR, G_FILE_ERROR_AGAIN)) tree_remove(part, NULL);
+    if (!g_error_matches(*error, G_FILE_ERROR, G_FILE_ERROR_AGAIN)) folder_remove(part, NULL);
     return done;
 }
 
@@ -167,7 +168,7 @@ bool artifacts_uninstall(const char *path, GError **error)
     g_autofree char *part = g_strconcat(path, ".part", NULL);
     g_autofree char *gone =
         g_strconcat(path, ".gone", NULL); /* it loses its name while it is whole */
-    return tree_remove(part, error) && tree_remove(gone, error) &&
+    return folder_remove(part, error) && folder_remove(gone, error) &&
            (rename(path, gone) == 0 || errno == ENOENT || fail_errno(error, "remove", path)) &&
-           tree_remove(gone, error);
+           folder_remove(gone, error);
 }

@@ -1,10 +1,8 @@
 #include "agent/artifacts/tree.h"
 #include "base/fail_errno.h"
 #include "model/artifact.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -102,15 +100,4 @@ uint64_t tree_bytes(const char *root)
 {
     walk(root, measure_one, NULL);
     return walking.bytes;
-}
-
-static int remove_one(const char *path, const struct stat *status, int kind, struct FTW *place)
-{
-    (void)status, (void)kind, (void)place;
-    return remove(path) == 0 ? 0 : failed("remove", path);
-}
-
-bool tree_remove(const char *root, GError **error)
-{
-    return (access(root, F_OK) != 0 && errno == ENOENT) || walk(root, remove_one, error);
 }

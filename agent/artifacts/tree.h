@@ -13,7 +13,5 @@ bool tree_adopt(const char *root, GError **error);
 bool tree_sync(const char *root, GError **error);
 /* The room that it takes on the disk, as far as it can be read. */
 uint64_t tree_bytes(const char *root);
-/* True also if it was not there. */
-bool tree_remove(const char *root, GError **error);
 
 #endif

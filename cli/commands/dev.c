@@ -3,6 +3,7 @@
  * One loop. Its events: a process of ours has ended (SIGCHLD), a unit is to be started again (its
  * timer), we are asked to end (SIGINT, SIGTERM, SIGHUP), a limit of ending has passed. */
 #include "cli/command.h"
+#include "base/folder.h"
 #include "cli/dev_unit.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -433,7 +434,7 @@ int dev_command(int argc, char **argv)
                                     .directory = directory,
                                     .restarts = !option_no_restart};
     exit_code = dev_run(&settings, program);
-    if (temporary && !dev_remove_directory(directory, &error))
+    if (temporary && !folder_remove(directory, &error))
         command_fail(EXIT_FAILED, "%s", error->message);
     return exit_code;
 }

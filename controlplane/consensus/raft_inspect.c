@@ -1,6 +1,7 @@
 #include "controlplane/consensus/raft_inspect.h"
 
 #include "base/fail_errno.h"
+#include "base/folder.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "raft_fsm/fsm.h"
@@ -71,17 +72,6 @@ static bool copy_files(const char *source, const char *target, GError **error)
         if (!copy_file(from, to, error)) return false;
     }
     return true;
-}
-
-static void remove_copy(const char *path)
-{
-    g_autoptr(GDir) directory = g_dir_open(path, 0, NULL);
-    const char *name;
-    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
-        g_autofree char *file = g_build_filename(path, name, NULL);
-        g_unlink(file);
-    }
-    if (g_rmdir(path) != 0) g_warning("cannot remove '%s': %s", path, g_strerror(errno));
 }
 
 /* ---- what libraft's loader finds */
@@ -157,7 +147,8 @@ static bool load(const char *data_dir, const struct raft_directory_mark *mark,
     g_autofree char *copy = g_dir_make_tmp("brood-check-XXXXXX", error);
     if (copy == NULL) return false;
     bool done = copy_files(files, copy, error) && load_copy(copy, mark, loaded, error);
-    remove_copy(copy);
+    g_autoptr(GError) left = NULL;
+    if (!folder_remove(copy, &left)) g_warning("%s", left->message);
     return done;
 }
 

@@ -1,4 +1,5 @@
 #include "agent/disk_thread.h"
+#include "base/folder.h"
 #include "agent/store.h"
 #include "model/limits.h"
 #include "tests/unit/agent/scenario.h"
@@ -21,22 +22,10 @@ static void set_up(void)
     ck_assert_ptr_nonnull(store);
 }
 
-static void remove_all(const char *path)
-{
-    GDir *entries = g_dir_open(path, 0, NULL);
-    const char *entry;
-    while (entries != NULL && (entry = g_dir_read_name(entries)) != NULL) {
-        g_autofree char *below = g_build_filename(path, entry, NULL);
-        remove_all(below);
-    }
-    if (entries != NULL) g_dir_close(entries);
-    g_remove(path);
-}
-
 static void tear_down(void)
 {
     store_close(store);
-    remove_all(directory);
+    folder_remove(directory, NULL);
     g_free(directory);
 }
 
@@ -255,7 +244,7 @@ START_TEST(a_copied_directory_is_another_agent)
     expect_records("");
     ck_assert(!store_read_lease(store, &lease));
     store_close(store);
-    remove_all(copy);
+    folder_remove(copy, NULL);
     store = first;
     open_again();
     ck_assert_str_eq(store_identity(store)->id, id);

@@ -1,5 +1,6 @@
 /* What `brood dev` starts, and how it deals with processes. */
 #include "cli/dev_unit.h"
+#include "base/folder.h"
 #include "tests/unit/cli/suites.h"
 #include <errno.h>
 #include <glib/gstdio.h>
@@ -20,7 +21,7 @@ static void make_folder(void)
 
 static void remove_folder(void)
 {
-    ck_assert(dev_remove_directory(folder, NULL));
+    ck_assert(folder_remove(folder, NULL));
     ck_assert(!g_file_test(folder, G_FILE_TEST_EXISTS));
     g_free(folder);
 }
@@ -190,21 +191,6 @@ START_TEST(what_is_left_is_killed_with_all_below_it)
 }
 END_TEST
 
-START_TEST(a_folder_goes_with_what_its_links_point_at_left_alone)
-{
-    g_autofree char *inner = g_build_filename(folder, "a", "b", NULL);
-    g_autofree char *kept = g_build_filename(folder, "kept", NULL);
-    g_autofree char *link = g_build_filename(inner, "link", NULL);
-    g_autofree char *top = g_build_filename(folder, "a", NULL);
-    ck_assert_int_eq(g_mkdir_with_parents(inner, 0700), 0);
-    ck_assert(g_file_set_contents(kept, "x", -1, NULL));
-    ck_assert_int_eq(symlink(kept, link), 0);
-    ck_assert(dev_remove_directory(top, NULL));
-    ck_assert(!g_file_test(top, G_FILE_TEST_EXISTS));
-    ck_assert(g_file_test(kept, G_FILE_TEST_EXISTS));
-}
-END_TEST
-
 Suite *dev_suite(void)
 {
     Suite *suite = suite_create("dev");
@@ -219,7 +205,6 @@ Suite *dev_suite(void)
     tcase_add_test(all, a_process_of_an_earlier_run_is_known_by_its_command_line);
     tcase_add_test(all, a_guarded_process_ends_with_the_one_who_guards_it);
     tcase_add_test(all, what_is_left_is_killed_with_all_below_it);
-    tcase_add_test(all, a_folder_goes_with_what_its_links_point_at_left_alone);
     suite_add_tcase(suite, all);
     return suite;
 }

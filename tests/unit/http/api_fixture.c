@@ -1,4 +1,5 @@
 #include "tests/unit/http/api_fixture.h"
+#include "base/folder.h"
 #include "base/clock.h"
 
 #include "http/http_server.h"
@@ -131,18 +132,6 @@ void api_open_three(void)
     open_servers(3);
 }
 
-static void remove_tree(const char *path)
-{
-    GDir *entries = g_dir_open(path, 0, NULL);
-    const char *name = NULL;
-    while (entries != NULL && (name = g_dir_read_name(entries)) != NULL) {
-        g_autofree char *inner = g_build_filename(path, name, NULL);
-        remove_tree(inner);
-    }
-    if (entries != NULL) g_dir_close(entries);
-    g_remove(path);
-}
-
 void api_close(void)
 {
     kill(getpid(), SIGTERM); /* each server's loop hears it */
@@ -152,7 +141,7 @@ void api_close(void)
         http_server_close(trial->http_server);
         server_close(trial->server);
         http_server_free(trial->http_server);
-        remove_tree(trial->directory);
+        folder_remove(trial->directory, NULL);
         g_free(trial->directory);
         g_free(trial->raft);
         g_free(trial->http);
