@@ -5,6 +5,7 @@ import dataclasses
 import statistics
 
 MORE_IS_BETTER = {"1/s", "MiB/s"}
+RUNS_MIN = 3  # to tell two builds apart
 NOT_COMPARED = {"ratio", "snapshots"}  # made of other figures, or a count of what was tried
 
 
@@ -26,11 +27,15 @@ def short(value):
 
 
 def compare(now, former):
-    """Better or worse only if each run of one build beats each run of the other.
+    """Better or worse only if each run of one build beats each run of the other. Of two equal builds, one is still called worse
+    in 1 of 20 figures with three runs, and in 1 of 252 with five; with one run it would be every other figure.
 
-    >>> [compare(Figure(unit, [1, 2]), Figure(unit, other)) for unit, other in (("ms", [3, 4]), ("1/s", [3, 4]), ("ms", [2, 4]))]
-    ['better', 'WORSE', 'alike']
+    >>> [compare(Figure(unit, [1, 2, 2]), Figure(unit, other))
+    ...  for unit, other in (("ms", [3, 4, 4]), ("1/s", [3, 4, 4]), ("ms", [2, 4, 4]), ("ms", [3, 4]))]
+    ['better', 'WORSE', 'alike', 'too few runs']
     """
+    if min(len(now.values), len(former.values)) < RUNS_MIN:
+        return "too few runs"
     above, below = min(now.values) > max(former.values), max(now.values) < min(former.values)
     if not above and not below:
         return "alike"
@@ -39,8 +44,9 @@ def compare(now, former):
 
 def beside_former(now, former):
     """The rows of a table, with its head first and a verdict last in each."""
-    return [["figure", "unit", "now", "former", ""]] + [
-        [name, figure.unit, str(figure), str(former[name]), compare(figure, former[name])]
+    return [["figure", "unit", "now", "former", "ratio", ""]] + [
+        [name, figure.unit, str(figure), str(former[name]), f"{figure.median() / former[name].median():.2f}" if former[name].median() else "",
+         compare(figure, former[name])]
         for name, figure in now.items() if name in former and figure.unit not in NOT_COMPARED]
 
 
