@@ -244,7 +244,6 @@ static void on_restarted(const struct warden_exited *message, const int output[2
     const struct warden_identity *identity = &message->identity;
     if (agent->ready) warden_take_announcement(WARDEN_LEASE_FD);
     else attach(agent, identity, output, -1, true); /* it was announced to another agent */
-    child_checks_drain(agent->checks, identity);
     channels_end(agent->channels, identity->name, identity->epoch, identity->incarnation);
     g_autofree char *last_words =
         logs_last_words(agent->logs, identity->name, identity->epoch, identity->incarnation);

@@ -1,8 +1,8 @@
 #include "agent/artifacts/install.h"
-#include "base/folder.h"
 #include "agent/artifacts/tree.h"
 #include "base/clock.h"
 #include "base/fail_errno.h"
+#include "base/folder.h"
 #include "model/artifact.h"
 #include "model/limits.h"
 #include <errno.h>

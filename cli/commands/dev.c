@@ -2,8 +2,8 @@
  *
  * One loop. Its events: a process of ours has ended (SIGCHLD), a unit is to be started again (its
  * timer), we are asked to end (SIGINT, SIGTERM, SIGHUP), a limit of ending has passed. */
-#include "cli/command.h"
 #include "base/folder.h"
+#include "cli/command.h"
 #include "cli/dev_unit.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 #include "agent/disk_thread.h"
-#include "base/folder.h"
 #include "agent/store.h"
+#include "base/folder.h"
 #include "model/limits.h"
 #include "tests/unit/agent/scenario.h"
 #include "tests/unit/agent/suites.h"
