@@ -146,8 +146,10 @@ static bool audit_supervisor(const struct supervisor_record *record, void *data)
         audit->broken = "a supervisor's counts are wrong";
     struct tally tally = {0};
     state_each_supervised(audit->state, record->name, tally_child, &tally);
-    for (GTreeNode *at = g_tree_node_first(slot->by_node); at != NULL; at = g_tree_node_next(at))
-        tally.assigned -= GPOINTER_TO_SIZE(g_tree_node_value(at));
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, slot->by_node);
+    for (gpointer count; g_hash_table_iter_next(&each, NULL, &count);)
+        tally.assigned -= GPOINTER_TO_SIZE(count);
     if (tally.waiting != slot->waiting || tally.assigned != 0)
         audit->broken = "a supervisor's counts of turns or nodes are wrong";
     if (record->step == SIBLINGS_STARTING && tally.waiting == 0)

@@ -33,7 +33,7 @@ static void supervisor_slot_free(void *data)
 {
     struct supervisor_slot *slot = data;
     name_set_free(slot->children);
-    g_tree_unref(slot->by_node);
+    g_hash_table_unref(slot->by_node);
     supervisor_unref(slot->record);
     g_free(slot);
 }

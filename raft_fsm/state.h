@@ -349,8 +349,8 @@ uint64_t state_node_wanted_index(const struct state *state, const char *node);
 struct supervisor_counts {
     uint32_t specs, active, stopped, failed;
     uint32_t by_state[CHILD_STATES];
-    uint32_t waiting;     /* children that have a turn in a restart of siblings */
-    const GTree *by_node; /* name → count (GPOINTER_TO_SIZE); NULL: no such supervisor. Borrowed */
+    uint32_t waiting;    /* children that have a turn in a restart of siblings */
+    GHashTable *by_node; /* name → count (GPOINTER_TO_SIZE); NULL: no such supervisor. Borrowed */
 };
 struct supervisor_counts state_supervisor_counts(const struct state *state, const char *supervisor);
 /* The revision of the last change of any child, or of the cluster. */

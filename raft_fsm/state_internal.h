@@ -31,7 +31,7 @@ struct node_slot {
 struct supervisor_slot {
     struct supervisor_record *record;
     struct name_set *children; /* the names inside their child_slot */
-    GTree *by_node;            /* name → how many of its children are assigned there */
+    GHashTable *by_node;       /* shared name → how many of its children are assigned there */
     uint32_t by_state[CHILD_STATES];
     uint32_t waiting; /* children that have a turn */
 };

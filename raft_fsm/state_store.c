@@ -1,6 +1,6 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
-#include "base/compare.h"
 #include "base/message.h"
+#include "base/shared_string.h"
 #include "raft_fsm/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 
@@ -43,10 +43,12 @@ void place_touch(struct state *state, const char *node, enum place_change change
 static void count_on_node(struct supervisor_slot *supervisor, const char *node, bool one_more)
 {
     if (node == NULL) return;
-    size_t count = GPOINTER_TO_SIZE(g_tree_lookup(supervisor->by_node, node));
+    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(supervisor->by_node, node));
     count = one_more ? count + 1 : count - 1;
-    if (count == 0) g_tree_remove(supervisor->by_node, node);
-    else g_tree_insert(supervisor->by_node, g_strdup(node), GSIZE_TO_POINTER(count));
+    if (count == 0) g_hash_table_remove(supervisor->by_node, node);
+    else
+        g_hash_table_insert(supervisor->by_node, (char *)shared_string_ref(node),
+                            GSIZE_TO_POINTER(count));
 }
 
 /* Updates the counters and the index of owners for one child, and marks a restart of siblings as
@@ -331,7 +333,8 @@ void state_load_supervisor(struct state *state, struct supervisor_record *superv
     if (slot == NULL) {
         slot = g_new0(struct supervisor_slot, 1);
         slot->children = name_set_new(NULL, NULL);
-        slot->by_node = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+        slot->by_node = g_hash_table_new_full(g_str_hash, g_str_equal,
+                                              (GDestroyNotify)shared_string_unref, NULL);
     } else {
         g_tree_steal(state->supervisors, supervisor->name); /* the key belongs to the old record */
         supervisor_unref(slot->record);

@@ -1,10 +1,12 @@
 #include "http/api/render.h"
 
+#include "base/compare.h"
 #include "base/message.h"
 #include "model/arena.h"
 #include "model/json.h"
 #include "model/spec.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 struct child_view child_view_take(const struct state *state, const struct child_record *child)
@@ -300,10 +302,14 @@ static void add_count(struct count_entries *counts, const char *key, size_t valu
     counts->pointers[counts->count++] = entry;
 }
 
-static gboolean add_node_count(gpointer key, gpointer value, gpointer data)
+/* In the order of their names. */
+static void add_node_counts(struct count_entries *counts, GHashTable *by_node)
 {
-    add_count(data, key, GPOINTER_TO_SIZE(value));
-    return FALSE;
+    guint count;
+    g_autofree gpointer *nodes = g_hash_table_get_keys_as_array(by_node, &count);
+    qsort(nodes, count, sizeof *nodes, compare_strings);
+    for (guint i = 0; i < count; i++)
+        add_count(counts, nodes[i], GPOINTER_TO_SIZE(g_hash_table_lookup(by_node, nodes[i])));
 }
 
 static struct count_entries count_entries_new(size_t size)
@@ -334,7 +340,7 @@ char *render_supervisor(const struct supervisor_record *supervisor,
     Brood__Supervisor message = BROOD__SUPERVISOR__INIT;
     Brood__Supervisor__Counts shown = BROOD__SUPERVISOR__COUNTS__INIT;
     Brood__Supervisor__Plan plan = BROOD__SUPERVISOR__PLAN__INIT;
-    size_t nodes = counts->by_node != NULL ? (size_t)g_tree_nnodes((GTree *)counts->by_node) : 0;
+    size_t nodes = counts->by_node != NULL ? g_hash_table_size(counts->by_node) : 0;
     struct count_entries by_state = count_entries_new(CHILD_STATES);
     struct count_entries by_node = count_entries_new(nodes);
 
@@ -347,7 +353,7 @@ char *render_supervisor(const struct supervisor_record *supervisor,
     for (int i = 0; i < CHILD_STATES; i++)
         if (counts->by_state[i] > 0)
             add_count(&by_state, render_child_state((Brood__ChildState)i), counts->by_state[i]);
-    if (nodes > 0) g_tree_foreach((GTree *)counts->by_node, add_node_count, &by_node);
+    if (nodes > 0) add_node_counts(&by_node, counts->by_node);
     shown.by_state = by_state.pointers;
     shown.n_by_state = by_state.count;
     shown.by_node = by_node.pointers;

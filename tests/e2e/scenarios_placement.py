@@ -70,6 +70,7 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
     began = time.monotonic()
     expect_equal(cluster.ask("POST", "/v1/rebalance", status=202, server=3)["moves"], plan["moves"], "the moves")
     wait_until("n3 has its share", lambda: by_node(cluster) == {"n1": 5, "n2": 5, "n3": 4}, 30 * cluster.slow, 0.1)
+    expect_equal(list(cluster.ask("GET", "/v1/supervisors/default")["counts"]["by_node"].items()), [("n1", 5), ("n2", 5), ("n3", 4)], "its counts")
     wait_rebalanced(cluster)
     remark(f"4 children moved in {time.monotonic() - began:.1f} s")
     moved = {move["name"] for move in plan["moves"]}
