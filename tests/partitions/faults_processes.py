@@ -99,8 +99,11 @@ def kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_name(cl
     longest = 0.0
     for number in (1, 2, 3):
         cluster.testimony_reader.mark()
+        said = cluster.programs[f"agent-n{number}"].said
+        starts = said().count("agent of node=")
         cluster.crash(f"agent-n{number}")
-        time.sleep(0.3)
+        # Until then the two would die together, and nothing here starts them again.
+        wait_until("the next agent has begun", lambda: said().count("agent of node=") > starts, 10 * cluster.slow)
         cluster.crash(f"warden-n{number}")
         cluster.crash(f"server-{number}")
         cluster.front = number % 3 + 1
