@@ -145,8 +145,7 @@ static void on_crash(int number, siginfo_t *details, void *context)
 void trace_install(const char *program, trace_sink *sink)
 {
     assert(installed.pid == 0);
-    /* The program may override syscall(), and look up libc's at the first call: not in a crash. */
-    installed.pid = (pid_t)syscall(SYS_getpid);
+    installed.pid = getpid();
     installed.sink = sink != NULL ? sink : write_stderr;
     snprintf(installed.title, sizeof installed.title, "trace of the %s, pid %d, on SIG", program,
              installed.pid);
