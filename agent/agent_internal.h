@@ -30,11 +30,12 @@ struct agent {
     struct reports *reports;
     struct launch *launch;
     struct account_lookups *accounts;
-    GHashTable *awaited;  /* name → struct awaited_start: waits for its files or its user */
-    uv_work_t own_lookup; /* of the agent's own user */
-    GQueue queued_starts; /* those of `awaited` that wait for their batch */
-    bool takes_burst;     /* more assignments than a batch are being fed */
-    bool looks_up_self;   /* that is in progress */
+    GHashTable *awaited;    /* name → struct awaited_start: waits for its files or its user */
+    uv_work_t own_lookup;   /* of the agent's own user */
+    GQueue queued_starts;   /* those of `awaited` that wait for their batch */
+    uint64_t next_batch_ms; /* not before: a slow disk must leave the loop time for the rest */
+    bool takes_burst;       /* more assignments than a batch are being fed */
+    bool looks_up_self;     /* that is in progress */
     struct child_checks *checks;
     struct artifact_needs *artifacts; /* NULL until a child has some */
     struct logs *logs;

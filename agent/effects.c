@@ -236,7 +236,10 @@ static void start_batch(struct agent *agent)
     for (size_t i = 0; i < count; i++) {
         const struct awaited_start *awaited = g_queue_peek_head(&agent->queued_starts);
         bool recorded = prepared[i] && saved > 0;
-        if (recorded && used++ == saved) return; /* the disk is slow: the rest stays queued */
+        if (recorded && used++ == saved) { /* the disk is slow: the rest stays queued */
+            agent->next_batch_ms = clock_boot_ms() + BATCH_POLL_MS;
+            return;
+        }
         start_as(agent, &awaited->effect, NULL, recorded);
         g_hash_table_remove(agent->awaited, awaited->name);
     }
@@ -611,7 +614,9 @@ static void finish_turn(struct agent *agent)
 {
     /* Only as fast as the warden takes them, so that no stop or restart waits behind a burst. */
     bool filling = agent->takes_burst && agent->queued_starts.length < BATCH_STARTS;
-    if (has_batch(agent) && !filling && !warden_link_is_behind(agent->link)) start_batch(agent);
+    if (has_batch(agent) && !filling && clock_boot_ms() >= agent->next_batch_ms &&
+        !warden_link_is_behind(agent->link))
+        start_batch(agent);
     feed_failed_starts(agent);
     uint64_t due_ms = supervisor_deadline_ms(agent->supervisor);
     if (agent->failed_starts->len > 0) due_ms = MIN(due_ms, clock_boot_ms() + FAILED_STARTS_MS);

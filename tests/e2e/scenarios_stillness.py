@@ -124,6 +124,9 @@ def a_slow_disk_slows_a_burst_of_starts_and_fails_none(cluster):
     cluster.apply([{"name": "once", "count": count, "command": ["/bin/sleep", "100000"], "restart": "temporary"}])
     wait_until("each runs or has failed", lambda: all(child["state"] in ("running", "failed") for child in cluster.children()), 60 * cluster.slow, 0.1)
     expect_equal([child["reason"] for child in cluster.children("state=failed")][:1], [], "reasons of failures")
+    with open(os.path.join(cluster.data, "agent-n1.log"), encoding="utf-8") as file:
+        said = file.read()
+    expect(said.index("state=running") < said.rindex("start name="), "the agent heard nothing before it had started them all")
     with open(steering, "rb") as file:
         expect(struct.unpack_from("=I", file.read(), 16)[0] >= count, "the disk was not slow")
 
