@@ -165,12 +165,11 @@ def reach(cluster, name, what, question, seconds=20):
 
 
 def before_its_start(cluster, name, child, to):
-    agent = cluster.kill(f"agent-{to}", signal.SIGSTOP)
+    cluster.kill(f"warden-{to}", signal.SIGSTOP)  # not the agent: a node that falls silent is given nothing
     move(cluster, name, to, wait=False)
     reach(cluster, name, "it is given to the node", lambda c: c["node"] == to)
     expect_equal(cluster.child(name)["pid"], None, "the pid of what was not started")
-    os.kill(agent, signal.SIGKILL)
-    cluster.kill(f"warden-{to}")
+    kill_node(cluster, to)
 
 
 def before_it_is_ready(cluster, name, child, to):
