@@ -549,16 +549,20 @@ void raft_guard_campaign(struct raft_guard *guard)
     raft_guard_check(guard);
 }
 
-void raft_guard_heartbeat(struct raft_guard *guard)
+bool raft_guard_heartbeat(struct raft_guard *guard)
 {
     struct raft *raft = guard->raft;
-    if (!guard_is_in(guard, RAFT_LEADER)) return;
+    bool one_writes = false;
+    if (!guard_is_in(guard, RAFT_LEADER)) return false;
     for (unsigned i = 0; i < raft->configuration.n; i++) {
         struct raft_progress *progress = &raft->leader_state.progress[i];
-        if (progress->state == PIPELINING) progress->last_send = 0;
+        if (progress->state != PIPELINING) continue;
+        progress->last_send = 0;
+        one_writes = one_writes || progress->match_index < raft->commit_index;
     }
     guard->tick(guard->io);
     raft_guard_check(guard);
+    return one_writes;
 }
 
 /* A vote that is refused in term 0 is out of date in any state. */

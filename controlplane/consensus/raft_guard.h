@@ -52,8 +52,9 @@ int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
 void raft_guard_forget_leader(struct raft_guard *guard);
 /* The election timeout is over now, unless the disk is busy. */
 void raft_guard_campaign(struct raft_guard *guard);
-/* A leader sends a heartbeat now to each follower that keeps up. */
-void raft_guard_heartbeat(struct raft_guard *guard);
+/* A leader sends a heartbeat now to each follower that keeps up. True if one of them may still be
+ * writing what is committed: it takes the commit index only as far as it has stored. */
+bool raft_guard_heartbeat(struct raft_guard *guard);
 
 /* A follower sends the other following voters a message without effect, so that libraft dials. */
 void raft_guard_greet_voters(struct raft_guard *guard);

@@ -109,21 +109,27 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
 
 #define IDLE_MS 2 /* a batch that follows within this time carries the commit index for free */
 
+/* For a follower with a slower disk it is repeated, less and less often. */
 static void on_idle(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
-    if (!node->closing && node->batch == NULL) raft_guard_heartbeat(node->guard);
+    if (node->closing || node->batch != NULL || !raft_guard_heartbeat(node->guard)) return;
+    if (node->announce_again_ms >= node->raft.heartbeat_timeout) return;
+    uv_timer_start(timer, on_idle, node->announce_again_ms, 0);
+    node->announce_again_ms *= 2;
 }
 
-static void announce_commit(struct raft_node *node)
+static void announce_commit(struct raft_node *node, uint64_t in_ms)
 {
+    if (node->closing) return;
     uv_update_time(node->idle_timer.loop); /* applying the batch may have taken longer than that */
-    uv_timer_start(&node->idle_timer, on_idle, IDLE_MS, 0);
+    uv_timer_start(&node->idle_timer, on_idle, in_ms, 0);
+    node->announce_again_ms = 1;
 }
 
 void raft_node_hasten_commit(struct raft_node *node)
 {
-    if (!node->closing) uv_timer_start(&node->idle_timer, on_idle, 0, 0);
+    announce_commit(node, 0);
 }
 
 /* ---- the batch in flight */
@@ -223,7 +229,7 @@ static void node_finish_batch(struct raft_node *node)
     bool leads = raft_node_is_ready(node) && node->raft.current_term == batch->term;
     bool lost = !batch->done && (batch->lost || !leads);
     if (!batch->done && !lost) return;
-    if (!lost && batch->count > 0) announce_commit(node);
+    if (!lost && batch->count > 0) announce_commit(node, IDLE_MS);
     node->batch = NULL;
     batch->node = NULL;
     if (batch->called) g_free(batch);

@@ -91,6 +91,7 @@ struct raft_node {
     uv_prepare_t prepare;
     uv_check_t check;
     uv_timer_t trial_timer, watchdog, vacancy_timer, idle_timer;
+    unsigned announce_again_ms; /* the next pause of `idle_timer` */
     uv_work_t trial;
     bool trying, disk_works, recovery_reported;
 
