@@ -62,7 +62,8 @@ def agents_at_rest(kind, cluster):
     def context_of(name):
         return cluster.authority.context(*cluster.authority.issue("agent", name)) if kind == "tls" else None
 
-    fleet = Fleet(cluster, NODES, context_of)
+    # Its one thread needs some 15 ms for the handshakes of an agent. Any faster, and it would miss its own renewals.
+    fleet = Fleet(cluster, NODES, context_of, start_s=NODES * 0.03 if kind == "tls" else 2)
     try:
         wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == NODES, 120, 0.5)
         time.sleep(5)  # for the last handshakes

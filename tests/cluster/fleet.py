@@ -31,8 +31,8 @@ class Agent:
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
         self.running, self.unreported, self.loop = {}, [], fleet.loop
 
-    async def live(self):
-        await self.loop.sleep(random.uniform(0, 2))
+    async def live(self, start_s):
+        await self.loop.sleep(random.uniform(0, start_s))
         while True:
             await self.register()
             self.loop.start(self.poll(self.session))
@@ -125,9 +125,9 @@ class Agent:
 
 
 class Fleet:
-    """Runs until `end` in a thread of its own. The agents start within two seconds."""
+    """Runs until `end` in a thread of its own. The agents start within `start_s`."""
 
-    def __init__(self, cluster, count, context_of=lambda name: None):
+    def __init__(self, cluster, count, context_of=lambda name: None, start_s=2):
         resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
         self.context_of = context_of  # a node's SSLContext, for a closed cluster
         # The agents of a build from before spec levels all stay with the first server of their list. Mostly that is a follower.
@@ -139,7 +139,7 @@ class Fleet:
         self.errors, self.loop = [], Loop()
         self.agents = [Agent(self, number) for number in range(count)]
         for agent in self.agents:
-            self.loop.start(agent.live())
+            self.loop.start(agent.live(start_s))
         self.thread = threading.Thread(target=self.loop.run, daemon=True)
         self.thread.start()
 
