@@ -8,6 +8,7 @@ from credentials import Desk
 from harness import Failure, call, isolate
 
 SERVERS = (1, 2, 3)
+TCP = "6"  # ip knows the name only from /etc/protocols, which a minimal Debian 12 lacks
 FIRST_USER = 61000  # of server 0
 
 
@@ -44,7 +45,7 @@ class Servers(Cluster):
 
     def _rules(self, action, source, target):
         user, port = FIRST_USER + source, self.server(target).port
-        call("ip", "rule", action, "pref", "50", "uidrange", f"{user}-{user}", "ipproto", "tcp", "dport", f"{port}-{port + 1}", "blackhole")
+        call("ip", "rule", action, "pref", "50", "uidrange", f"{user}-{user}", "ipproto", TCP, "dport", f"{port}-{port + 1}", "blackhole")
 
     def cut(self, source, target):
         """Nothing that `source` sends on connections to `target` arrives; those of `target` to `source` go on."""
