@@ -137,13 +137,13 @@ def call(*command, **options):
 SCENARIOS = {}
 
 
-def scenario(seconds=60, alone=False, heavy=False, **settings):
+def scenario(seconds=60, timed=False, heavy=False, **settings):
     """Marks a function as a scenario; its name is the sentence that it shows. It is called with a cluster made from `settings`.
     closed=True: with TLS and tokens (closed.py).
-    seconds: its time limit. alone: it measures time, so no other scenario runs beside it.
-    heavy: it loads all processors or the disk, so none does even with --together."""
+    seconds: its time limit. timed: it measures time, so only one more of its kind runs beside it.
+    heavy: it loads all processors or the disk, so no other scenario does, even with --together."""
     def mark(function):
-        SCENARIOS[function.__name__] = {"function": function, "alone": alone, "heavy": heavy, "seconds": seconds, "cluster": settings}
+        SCENARIOS[function.__name__] = {"function": function, "timed": timed, "heavy": heavy, "seconds": seconds, "cluster": settings}
         return function
     return mark
 

@@ -148,17 +148,17 @@ class Processors:
     PERIOD_S = 0.3
 
     def __init__(self):
-        self.at, self.idle, self.total = 0, 0, 0
+        self.at, self.spare, self.total = 0, 0, 0
 
     def have_room(self):
-        """Whether they were idle for a quarter of the last period. True at most once for each period."""
+        """Whether they were idle, or ran what has a low priority, for a quarter of the last period. True at most once for each period."""
         if time.monotonic() < self.at + self.PERIOD_S:
             return False
         with open("/proc/stat", encoding="ascii") as file:
             ticks = [int(word) for word in file.readline().split()[1:9]]
-        idle, total = ticks[3], sum(ticks)
-        room = idle - self.idle > (total - self.total) / 4
-        self.at, self.idle, self.total = time.monotonic(), idle, total
+        spare, total = ticks[1] + ticks[3], sum(ticks)
+        room = spare - self.spare > (total - self.total) / 4
+        self.at, self.spare, self.total = time.monotonic(), spare, total
         return room
 
 
@@ -168,9 +168,9 @@ def interrupt_once(*_):
     raise KeyboardInterrupt
 
 
-def run_all(run, options, together, alone=(), clean_up=lambda directory: None, up_to=0):
-    """Runs a Job for each name in `together`, the longest time limit first: `options.jobs` at a time, and `up_to` while the processors
-    have room. Then for each in `alone`, one at a time. Returns the exit code. When interrupted it leaves nothing behind."""
+def run_all(run, options, batches, clean_up=lambda directory: None):
+    """Runs one batch (names, least, most) after the other. It has a Job for each name, the longest time limit first: `least` at a time,
+    and up to `most` while the processors have room. Returns the exit code. When interrupted it leaves nothing behind."""
     def limit(name):
         return harness.SCENARIOS[name]["seconds"] * options.slow + 60
 
@@ -178,10 +178,10 @@ def run_all(run, options, together, alone=(), clean_up=lambda directory: None, u
     signal.signal(signal.SIGTERM, interrupt_once)
     held, jobs, processors = [], [], Processors()
     try:
-        for names, least, most in ((together, max(1, options.jobs), up_to), (alone, 1, 1)):
+        for names, least, most in batches:
             waiting = sorted(names, key=limit, reverse=True)
             while waiting or jobs:
-                while waiting and (len(jobs) < least or (processors.have_room() and len(jobs) < most)):
+                while waiting and (len(jobs) < max(1, least) or (processors.have_room() and len(jobs) < most)):
                     name = waiting.pop(0)
                     jobs.append(Job(run, name, limit(name)))
                 ended = multiprocessing.connection.wait([job.process.sentinel for job in jobs], Processors.PERIOD_S)

@@ -20,7 +20,7 @@ def by_name(children, field):
     return {child["spec"]["name"]: child[field] for child in children}
 
 
-@scenario(alone=True, lease_ms=6000, seconds=60)
+@scenario(timed=True, lease_ms=6000, seconds=60)
 def killing_an_agent_changes_no_child(cluster):
     before = by_name(witnesses(cluster, 12, "beat=100"), "pid")
     nodes = by_name(cluster.children(), "node")
@@ -44,7 +44,7 @@ def killing_an_agent_changes_no_child(cluster):
     expect(all(node["state"] == "ready" for node in cluster.nodes()), f"a node is not ready: {cluster.nodes()}")
 
 
-@scenario(alone=True, lease_ms=10000, seconds=60)
+@scenario(timed=True, lease_ms=10000, seconds=60)
 def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
     node = cluster.put(cluster.witness_spec("web", "beat=0", backoff={"initial_ms": 0}))["node"]
     log = pathlib.Path(cluster.data, f"agent-{node}.log")
@@ -74,7 +74,7 @@ def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
     expect_equal((child["pid"], child["last_exit"]["signal"]), (pid, "SIGUSR1"), "what the next agent reports")
 
 
-@scenario(alone=True, servers=1, agents=1, lease_ms=30000, seconds=60)
+@scenario(timed=True, servers=1, agents=1, lease_ms=30000, seconds=60)
 def a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
     warden = cluster.kill("warden-n1", signal.SIGSTOP)
     try:
@@ -96,7 +96,7 @@ def a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
     expect_equal(cluster.starts("z"), [], "starts of the one that was stopped in the queue")
 
 
-@scenario(alone=True, seconds=60)
+@scenario(timed=True, seconds=60)
 def killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
     children = witnesses(cluster, 12, "beat=100", "fork")
     mine = [child for child in children if child["node"] == "n2"]
@@ -116,7 +116,7 @@ def killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
         expect_equal(cluster.child(name)["pid"], pid, f"the pid of {name} on another node")
 
 
-@scenario(restart=False, alone=True, seconds=60)
+@scenario(restart=False, timed=True, seconds=60)
 def the_names_of_a_dead_node_run_elsewhere_within_the_lease_and_3_s(cluster):
     """Warden and agent of a node are killed together and not started again."""
     children = witnesses(cluster, 30, "beat=20", "fork")
@@ -136,7 +136,7 @@ def the_names_of_a_dead_node_run_elsewhere_within_the_lease_and_3_s(cluster):
     expect_equal(cluster.node("n3")["state"], "lost", "the node's state")
 
 
-@scenario(servers=3, agents=2, lease_ms=2000, restart=False, alone=True, seconds=60)
+@scenario(servers=3, agents=2, lease_ms=2000, restart=False, timed=True, seconds=60)
 def a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
     """Its agent is stopped (SIGSTOP), so that no renewal is sent; the warden keeps the lease."""
     children = witnesses(cluster, 10, "beat=20", "stubborn", "fork", shutdown_ms=300)

@@ -390,7 +390,7 @@ def blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster)
     expect("pushed" in push(cluster, content) and cluster.get(path + "/content").body == content, "a push replaces it")
 
 
-@scenario(servers=1, agents=0, alone=True)
+@scenario(servers=1, agents=0, timed=True)
 def blobs_give_way_to_a_busy_log(cluster):
     content = program(1, 16 * MIB)
     path = f"/v1/blobs/{sum_of(content)}"

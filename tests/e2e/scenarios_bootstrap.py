@@ -102,7 +102,7 @@ def a_server_that_lost_its_disk_is_refused_and_the_others_go_on(cluster):
         expect_equal(view_of(servers[0])[0], view[0], "the cluster's id")
 
 
-@scenario(servers=1, agents=1, seconds=60, alone=True)
+@scenario(servers=1, agents=1, seconds=60, timed=True)
 def a_leader_that_is_stopped_hands_over_at_once(cluster):
     with FirstServers(cluster, "handover") as servers:
         for server in servers:

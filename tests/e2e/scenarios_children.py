@@ -7,7 +7,7 @@ import time
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
 
 
-@scenario(agents=3, alone=True, seconds=90)
+@scenario(agents=3, timed=True, seconds=90)
 def a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
     """kill -9 of its pid: another pid, incarnation + 1, within 100 ms."""
     cluster.put(cluster.witness_spec("web", "beat=0", backoff={"reset_after_ms": 20, "initial_ms": 10},
@@ -37,7 +37,7 @@ def a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
     expect_equal(len(cluster.starts("web")), 101, "starts that the witness saw")
 
 
-@scenario(servers=1, agents=1, alone=True)
+@scenario(servers=1, agents=1, timed=True)
 def the_first_restart_is_immediate_and_later_ones_wait_longer(cluster):
     """The default back-off."""
     cluster.put(cluster.witness_spec("web", "beat=0"))

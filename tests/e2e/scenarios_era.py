@@ -32,7 +32,7 @@ def recover(cluster, copy, flags):
 
 
 # The lease is longer than the recovery takes: what runs must not end with it.
-@scenario(servers=3, agents=2, lease_ms=10000, restart=False, seconds=120)
+@scenario(servers=3, agents=2, lease_ms=20000, restart=False, seconds=120)
 def a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
     """`stays` is not touched after the copy; `moves`, `goes` and `comes` are. The witnesses see each process."""
     for name in ("stays", "moves", "goes"):

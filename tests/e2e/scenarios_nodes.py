@@ -5,7 +5,7 @@ import time
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
 
 
-@scenario(seconds=120, alone=True)
+@scenario(seconds=120, timed=True)
 def a_drained_node_loses_none_of_200_children(cluster):
     """Each is stopped before it is started elsewhere."""
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=50", count=200)])
@@ -57,7 +57,7 @@ def what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
     expect_equal(cluster.child("late")["node"], "n2", "the only eligible node")
 
 
-@scenario(seconds=120, alone=True)
+@scenario(seconds=120, timed=True)
 def a_thousand_children_in_one_apply(cluster):
     began = time.monotonic()
     plan = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])

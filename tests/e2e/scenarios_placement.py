@@ -20,7 +20,7 @@ def by_node(cluster):
     return counts
 
 
-@scenario(seconds=120, alone=True, restart=False)
+@scenario(seconds=120, timed=True, restart=False)
 def an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     """100 children; SIGTERM to one of three agents: 100 run elsewhere, none is lost, none twice."""
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=50", count=100)])

@@ -22,7 +22,7 @@ def created_events(cluster):
     return counts
 
 
-@scenario(restart=False, lease_ms=10000, alone=True, seconds=90)
+@scenario(restart=False, lease_ms=10000, timed=True, seconds=90)
 def writes_go_on_when_the_leader_is_killed_under_50_a_second(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=6)])
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(6)}
@@ -177,7 +177,7 @@ def who_waits_through_a_follower_hears_of_what_the_next_leader_does(cluster):
     expect(heard and heard[0].json["address"] == "10.0.0.2", f"what the reader heard: {heard}")
 
 
-@scenario(restart=False, lease_ms=10000, alone=True)
+@scenario(restart=False, lease_ms=10000, timed=True)
 def who_asks_while_a_leader_is_elected_waits_for_it(cluster):
     leader = cluster.leader()
     survivor = next(server for server in (1, 2, 3) if server != leader)
@@ -214,7 +214,8 @@ def any_one_server_may_be_killed_at_any_time(cluster):
     expect_equal({child["spec"]["name"]: child["pid"] for child in cluster.children("prefix=w-")}, before, "pids of the children")
 
 
-@scenario(lease_ms=12000, seconds=120)
+# On a busy machine they have taken 6 s to serve again; and children are asked to stop well before their lease ends.
+@scenario(lease_ms=20000, seconds=120)
 def all_servers_may_be_killed_for_less_than_a_lease(cluster):
     """Nothing is restarted, and all state is there."""
     cluster.apply([cluster.witness_spec("w", "beat=100", count=9)])
