@@ -12,8 +12,11 @@ from harness import expect, expect_equal, process_lives, remark, scenario, wait_
 
 
 def witnesses(cluster, count, *options, **fields):
+    """A witness runs once it is executed, and has set up its signals once it has said that it started."""
     cluster.apply([cluster.witness_spec("w", *options, count=count, **fields)])
-    return cluster.wait_all_running(count)
+    children = cluster.wait_all_running(count)
+    wait_until("all have said that they started", lambda: all(cluster.starts(child["spec"]["name"]) for child in children), 10 * cluster.slow)
+    return children
 
 
 def by_name(children, field):

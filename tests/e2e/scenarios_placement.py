@@ -148,8 +148,9 @@ def a_changed_placement_moves_what_may_not_stay(cluster):
 @scenario(servers=1, agents=1, seconds=90)
 def a_name_that_is_removed_is_waited_for(cluster):
     """What is removed may take its time to stop; who makes it again at once does not have to know."""
-    slow = {"name": "web", "command": ["/bin/sh", "-c", "trap 'sleep 2; exit 0' TERM; while :; do sleep 0.1; done"]}
+    slow = cluster.witness_spec("web", f"stop-ms={int(2000 * cluster.slow)}", shutdown_ms=30000)
     cluster.put(slow)
+    wait_until("it takes the signal", lambda: cluster.starts("web"), 10 * cluster.slow)
     cluster.ask("DELETE", "/v1/children/web", status=202)
     problem = cluster.ask("PUT", "/v1/children/web", slow, status=409)
     expect(problem["retryable"] and "'n1'" in problem["detail"], f"the refusal: {problem}")

@@ -232,8 +232,9 @@ def all_servers_may_be_killed_for_less_than_a_lease(cluster):
     wait_until("a server answers again", lambda: cluster.ask("GET", "/v1/cluster", timeout=2)["leader"]["id"], 30 * cluster.slow, 0.05)
     remark(f"a leader again after {time.monotonic() - began:.1f} s")
     wait_until("all nodes are ready", lambda: [node["state"] for node in cluster.nodes()] == ["ready"] * 3, 20 * cluster.slow, 0.1)
-    time.sleep(cluster.lease_ms / 1000 + 2)
+    time.sleep(2)
     writer.finish()
+    time.sleep(cluster.lease_ms / 1000)
     writer.check()
     for name, child in before.items():
         now = cluster.child(name)

@@ -342,6 +342,11 @@ START_TEST(short_lines_of_many_children_stay_within_the_limit_of_all)
     for (ssize_t left = LINES * STORED_LINE_BYTES; left > 0;)
         left -= read(disk, lines, LINES);
     close(disk);
+    logs_detach_all(logs);
+    for (int i = 0; i < CHILDREN; i++) { /* logs_close would wait for only so long */
+        g_autofree char *name = g_strdup_printf("loud-%d", i);
+        while (!logs_settle(logs, name)) {}
+    }
 }
 END_TEST
 
