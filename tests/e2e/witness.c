@@ -114,9 +114,9 @@ int main(int argc, char **argv)
     long beat = option(argc, argv, "beat", 200);
     long exit_after = option(argc, argv, "exit-after", -1);
     uint64_t end_ns = exit_after < 0 ? UINT64_MAX : now_ns() + (uint64_t)exit_after * 1000000u;
-    while (!asked_to_stop && now_ns() < end_ns) {
+    for (uint64_t now = now_ns(); !asked_to_stop && now < end_ns; now = now_ns()) {
         long wait = beat > 0 ? beat : 60000;
-        uint64_t left_ms = (end_ns - now_ns()) / 1000000u + 1;
+        uint64_t left_ms = (end_ns - now) / 1000000u + 1;
         sleep_ms(left_ms < (uint64_t)wait ? (long)left_ms : wait);
         if (beat > 0) say("beat");
     }
