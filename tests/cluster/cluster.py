@@ -109,6 +109,12 @@ class Cluster:
         os.kill(pid, signal_number)
         return pid
 
+    def kill_node(self, node):
+        """As a power cut of its machine, as far as its children can tell. The warden is halted first: either would replace the other."""
+        warden = self.kill(f"warden-{node}", signal.SIGSTOP)
+        self.kill(f"agent-{node}")
+        os.kill(warden, signal.SIGKILL)
+
     def units(self):
         return ([f"server-{i}" for i in range(1, self.server_count + 1)] +
                 [f"{kind}-n{i}" for kind in ("agent", "warden") for i in range(1, self.agent_count + 1)])

@@ -190,6 +190,7 @@ def command_beside(cluster, unit):
 @scenario(servers=1, agents=1, restart=False, seconds=60)
 def an_agent_that_was_halted_frees_no_incarnation_once_another_has_been_there(cluster):
     epoch = cluster.put(cluster.witness_spec("web", "beat=0"))["epoch"]
+    wait_until("it has recorded its start", lambda: cluster.starts("web"), 10 * cluster.slow)
     log = pathlib.Path(cluster.data, "agent-n1.log")
     wait_until("it is armed", lambda: f"web {epoch}/2: armed" in log.read_text(), 10 * cluster.slow)
     command = command_beside(cluster, "warden-n1")

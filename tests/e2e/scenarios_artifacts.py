@@ -206,7 +206,8 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     os.kill(first["pid"], 9)
     again = wait_until("it is restarted", lambda: (child := cluster.child("web"))["pid"] not in (None, first["pid"]) and child, 10 * cluster.slow)
     expect_equal(folder_of(again), folders[0], "what a crash restarts meanwhile")
-    expect(b"KEY=secret-0" in pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes(), "with the secrets of its own generation")
+    environ = wait_until("its environment is there, after an exec", pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes, 10 * cluster.slow)
+    expect(b"KEY=secret-0" in environ, "with the secrets of its own generation")
     origin.released.set()
 
     def expect_folders(kept):

@@ -169,7 +169,7 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     page = dict(quick, type="http", port="http", path="/healthz")
     script = os.path.join(cluster.directory, "check")
     with open(script, "w", encoding="ascii") as file:
-        file.write(f"#!/bin/sh\ntest -n \"$BROOD_FENCE\" && test ! -e {cluster.directory}/ill\n")
+        file.write(f"#!/bin/sh\ntest -n \"$BROOD_FENCE\" && test ! -e {cluster.directory}/ill && : >{script}.passed.$BROOD_FENCE\n")
     os.chmod(script, 0o755)
     specs = {
         "status": daemon(cluster, "status", "http=1", health=page, ready={"type": "tcp", "port": "http"}),
@@ -205,7 +205,8 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
         wait_until(f"'{name}' is well again", lambda name=name: cluster.child(name)["state"] == "running", 30 * cluster.slow)
     expect(not process_lives(before["status"]["pid"]), "the process that was not healthy is still there")
     # Without the check nothing more is asked of it, and its process stays.
-    now = cluster.child("command")
+    now = wait_until("a process of it has passed a check", lambda: (
+        lambda child: os.path.exists(f"{script}.passed.{child['fence']}") and child)(cluster.child("command")), 30 * cluster.slow)
     cluster.put({key: value for key, value in specs["command"].items() if key != "health"})
     open(os.path.join(cluster.directory, "ill"), "w", encoding="ascii").close()
     time.sleep(1.5)

@@ -171,6 +171,7 @@ def without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
     cluster.put({"name": "c", "command": SLEEP})
     leader = cluster.leader()
     left = 1 + leader % 3
+    cluster.ask("GET", f"/v1/children/c?stale&min_index={cluster.get('/v1/children/c').index}", server=left)  # it knows the child, too
     for server in (leader, 1 + left % 3):
         cluster.kill(f"server-{server}")
     wait_until("it knows that there is no leader", lambda: cluster.get("/v1/cluster?stale", server=left).json["leader"] is None)

@@ -1,6 +1,7 @@
 """What happens after an end: tried again, run again, left alone; and what is said about it."""
 
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
@@ -31,6 +32,8 @@ def what_has_run_waits_for_its_program_and_its_directory(cluster):
     specs = {"by-program": {"command": [program]}, "by-directory": {"command": ["/bin/sleep", "100000"], "cwd": place}}
     for name, fields in specs.items():
         cluster.put(dict(fields, name=name))
+    comm = pathlib.Path(f"/proc/{cluster.child('by-program')['pid']}/comm")
+    wait_until("the shell has read its script", lambda: comm.read_text() == "sleep\n", 10 * cluster.slow)
     for path in (program, place):
         os.rename(path, path + ".away")
     os.kill(cluster.child("by-program")["pid"], signal.SIGKILL)   # its agent tries it again

@@ -106,8 +106,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     cluster.ask("POST", "/v1/children/lost/start", status=(200, 202))
     lose_me = cluster.wait_state("lost", "running", seconds=20 * cluster.slow)
     node = lose_me["node"]
-    for unit in (f"warden-{node}", f"agent-{node}"):
-        cluster.kill(unit)
+    cluster.kill_node(node)
     seen("lost", ("failed",), "lost", (f"its node '{node}' was lost", "temporary"))
     table(rows)
     expect(len(rows) >= 15, f"only {len(rows)} failures were shown")

@@ -85,6 +85,7 @@ def a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
             expect(not told(cluster, name, "given") if name != "unasked" else True, f"{name} was given a state")
     # One that takes its time to read: that is said, and it is given its state when it does.
     late = cluster.put(heir_spec(cluster, "late", "read-after=1500", handoff_timeout_ms=400))
+    wait_until("it has said that it started", lambda: cluster.starts("late"), 10 * cluster.slow)
     began = time.monotonic()
     wait_until("it reads", lambda: time.monotonic() > began + 1.7)
     move(cluster, "late", other(late["node"]))
@@ -146,18 +147,13 @@ def a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_place(
     wait_until("it was asked", lambda: told(cluster, goes, "asked"), 20 * cluster.slow)
     expect_equal(cluster.ask("POST", "/v1/rebalance?dry_run")["moves"], [], "what is left to move while it is asked")
     wait_until("it has answered", lambda: told(cluster, goes, "handed"), 20 * cluster.slow)
-    expect(cluster.ask("GET", "/v1/cluster")["rebalancing"], "the rebalance is said to be done before its only move is")
+    rebalancing, mover = cluster.ask("GET", "/v1/cluster")["rebalancing"], cluster.child(goes)
+    expect(rebalancing or (mover["node"], mover["state"]) == ("n3", "running"), "the rebalance is said to be done before its only move is")
     expect_equal(wait_heir(cluster, goes)["node"], "n3", "where it runs")
     wait_rebalanced(cluster)
     after = cluster.child(stays)
     expect_equal((after["pid"], after["node"]), (before[stays]["pid"], "n1"), "the other one")
     expect_equal(timeline(cluster, stays), [], "the timeline of the other one")
-
-
-def kill_node(cluster, node):
-    """As a power cut of its machine, as far as its children can tell."""
-    for unit in (f"agent-{node}", f"warden-{node}"):
-        cluster.kill(unit)
 
 
 def reach(cluster, name, what, question, seconds=20):
@@ -169,21 +165,21 @@ def before_its_start(cluster, name, child, to):
     move(cluster, name, to, wait=False)
     reach(cluster, name, "it is given to the node", lambda c: c["node"] == to)
     expect_equal(cluster.child(name)["pid"], None, "the pid of what was not started")
-    kill_node(cluster, to)
+    cluster.kill_node(to)
 
 
 def before_it_is_ready(cluster, name, child, to):
     move(cluster, name, to, wait=False)
     reach(cluster, name, "it is started there", lambda c: c["node"] == to and c["pid"])
     expect_equal(cluster.child(name)["state"], "starting", "the state before it is ready")
-    kill_node(cluster, to)
+    cluster.kill_node(to)
 
 
 def before_the_delivery(cluster, name, child, to):
     move(cluster, name, to, wait=False)
     reach(cluster, name, "it is ready there", lambda c: c["node"] == to and c["state"] == "running")
     expect_equal(cluster.child(name)["handoff"], "exported", "the state that it has not read")
-    kill_node(cluster, to)
+    cluster.kill_node(to)
 
 
 STEPS = [(before_its_start, [], {}),
@@ -228,7 +224,7 @@ def a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
     to = other(child["node"])
     move(cluster, "heir", to, wait=False)
     reach(cluster, "heir", "its state is in the log", lambda c: c["handoff"] == "exported")
-    kill_node(cluster, child["node"])
+    cluster.kill_node(child["node"])
     expect_equal(wait_heir(cluster, "heir", 40)["node"], to, "where it runs")
     expect_equal(timeline(cluster, "heir"), ["handoff_begun", "handoff_exported", "handoff_delivered"], "its timeline")
 
@@ -251,8 +247,8 @@ def agents_that_die_alone_ask_and_give_again(cluster):
 
 @scenario(seconds=180, lease_ms=3000)
 def a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
-    steps = {"asked": (["answer-after=400"], {}, lambda c, to: c["handoff"] == "asked"),
-             "exported": (["stop-ms=400"], {}, lambda c, to: c["handoff"] == "exported"),
+    steps = {"asked": (["answer-after=400"], {}, lambda c, to: "handoff_begun" in timeline(cluster, "asked")),
+             "exported": (["stop-ms=400"], {}, lambda c, to: "handoff_exported" in timeline(cluster, "exported")),
              "assigned": ([], {"ready": {"stable_ms": 600}}, lambda c, to: c["node"] == to),
              "running": (["read-after=800"], {}, lambda c, to: c["node"] == to and c["state"] == "running")}
     for name, (options, fields, reached) in steps.items():

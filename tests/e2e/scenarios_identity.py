@@ -46,6 +46,7 @@ def an_agent_finds_the_cluster_though_the_servers_that_it_was_given_are_gone(clu
     def session(before):
         agent = Agent(cluster, "s1", data, cluster.url(3)).start()
         try:
+            wait_until("it has kept the servers", lambda: os.path.exists(os.path.join(data, "servers")), 30 * cluster.slow)
             return wait_until("it is registered", lambda: registered(before), 30 * cluster.slow)
         finally:
             agent.stop()

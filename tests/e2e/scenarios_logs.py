@@ -115,8 +115,10 @@ def followed_output_goes_on_after_its_node_is_lost(cluster):
     follower = Follower(cluster, 1, "talker/logs?tail=3&follow")
 
     def lose(units, how):
-        wait_until("it is heard", lambda: f"{fences[-1]} 3" in follower.lines, 10 * cluster.slow)
+        wait_until("it is heard", lambda: sum(line.startswith(f"{fences[-1]} ") for line in follower.lines) > 3, 10 * cluster.slow)
         lost = cluster.child("talker")["node"]
+        if "warden" in units:
+            cluster.kill(f"warden-{lost}", signal.SIGSTOP)  # or it may start another agent before its own end
         pids = [cluster.kill(f"{unit}-{lost}", how) for unit in units]
         fences.append(wait_until("it runs elsewhere", lambda: (lambda c: c["state"] == "running" and c["node"] != lost and c["fence"])(
             cluster.child("talker")), 20 * cluster.slow))
@@ -150,7 +152,7 @@ def the_commands_that_follow_outlive_a_restart_of_their_only_server(cluster):
         with open(paths[name]) as file:
             return file.read().splitlines()
     try:
-        wait_until("they are heard", lambda: len(told("logs")) > 5 and len(told("run")) > 5)
+        wait_until("they are heard", lambda: len(told("logs")) > 5 and len(told("run")) > 5 and told("events"), 10 * cluster.slow)
         cluster.kill("server-1", signal.SIGKILL)
         wait_until("the server is back", lambda: cluster.get("/readyz").status == 200)
         heard = {name: len(told(name)) for name in ("logs", "run")}

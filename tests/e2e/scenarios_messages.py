@@ -228,6 +228,7 @@ def the_command_line_calls_and_sends(cluster):
         done = cluster.run(*arguments)
         expect_equal(done.returncode, code, f"exit code of brood {' '.join(arguments)}: {done.stderr}")
         expect(done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word")
+    wait_until("its last words are stored", lambda: '{"do": "crash"}' in cluster.get("/v1/children/web/logs").text, 10 * cluster.slow)
     heard = cluster.run("logs", "web").stdout
     expect_equal(heard.count('{"do": "crash"}'), 1, "how often the call that crashes it was repeated")
 

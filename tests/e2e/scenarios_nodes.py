@@ -12,6 +12,7 @@ def a_drained_node_loses_none_of_200_children(cluster):
     before = cluster.wait_all_running(200, 60)
     mine = [child for child in before if child["node"] == "n2"]
     expect(len(mine) >= 50, f"only {len(mine)} of 200 on n2")
+    wait_until("they take the signal", lambda: all(cluster.starts(child["name"]) for child in mine), 10 * cluster.slow)
     began = time.monotonic()
     cluster.ask("POST", "/v1/nodes/n2/drain", {"deadline_ms": 10000}, status=(200, 202))
 
@@ -26,6 +27,7 @@ def a_drained_node_loses_none_of_200_children(cluster):
     for child in before:
         if child["node"] != "n2":
             expect_equal(now[child["spec"]["name"]]["pid"], child["pid"], f"the pid of {child['spec']['name']}")
+    wait_until("they have recorded their next start", lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine), 10 * cluster.slow)
     testimonies = cluster.testimonies()
     for child in mine:
         words = [line[0] for line in testimonies[child["spec"]["name"]] if line[0] != "beat"]
@@ -98,6 +100,7 @@ def an_apply_is_all_or_nothing(cluster):
     cluster.ask("POST", "/v1/supervisors/small/children", {"name": "one-more", "command": ["/bin/sleep", "1000"]}, status=201)
     problem = cluster.ask("POST", "/v1/supervisors/default/children", {"name": "one-more", "command": ["/bin/true"]}, status=409)
     expect_equal(problem["code"], "exists", "code of a name that is taken")
+    cluster.wait_state("good-1", "running")
     plan = cluster.ask("POST", "/v1/apply", {"supervisor": "small", "prune": True, "children": manifest[1:2]})["plan"]
     expect_equal({step["name"]: step["action"] for step in plan},
                  {"good-1": "none", "good-2": "delete", "one-more": "delete"}, "the plan of a pruning apply")

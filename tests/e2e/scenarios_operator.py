@@ -113,6 +113,7 @@ def what_was_printed_can_be_applied_again(cluster):
 @scenario(servers=1, agents=2, seconds=60)
 def logs_of_a_child_that_moved_name_what_it_wrote_before(cluster):
     before = cluster.put({"name": "web", "command": ["/bin/sh", "-c", "echo hello from $BROOD_NODE; exec sleep 100000"]})
+    wait_until("it has written", lambda: "hello" in cluster.get("/v1/children/web/logs").text, 10 * cluster.slow)
     expect_equal(cluster.run("logs", "web").stderr, "", "what is said of one that has always been here")
     cluster.ask("POST", "/v1/children/web/move?wait=running&timeout_ms=20000")
     said = cluster.run("logs", "web").stderr

@@ -52,6 +52,7 @@ def applying_a_manifest_again_or_from_20_pipelines_restarts_only_what_differs(cl
     says(cluster, DONE, "50 created", "apply", "-f", written(), "--wait")
     before = pids(cluster, "state=running")
     expect_equal(len(before), 50, "children that run when the command returns")
+    wait_until("all have recorded their first start", lambda: all(starts()), 10 * cluster.slow)
     says(cluster, DONE, "50 unchanged", "diff", "-f", written())
     says(cluster, DONE, "50 unchanged", "apply", "-f", written(), "--wait")
     expect_equal(pids(cluster), before, "processes after the same manifest")
@@ -88,12 +89,12 @@ class Balancer(http.server.BaseHTTPRequestHandler):
 
 @contextlib.contextmanager
 def under_wrk(cluster, ports):
-    """Yields a dictionary that afterwards has the count of `requests`, of those `lost`, and the `versions` that answered."""
+    """Yields a dictionary with the `versions` that answered ("": none did), and afterwards the count of `requests` and of those `lost`."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Balancer) as balancer:
         balancer.ports, balancer.versions, balancer.handle_error = collections.deque(ports), set(), lambda *_: None
         threading.Thread(target=balancer.serve_forever, args=(0.02,), daemon=True).start()
         wrk = subprocess.Popen(["wrk", "-t1", "-c4", "-d1h", "--timeout", "30s", f"http://127.0.0.1:{balancer.server_port}/"], stdout=subprocess.PIPE, text=True)
-        result = {}
+        result = {"versions": balancer.versions}
         try:
             wait_until("wrk gets answers", lambda: balancer.versions, 10 * cluster.slow)
             yield result
@@ -102,7 +103,7 @@ def under_wrk(cluster, ports):
             report = wrk.communicate()[0]
             balancer.shutdown()
         errors = re.findall(r"(?:connect|read|write|timeout|responses:) (\d+)", report)
-        result.update(requests=int(re.search(r"(\d+) requests in", report)[1]), lost=sum(map(int, errors)), versions=balancer.versions)
+        result.update(requests=int(re.search(r"(\d+) requests in", report)[1]), lost=sum(map(int, errors)))
 
 
 @scenario(servers=1, seconds=120)
@@ -137,6 +138,7 @@ def under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(cluste
     expect_equal((load["lost"], load["versions"]), (0, {"1", "2", "3"}), "lost requests, and the versions that answered")
     with under_wrk(cluster, ports) as outage:
         check(cluster, DONE, "stop", *good)
+        wait_until("a request finds no replica", lambda: "" in outage["versions"], 10 * cluster.slow)
         check(cluster, DONE, "start", *good)
     expect(outage["lost"] > 0, "the measurement does not notice when all replicas are stopped")
     remark(f"0 of {load['requests']} requests lost")

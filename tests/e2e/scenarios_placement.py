@@ -27,6 +27,7 @@ def an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     before = cluster.wait_all_running(100, 60)
     mine = [child for child in before if child["node"] == "n2"]
     expect(len(mine) >= 25, f"only {len(mine)} of 100 on n2")
+    wait_until("they take the signal", lambda: all(cluster.starts(child["name"]) for child in mine), 10 * cluster.slow)
     began = time.monotonic()
     cluster.kill("warden-n2", signal.SIGTERM)
 
@@ -42,6 +43,7 @@ def an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     for child in before:
         if child["node"] != "n2":
             expect_equal(now[child["spec"]["name"]]["pid"], child["pid"], f"the pid of {child['spec']['name']}")
+    wait_until("they have recorded their next start", lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine), 10 * cluster.slow)
     testimonies = cluster.testimonies()
     for child in mine:
         words = [line[0] for line in testimonies[child["spec"]["name"]] if line[0] != "beat"]
@@ -85,7 +87,7 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
 def a_rebalance_goes_on_under_another_leader_and_comes_by_itself_when_a_node_joins(cluster):
     cluster.run("rebalance", "--policy", "on_join")
     expect_equal(cluster.get("/v1/cluster").json["rebalance"], "on_join", "the setting")
-    cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=300", count=12)])
+    cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=700", count=12)])
     cluster.wait_all_running(12)
     cluster.kill("warden-n3", signal.SIGTERM)  # and is started again a second later
     wait_until("nothing is left on n3", lambda: by_node(cluster)["n3"] == 0, 30 * cluster.slow, 0.02)

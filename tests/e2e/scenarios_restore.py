@@ -114,6 +114,7 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         wait_until("nodes are there", lambda: len((server.ask("GET", "/v1/nodes")[1] or {"items": []})["items"]) == 3, 30 * cluster.slow)
         expect_equal(server.ask("POST", "/v1/apply", {"children": [witness]})[0], 200, "apply")
         before = wait_until("all run", lambda: running(server, CHILDREN), 60 * cluster.slow, 0.1)
+        wait_until("they have recorded their start", lambda: all(map(cluster.starts, changed)), 10 * cluster.slow)
         saved = subprocess.run([cluster.brood, "-s", f"http://{server.http}", "snapshot", "save", file], capture_output=True, text=True, check=False)
         expect_equal(saved.returncode, 0, f"save: {saved.stderr}")
 

@@ -12,6 +12,7 @@ REPLICAS = int(os.environ.get("BROOD_ROLLOUT_REPLICAS", "3"))
 # A release that is ready, and then dies on the replica that $BAD names, unless the file $CURE exists.
 SCRIPT = """case $BROOD_NAME in $BAD) [ -e "$CURE" ] || { echo loading $RELEASE; echo no database >&2; exit 3; };; esac
 exec "$0" "$1" """
+BROKEN_STABLE_MS = 800  # such a replica must get to its end within this time
 
 
 def web(cluster, release, bad="none", count=3, **fields):
@@ -42,6 +43,11 @@ def releases(cluster):
     return [child["spec"]["env"]["RELEASE"] for child in cluster.children("group=web&state=running")]
 
 
+def wait_starts(cluster, starts, count=3):
+    """A replica runs before it has recorded its start."""
+    wait_until(f"start {starts} is recorded", lambda: all(len(cluster.starts(f"web-{i}")) >= starts for i in range(count)), 10 * cluster.slow)
+
+
 def fewest_ready(cluster, since):
     """The lowest number of running replicas and stand-ins after the deployment `since` was made."""
     ready, counts = set(), []
@@ -56,6 +62,7 @@ def fewest_ready(cluster, since):
 @scenario(agents=2)
 def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
     outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "1"))), "succeeded")
+    wait_starts(cluster, 1)
 
     second = dict(manifest(cluster, web(cluster, "2")), message="faster", git_sha="0a1b2c", by="ann")
     trial = cluster.ask("POST", "/v1/apply?dry_run", second)
@@ -66,10 +73,12 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
     expect_equal(len({answer["deployment"] for answer in answers}), 1, "deployments of 20 equal applies")
     good = answers[0]["result"]
     expect_equal([good[key] for key in ("done", "total", "message", "git_sha", "by")], [3, 3, "faster", "0a1b2c", "ann"], "its record")
+    wait_starts(cluster, 2)
     expect_equal([len(cluster.starts(f"web-{i}")) for i in range(3)], [2, 2, 2], "starts")
     cluster.ask("POST", f"/v1/apply?if_plan={trial['plan_id']}", second, status=412)
 
-    broken = cluster.ask("POST", "/v1/apply?wait=running", manifest(cluster, web(cluster, "3", bad="web-1")), status=409)["deployment"]
+    third = manifest(cluster, web(cluster, "3", bad="web-1"), stable_ms=BROKEN_STABLE_MS)
+    broken = cluster.ask("POST", "/v1/apply?wait=running", third, status=409)["deployment"]
     failing = broken["failing"][0]
     expect_equal((broken["state"], failing["name"], releases(cluster)), ("rolled_back", "web-1", ["2"] * 3), "the broken release")
     expect("exit code 3" in failing["reason"] and "loading 3\n" in failing["log_tail"] and "no database\n" in failing["log_tail"], failing)
@@ -79,7 +88,7 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
     expect_equal(cluster.ask("GET", "/v1/children/web-0/generations?generation=2")["deployment"], good["id"], "who made the second")
     cluster.ask("GET", "/v1/children/web-0/generations?generation=5", status=404)
 
-    paused = begin(cluster, manifest(cluster, web(cluster, "4", bad="web-0"), on_failure="pause"))
+    paused = begin(cluster, manifest(cluster, web(cluster, "4", bad="web-0"), on_failure="pause", stable_ms=BROKEN_STABLE_MS))
     outcome(cluster, paused, "paused")
     open(os.path.join(cluster.directory, "cure"), "wb").close()
     wait_until("web-0 has recovered", lambda: len(cluster.starts("web-0")) == 5 and
@@ -156,5 +165,6 @@ def a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
     cluster.wait_ready()
     last = cluster.ask("GET", "/v1/deployments")["items"][0]
     expect_equal((last["state"], last["done"], releases(cluster)), ("succeeded", count, ["2"] * count), "the rollout")
+    wait_starts(cluster, 2, count)
     expect_equal({len(cluster.starts(f"web-{i}")) for i in range(count)}, {2}, "starts of each")
     expect_equal(fewest_ready(cluster, last["id"]), count - 1, "fewest ready")

@@ -220,6 +220,7 @@ def all_servers_may_be_killed_for_less_than_a_lease(cluster):
     """Nothing is restarted, and all state is there."""
     cluster.apply([cluster.witness_spec("w", "beat=100", count=9)])
     cluster.wait_all_running(9)
+    wait_until("w-3 has begun", lambda: cluster.starts("w-3"), 10 * cluster.slow)
     cluster.ask("POST", "/v1/children/w-3/stop?wait=stopped&timeout_ms=10000")
     cluster.ask("PUT", "/v1/supervisors/shop", {"name": "shop", "max_children": 7}, status=(200, 201))
     writer = Writer(cluster, "write", 100)
@@ -298,6 +299,7 @@ def without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster):
 def a_cluster_that_was_ended_remembers_everything(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=4)])
     cluster.wait_all_running(4)
+    wait_until("w-1 has begun", lambda: cluster.starts("w-1"), 10 * cluster.slow)
     cluster.ask("POST", "/v1/children/w-1/stop?wait=stopped&timeout_ms=10000")
     epochs = {child["spec"]["name"]: child["epoch"] for child in cluster.children()}
     cluster.stop()

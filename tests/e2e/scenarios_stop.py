@@ -54,11 +54,11 @@ def a_stop_that_had_to_kill_is_no_good_stop(cluster):
 @scenario(servers=1, agents=1, seconds=60)
 def a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
     detach = "setsid" if cluster.has_cgroups() else ""  # only a cgroup finds it in another session
-    cluster.put({"name": "daemon", "command": ["/bin/sh", "-c", f"{detach} sleep 1000 & echo $!; sleep 0.2"],
-                 "restart": "transient"}, wait=None)
+    script = f"{detach} sleep 1000 & echo $!; until grep -qx sleep /proc/$!/comm; do sleep 0.02; done"
+    cluster.put({"name": "daemon", "command": ["/bin/sh", "-c", script], "restart": "transient"}, wait=None)
     child = cluster.wait_state("daemon", "completed", seconds=20 * cluster.slow)
     expect("must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"], child["reason"])
-    pid = int(cluster.get("/v1/children/daemon/logs").text.split()[-1])
+    pid = int(wait_until("its output is read", lambda: cluster.get("/v1/children/daemon/logs").text.split(), 10 * cluster.slow)[-1])
     expect(not process_lives(pid), "it lives on")
 
 

@@ -24,13 +24,14 @@ def restart_of(cluster, names, since_ns):
     return ends, starts
 
 
-def put_three(cluster, strategy, **limits):
-    """db, cache and web of the supervisor 'shop', each on a node of its own; they take 600 ms to end. None is ready before it
-    has had time to write that it has started: the order of these lines is the order of the starts."""
+def put_three(cluster, strategy, web_stop_ms=600, **limits):
+    """db, cache and web of the supervisor 'shop', each on a node of its own; they take a while to end. None is ready before it
+    has written that it has started: the order of these lines is the order of the starts."""
     cluster.ask("PUT", "/v1/supervisors/shop", dict(limits, strategy=strategy), status=201)
     names = ("db", "cache", "web")
-    for number, name in enumerate(names, 1):
-        cluster.put(cluster.witness_spec(name, "beat=50", "stop-ms=600", supervisor="shop", ready={"type": "exec", "stable_ms": 300},
+    ready = {"type": "command", "command": ["/bin/sh", "-c", f'grep -q "^start $BROOD_FENCE " {cluster.testimony}/$BROOD_NAME']}
+    for number, (name, stop_ms) in enumerate(zip(names, (600, 600, web_stop_ms)), 1):
+        cluster.put(cluster.witness_spec(name, "beat=50", f"stop-ms={stop_ms}", supervisor="shop", ready=ready,
                                          placement={"prefer": [f"number == {number}"], "apart_from": [
                                              other for other in names if other != name]}))
     expect_equal(len({cluster.child(name)["node"] for name in names}), 3, "nodes that they run on")
@@ -51,9 +52,9 @@ def fences_of(cluster, names):
     return {name: cluster.child(name)["fence"] for name in names}
 
 
-@scenario(agents=3, seconds=120)
+@scenario(agents=3, lease_ms=10000, seconds=120)
 def one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the_middle(cluster):
-    names = put_three(cluster, "one_for_all")
+    names = put_three(cluster, "one_for_all", web_stop_ms=2000)  # long enough to be seen stopping
     fences, since = fences_of(cluster, names), time.monotonic_ns()
     leader = cluster.leader()
     other = leader % 3 + 1

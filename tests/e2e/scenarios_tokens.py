@@ -116,6 +116,7 @@ def check_lost_leader(cluster, leader):
     exchange(connection, "GET", "/livez")
     for number in others:
         cluster.server(number).freeze()
+        os.waitid(os.P_PID, cluster.server(number).process.pid, os.WSTOPPED)
     connection.request("DELETE", f"/v1/tokens/{made['id']}", headers=bearer(cluster.token))
     cluster.ask("GET", "/v1/tokens/self", server=leader, headers=bearer(made["secret"]))
     cluster.server(leader).end()
