@@ -125,10 +125,8 @@ def the_names_of_a_dead_node_run_elsewhere_within_the_lease_and_3_s(cluster):
     children = witnesses(cluster, 30, "beat=20", "fork")
     mine = {child["spec"]["name"]: child for child in children if child["node"] == "n3"}
     expect(len(mine) >= 5, f"only {len(mine)} children on n3")
-    agent, warden = cluster.pid("agent-n3"), cluster.pid("warden-n3")
     began = time.monotonic()
-    os.kill(agent, signal.SIGKILL)
-    os.kill(warden, signal.SIGKILL)
+    cluster.kill_node("n3")
 
     def moved():
         now = {child["spec"]["name"]: child for child in cluster.children("state=running")}
