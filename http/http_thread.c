@@ -6,6 +6,7 @@
 
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -363,6 +364,7 @@ static void want_turn(void *thread)
 static void thread_main(void *data)
 {
     struct http_thread *thread = data;
+    prctl(PR_SET_NAME, "http");
     uv_run(&thread->loop, UV_RUN_DEFAULT);
 }
 
