@@ -173,26 +173,33 @@ void nodes_confirm_dead(struct request *request)
 
 /* ------------------------------------------------------------------ rebalancing */
 
-/* The moves as of now; the leader computes them again as it goes. */
+static void moves_free(void *moves)
+{
+    rebalance_moves_free(moves);
+}
+
 static void answer_moves(struct request *request, struct apply_result *result)
 {
     (void)result;
     Brood__RebalancePlan message = BROOD__REBALANCE_PLAN__INIT;
-    const struct state *state = request_read_lock(request);
-    struct rebalance_moves *found = rebalance_moves_new(state, NULL, NULL, LIMIT_REBALANCE_MOVES);
+    const struct rebalance_moves *found = request->data;
 
-    request_read_unlock(request);
     message.n_moves = found->moves->len;
     message.moves = (Brood__Move **)found->moves->pdata;
     MESSAGE_SET(&message, complete, found->after == NULL && !found->cut_short);
     response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, &message.base);
-    rebalance_moves_free(found);
 }
 
+/* The answer's moves are found before the write: after it, those that the leader has already begun
+ * would be missing. The leader finds its own as it goes. */
 void nodes_rebalance(struct request *request)
 {
     Brood__Rebalance rebalance = BROOD__REBALANCE__INIT;
 
     if (!request_check_empty(request)) return;
+    const struct state *state = request_read_lock(request);
+    struct rebalance_moves *found = rebalance_moves_new(state, NULL, NULL, LIMIT_REBALANCE_MOVES);
+    request_read_unlock(request);
+    request_set_data(request, found, moves_free);
     request_write(request, COMMAND(REBALANCE, .rebalance = &rebalance), answer_moves);
 }

@@ -1,8 +1,11 @@
 """One process under test: a server, an agent or any other program, with a log file, that can be started again after it ended."""
 
+import contextlib
+import ctypes
 import http.client
 import json
 import os
+import pathlib
 import re
 import signal
 import subprocess
@@ -117,6 +120,21 @@ class Program:
         if self.frozen:
             self.process.send_signal(signal.SIGCONT)
         self.frozen = False
+
+    @contextlib.contextmanager
+    def thread_halted(self, name):
+        """Its first thread of that name stands still meanwhile; the others go on."""
+        PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH, WALL = 0x4206, 0x4207, 17, 0x40000000
+        libc = ctypes.CDLL(None, use_errno=True)
+        thread = min(int(task.name) for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir()
+                     if (task / "comm").read_text() == f"{name}\n")
+        for request in (PTRACE_SEIZE, PTRACE_INTERRUPT):
+            expect(libc.ptrace(request, thread, None, None) == 0, f"halt the thread '{name}': {os.strerror(ctypes.get_errno())}")
+        os.waitpid(thread, WALL)
+        try:
+            yield
+        finally:
+            libc.ptrace(PTRACE_DETACH, thread, None, None)
 
     def said(self):
         with open(self.log, encoding="utf-8", errors="replace") as file:

@@ -1,9 +1,13 @@
 """Placement over time: rebalancing, nodes that are set aside, an agent that leaves; and names of what brood does not run."""
 
+import json
+import os
 import signal
 import time
 
+from cluster import Cluster
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from programs import connect
 
 
 def event_types(cluster, topic, server=1):
@@ -81,6 +85,42 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
         expect_equal(child["pid"] != before[name]["pid"], name in moved, f"{name} has another process")
     expect_equal(cluster.run("rebalance", "--dry-run", "-o", "name").stdout, "", "what is left to move")
     wait_until("its events are there", lambda: event_types(cluster, "cluster")[-2:] == ["rebalance_started", "rebalance_done"])
+
+
+class Patient(Cluster):
+    """Its leader stays although the followers are frozen for a moment."""
+
+    def new_server(self, number):
+        server = super().new_server(number)
+        server.flags = ["--election-ms", "3000"]
+        return server
+
+
+@scenario(kind=Patient, agents=2, seconds=90)
+def a_rebalance_names_its_moves_although_they_begin_before_it_answers(cluster):
+    cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": False})
+    cluster.apply([cluster.witness_spec("w", count=2)])
+    cluster.wait_all_running(2)
+    cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": True})
+    plan = cluster.ask("POST", "/v1/rebalance?dry_run")["moves"]
+    expect_equal([move["to"] for move in plan], ["n2"], "where to")
+    mover = cluster.child(plan[0]["name"])
+    leader = cluster.server(cluster.wait_leader())
+    followers = [server for server in cluster.running() if server is not leader]
+    for server in followers:
+        server.freeze()
+        os.waitid(os.P_PID, server.process.pid, os.WSTOPPED)
+    connection = connect(leader.http, 10 * cluster.slow)
+    connection.request("POST", "/v1/rebalance")
+    for _ in range(2):  # its one HTTP thread has read the request no later than in the turn that answers the first of these
+        leader.get("/livez")
+    with leader.thread_halted("http"):
+        for server in followers:
+            server.thaw()
+        wait_until("the move has begun", lambda: followers[0].get(
+            f"/v1/children/{mover['name']}?stale").json["modify_index"] > mover["modify_index"], 10 * cluster.slow)
+    answer = connection.getresponse()
+    expect_equal((answer.status, json.load(answer)["moves"]), (202, plan), "the answer")
 
 
 @scenario(seconds=120)
