@@ -156,7 +156,8 @@ class Processors:
             return False
         with open("/proc/stat", encoding="ascii") as file:
             ticks = [int(word) for word in file.readline().split()[1:9]]
-        spare, total = ticks[1] + ticks[3], sum(ticks)
+        niced = ticks[1] if os.getpriority(os.PRIO_PROCESS, 0) <= 0 else 0  # under `nice`, that time is our own
+        spare, total = niced + ticks[3], sum(ticks)
         room = spare - self.spare > (total - self.total) / 4
         self.at, self.spare, self.total = time.monotonic(), spare, total
         return room

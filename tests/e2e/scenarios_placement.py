@@ -5,9 +5,9 @@ import os
 import signal
 import time
 
-from cluster import Cluster
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
 from programs import connect
+from scenarios_failover import SlowTimers
 
 
 def event_types(cluster, topic, server=1):
@@ -87,16 +87,8 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
     wait_until("its events are there", lambda: event_types(cluster, "cluster")[-2:] == ["rebalance_started", "rebalance_done"])
 
 
-class Patient(Cluster):
-    """Its leader stays although the followers are frozen for a moment."""
-
-    def new_server(self, number):
-        server = super().new_server(number)
-        server.flags = ["--election-ms", "3000"]
-        return server
-
-
-@scenario(kind=Patient, agents=2, seconds=90)
+# With these timers the leader stays although its followers are frozen for a moment.
+@scenario(kind=SlowTimers, agents=2, seconds=90)
 def a_rebalance_names_its_moves_although_they_begin_before_it_answers(cluster):
     cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": False})
     cluster.apply([cluster.witness_spec("w", count=2)])

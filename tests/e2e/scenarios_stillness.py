@@ -93,8 +93,8 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
         remark("a disk of its own cannot be had here")
         return
     note = os.path.join(cluster.directory, "note")
-    cluster.put({"name": "listener", "command": ["/bin/bash", "-c", f"trap 'echo heard >{note}' USR1; echo up; while :; do sleep 0.05; done"]})
-    wait_until("it listens", lambda: "up" in cluster.get("/v1/children/listener/logs").text, 10 * cluster.slow)
+    cluster.put({"name": "listener", "command": ["/bin/bash", "-c", f"trap 'echo heard >{note}' USR1; echo it listens; while :; do sleep 0.05; done"]})
+    wait_until("it listens", lambda: "it listens" in cluster.get("/v1/children/listener/logs").text, 10 * cluster.slow)
     for name in ("stopped", "crashed", "quiet"):
         cluster.put({"name": name, "command": ["/bin/sleep", "100000"]})
     pids = {name: cluster.child(name)["pid"] for name in ("stopped", "crashed", "quiet")}
