@@ -113,21 +113,31 @@ class Program:
         return self.end(signal.SIGTERM)
 
     def freeze(self):
+        """Returns when all its threads stand still."""
         self.process.send_signal(signal.SIGSTOP)
         self.frozen = True
+        if self.process.returncode is None:
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def thaw(self):
         if self.frozen:
             self.process.send_signal(signal.SIGCONT)
         self.frozen = False
 
+    def thread(self, name):
+        """The folder in /proc of its first thread of that name."""
+        return min((task for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir() if (task / "comm").read_text() == f"{name}\n"),
+                   key=lambda task: int(task.name))
+
+    def thread_wake_ups(self, name):
+        return int((self.thread(name) / "schedstat").read_text().split()[2])
+
     @contextlib.contextmanager
     def thread_halted(self, name):
         """Its first thread of that name stands still meanwhile; the others go on."""
         PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH, WALL = 0x4206, 0x4207, 17, 0x40000000
         libc = ctypes.CDLL(None, use_errno=True)
-        thread = min(int(task.name) for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir()
-                     if (task / "comm").read_text() == f"{name}\n")
+        thread = int(self.thread(name).name)
         for request in (PTRACE_SEIZE, PTRACE_INTERRUPT):
             expect(libc.ptrace(request, thread, None, None) == 0, f"halt the thread '{name}': {os.strerror(ctypes.get_errno())}")
         os.waitpid(thread, WALL)
