@@ -42,6 +42,9 @@ static void turn(struct http_thread *thread)
         thread->turn_wanted = false;
         MHD_run(thread->daemon);
         timed = MHD_get_timeout(thread->daemon, &wait_ms);
+        /* libmicrohttpd takes a request that lingers for work to do. */
+        if (thread->lingering_count > 0 && thread->suspended_count == thread->open_count)
+            wait_ms = LINGER_MS;
         if (!thread->turn_wanted && (timed != MHD_YES || wait_ms != 0)) break;
     }
     thread->turning = false;
@@ -238,10 +241,7 @@ static void tell_waiters(struct http_thread *thread)
 static void on_sweep_timer(uv_timer_t *timer)
 {
     struct http_thread *thread = timer->data;
-    uint64_t waiting = 0;
-    for (const struct request *request = thread->requests; request != NULL; request = request->next)
-        waiting += request->suspended;
-    metrics_set_waiting(&thread->metrics, waiting);
+    metrics_set_waiting(&thread->metrics, thread->suspended_count);
     connections_sweep(thread);
     gate_review(thread); /* tokens expire, and children leave scopes */
     http_thread_arm_waiters(thread);

@@ -15,12 +15,18 @@
 #include <microhttpd.h>
 #include <uv.h>
 
+/* To suspend and resume a connection takes four system calls, and a walk along all that are
+ * suspended: more than a look-up itself. So a request lingers for this long first, where it waits
+ * for just one round trip between servers. */
+#define LINGER_MS 2
+
 /* An operation on its way through the control plane's loop and back. */
 struct pending_operation {
     struct operation operation;
     struct http_thread *thread;
     struct request *request; /* NULL: nobody waits for it any more */
     void (*finished)(struct request *request, struct operation *operation);
+    uint64_t linger_until_ms;       /* of the loop; 0: it is not expected back so soon */
     struct pending_operation *next; /* in the queue of those that are done */
 };
 
@@ -47,7 +53,8 @@ struct http_thread {
     uint64_t told_cluster_index, told_leader, told_tokens_index;
     int hang_ups; /* an epoll descriptor with all open connections */
     unsigned connection_count;
-    struct request *requests; /* all that exist */
+    struct request *requests;                              /* all that exist */
+    unsigned open_count, suspended_count, lingering_count; /* of these */
     bool closing, turning, turn_wanted;
 
     struct server_status status;

@@ -50,6 +50,7 @@ void *request_open(void *cls, const char *uri, struct MHD_Connection *connection
     request->next = thread->requests;
     if (request->next != NULL) request->next->previous = request;
     thread->requests = request;
+    thread->open_count++;
     return request;
 }
 
@@ -263,6 +264,21 @@ static bool refuse_at_once(const struct request *request)
             (length != NULL && g_ascii_strtoull(length, NULL, 10) > BODY_DROPPED_MAX));
 }
 
+static void set_suspended(struct request *request, bool suspended, bool lingers)
+{
+    struct http_thread *thread = request->thread;
+    thread->suspended_count = thread->suspended_count - request->suspended + suspended;
+    thread->lingering_count = thread->lingering_count - request->lingers + lingers;
+    request->suspended = suspended;
+    request->lingers = lingers;
+}
+
+static bool may_linger(const struct request *request)
+{
+    return request->pending != NULL &&
+           http_thread_now_ms(request->thread) < request->pending->linger_until_ms;
+}
+
 enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, const char *url,
                                const char *method, const char *version, const char *upload,
                                size_t *upload_size, void **state)
@@ -291,7 +307,8 @@ enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, con
     }
     if (!request->begun && !request->refused) request_dispatch(request);
     if (request->response != NULL) return queue(request);
-    request_suspend(request);
+    if (may_linger(request)) set_suspended(request, true, true);
+    else request_suspend(request);
     return MHD_YES;
 }
 
@@ -425,16 +442,16 @@ void request_answer(struct request *request, unsigned status, struct MHD_Respons
 
 void request_suspend(struct request *request)
 {
-    if (request->suspended) return;
-    request->suspended = true;
+    if (request->suspended && !request->lingers) return;
+    set_suspended(request, true, false);
     MHD_suspend_connection(request->connection);
 }
 
 void request_resume(struct request *request)
 {
     if (!request->suspended) return;
-    request->suspended = false;
-    MHD_resume_connection(request->connection);
+    if (!request->lingers) MHD_resume_connection(request->connection);
+    set_suspended(request, false, false);
     http_thread_want_turn(request->thread);
 }
 
@@ -489,8 +506,9 @@ struct operation *request_start_operation(struct request *request, operation_fin
 
 void request_barrier(struct request *request, operation_finished finished)
 {
-    proposals_barrier(request->thread->plane->proposals,
-                      request_start_operation(request, finished));
+    struct operation *operation = request_start_operation(request, finished);
+    request->pending->linger_until_ms = http_thread_now_ms(request->thread) + LINGER_MS;
+    proposals_barrier(request->thread->plane->proposals, operation);
 }
 
 void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *asked,
@@ -693,6 +711,8 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     if (request == NULL) return;
     *state = NULL;
     connections_find(connection)->request = NULL;
+    set_suspended(request, false, false);
+    thread->open_count--;
     request_stop_waiting(request);
     if (request->status != 0) {
         metrics_count(&thread->metrics, request->route, request->status,

@@ -71,7 +71,8 @@ struct request {
     bool examined;  /* it has passed the gate, or was refused */
     bool refused;   /* the answer is a refusal that waits for the rest of the body */
     bool begun;     /* the body is complete, the handler has been called */
-    bool suspended; /* libmicrohttpd leaves the connection alone */
+    bool suspended; /* it waits for request_resume */
+    bool lingers;   /* but libmicrohttpd has not been told, and keeps calling */
     bool waited;
     bool endless;     /* `call` may never end by itself */
     bool client_gone; /* a stream ends when its content reader is called next */
