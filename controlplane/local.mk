@@ -51,6 +51,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/peers/peer_hello.c controlplane/peers/peer_hello.h \
 	controlplane/peers/peer_internal.h \
 	controlplane/peers/peer_options.h \
+	controlplane/peers/peer_probe.c \
 	controlplane/peers/peer_proof.c controlplane/peers/peer_proof.h \
 	controlplane/peers/peer_pump.c \
 	controlplane/peers/peer_stream.c controlplane/peers/peer_stream.h \

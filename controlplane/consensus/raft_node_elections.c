@@ -79,20 +79,36 @@ static void keep_connected(struct raft_node *node)
 }
 
 /* In libraft each follower waits a random one to two timeouts, and refuses votes until then. Turns
- * need no randomness, so here it waits one. A stall of its own is not the leader's silence: what
- * held it up may have held up the leader too. */
+ * need no randomness, so here it waits one. That patience is for a leader that stalls. So its
+ * machine is probed at half time, and if that does not answer either, the last quarter is saved.
+ * Returns when to look again at the latest. */
+static uint64_t watch_leader(struct raft_node *node, raft_id leader, bool probe_failed)
+{
+    uint64_t now_ms = uv_now(node->loop), quarter_ms = node->election_timeout_ms / 4;
+    uint64_t heard_ms = MAX(node->raft.election_timer_start, node->lookout.resumed_ms);
+    uint64_t end_ms = heard_ms + (probe_failed ? 3 * quarter_ms : node->election_timeout_ms);
+    if (now_ms >= end_ms) {
+        give_up_leader(node, leader, 0);
+        return UINT64_MAX;
+    }
+    if (now_ms >= heard_ms + 3 * quarter_ms) return end_ms;
+    if (now_ms < heard_ms + 2 * quarter_ms) return heard_ms + 2 * quarter_ms;
+    peer_stream_begin_probe(node->peers, leader);
+    return now_ms + quarter_ms;
+}
+
+/* A stall of its own is not the leader's silence: its cause may have held up the leader too. */
 static void on_look(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
     struct lookout *lookout = &node->lookout;
     uint64_t now_ms = uv_now(node->loop), leader = raft_node_leader(node, NULL, 0);
+    bool probe_failed = peer_stream_end_probe(node->peers);
     if (now_ms > lookout->due_ms + node->raft.heartbeat_timeout) lookout->resumed_ms = now_ms;
     lookout->due_ms = now_ms + node->election_timeout_ms / LOOKS_PER_TIMEOUT;
     if (leader != 0 && leader != node->raft.id) {
-        uint64_t end_ms =
-            MAX(node->raft.election_timer_start, lookout->resumed_ms) + node->election_timeout_ms;
-        if (now_ms >= end_ms) give_up_leader(node, leader, 0);
-        else lookout->due_ms = MIN(lookout->due_ms, end_ms);
+        uint64_t latest_ms = watch_leader(node, leader, probe_failed);
+        lookout->due_ms = MIN(lookout->due_ms, latest_ms);
         keep_connected(node);
     }
     uv_timer_start(timer, on_look, lookout->due_ms - now_ms, 0);

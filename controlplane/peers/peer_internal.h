@@ -30,7 +30,9 @@ struct peer_stream {
     raft_uv_accept_cb accepted;
     raft_uv_transport_close_cb closed;
     char fault[256];
-    GHashTable *refusals; /* guint64 id → why: peer_stream_refusal */
+    GHashTable *refusals;  /* guint64 id → why: peer_stream_refusal */
+    GHashTable *addresses; /* guint64 id → where it was last reached: peer_probe.c */
+    int probe;             /* its socket; -1: none is under way */
     /* For limiting the rate of log lines. */
     uint64_t logged_ms[2][PEER_REFUSALS];
     unsigned unlogged[2][PEER_REFUSALS];
@@ -123,6 +125,11 @@ void peer_handshake_resume(struct peer_connection *connection);
 /* Starts to pump, and returns the end for libraft; NULL: there are no descriptors left. */
 uv_stream_t *peer_pump_begin(struct peer_connection *connection);
 void peer_pump_close(struct peer_connection *connection);
+
+/* ---- peer_probe.c */
+
+/* The connection has been dialled: a probe of its peer goes to the same address. */
+void peer_probe_note_address(struct peer_connection *connection);
 
 /* ---- peer_stream.c */
 

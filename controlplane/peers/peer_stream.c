@@ -311,6 +311,7 @@ static void on_dialled(uv_connect_t *dial, int status)
     }
     peer_connection_expect(connection, PEER_HANDSHAKE_MS);
     peer_connection_set_options(connection);
+    peer_probe_note_address(connection);
     peer_handshake_begin(connection);
 }
 
@@ -466,10 +467,11 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
 {
     struct peer_stream *stream = g_new0(struct peer_stream, 1);
     stream->loop = loop;
-    stream->hangups = -1;
+    stream->hangups = stream->probe = -1;
     stream->address = g_strdup(address);
     stream->connections = g_ptr_array_new();
     stream->refusals = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
+    stream->addresses = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     if (hooks != NULL) stream->hooks = *hooks;
     if (stream->hooks.address_of == NULL) stream->hooks.address_of = no_address;
     peer_cluster_digest(options->cluster, stream->self.cluster);
@@ -514,6 +516,8 @@ void peer_stream_free(struct peer_stream *stream)
     if (stream == NULL) return;
     g_assert(stream->connections->len == 0);
     g_ptr_array_unref(stream->connections);
+    peer_stream_end_probe(stream);
+    g_hash_table_unref(stream->addresses);
     g_hash_table_unref(stream->refusals);
     credential_watch_free(stream->watch);
     g_free(stream->address);

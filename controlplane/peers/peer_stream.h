@@ -50,6 +50,13 @@ int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fa
  * Borrowed. */
 const char *peer_stream_refusal(const struct peer_stream *stream, uint64_t id);
 
+/* Opens a TCP connection to server `id`, on which nothing is sent. Does nothing for a server that
+ * was never reached. One at a time. Both accept NULL. */
+void peer_stream_begin_probe(struct peer_stream *stream, uint64_t id);
+/* Ends it. True if one was under way and has not connected: the machine is unreachable, or the
+ * server has ended. One that has only stalled still connects. */
+bool peer_stream_end_probe(struct peer_stream *stream);
+
 /* Why it could not listen, after raft_start has failed; "" when it is not to blame. */
 const char *peer_stream_fault(const struct peer_stream *stream);
 /* After libraft's close callback, or before libraft has started. Accepts NULL. */

@@ -1,23 +1,30 @@
 """From the end of a leader to the next write that is acknowledged: brood's, beside etcd's, in turn."""
 
+import contextlib
 import random
 import shutil
 import signal
 import time
 
 from bench import Table, group, note, percentile
+from harness import call, isolate
 from servers import Etcd, Servers
 from writer import Load
 
+MACHINE_LOST = "lost"  # in place of a signal
 SETTLE_S = 0.2  # after a restart
 KILLS_AT_ONCE = 5  # of one contender, before the next one's turn
 SLOW_KILLS_AT_ONCE = 2  # of etcd at its defaults, where each takes seconds
 
 
 def contenders(bench):
-    """name → (what makes the cluster, the signal for its leader). A stopped process is as silent as a lost machine."""
+    """name → (what makes the cluster, the signal for its leader)."""
     found = {f"brood {how}": (lambda: Servers(bench), number)
-             for how, number in (("killed", signal.SIGKILL), ("silent", signal.SIGSTOP), ("shut down", signal.SIGTERM))}
+             for how, number in (("killed", signal.SIGKILL), ("stalled", signal.SIGSTOP), ("shut down", signal.SIGTERM))}
+    if shutil.which("nft") and isolate():
+        found["brood silent"] = (lambda: Servers(bench), MACHINE_LOST)
+    else:
+        note("a silent machine is not measured: that needs root, and nft (Debian: nftables)")
     if bench.former:
         return found
     if shutil.which("etcd"):
@@ -28,6 +35,22 @@ def contenders(bench):
     return found
 
 
+@contextlib.contextmanager
+def ended(server, signal_number):
+    """A stopped process whose ports drop all packets is as silent as a lost machine."""
+    if signal_number != MACHINE_LOST:
+        server.process.send_signal(signal_number)
+        yield
+        return
+    server.process.send_signal(signal.SIGSTOP)
+    call("nft", "-f", "-", input="table ip lost { chain input { type filter hook input priority 0; "
+                                 f"tcp dport {server.port}-{server.port + 1} drop; }}; }}\n")
+    try:
+        yield
+    finally:
+        call("nft", "delete", "table", "ip", "lost")
+
+
 def kill_leader(bench, members, dice, signal_number):
     """Milliseconds until a write is acknowledged; None when none was within 20 s. A new write is tried every 5 ms, at the two others
     in turn, whatever has become of those before."""
@@ -35,9 +58,9 @@ def kill_leader(bench, members, dice, signal_number):
     leader = members.leader()
     others = [members.address(number) for number in members.numbers() if number != leader]
     began = time.monotonic()
-    members.server(leader).process.send_signal(signal_number)
-    found = Load(bench.options.tools, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
-                 *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
+    with ended(members.server(leader), signal_number):
+        found = Load(bench.options.tools, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
+                     *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
     members.server(leader).end()
     members.start()
     return (found["first"] - began) * 1000 if "first" in found else None

@@ -196,6 +196,36 @@ START_TEST(a_call_that_nothing_answers_is_given_up_before_the_kernel_repeats_it)
 }
 END_TEST
 
+/* Whether the probe fails. The loop does not turn meanwhile, so the peer is as good as stalled. */
+static bool probe(struct end *from, raft_id id)
+{
+    peer_stream_begin_probe(from->stream, id);
+    return peer_stream_end_probe(from->stream); /* on loopback the handshake takes no time */
+}
+
+START_TEST(a_probe_tells_a_stalled_peer_from_one_that_is_gone)
+{
+    open_both();
+    ck_assert(!probe(&two, 1)); /* never reached: no verdict */
+    connect_to(&two, 1, &one);
+    expect_meeting();
+    ck_assert(!probe(&two, 1));
+
+    drop(&one.in); /* another meeting, by which time the probe has been accepted */
+    drop(&two.out);
+    two.answers = 0;
+    connect_to(&two, 1, &one);
+    expect_meeting();
+    ck_assert_str_eq(said->str, "");
+
+    close_end(&one);
+    while (!one.closed)
+        uv_run(&loop, UV_RUN_ONCE);
+    ck_assert(probe(&two, 1));
+    ck_assert(!peer_stream_end_probe(two.stream));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("peer_stream");
@@ -216,6 +246,7 @@ int main(void)
     tcase_add_test(servers, a_transport_that_closes_answers_whom_it_dials);
     tcase_add_test(servers, nobody_there_is_told_later);
     tcase_add_test(servers, a_call_that_nothing_answers_is_given_up_before_the_kernel_repeats_it);
+    tcase_add_test(servers, a_probe_tells_a_stalled_peer_from_one_that_is_gone);
     suite_add_tcase(suite, servers);
     suite_add_tcase(suite, peer_tls_tests());
     suite_add_tcase(suite, peer_stranger_tests());

@@ -1,6 +1,7 @@
 """Faults of the network."""
 
 import os
+import signal
 import time
 
 from harness import expect, expect_equal, process_lives, remark, wait_until
@@ -81,6 +82,24 @@ def a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process
     lonely.check()
     expect_equal(pids(cluster), before, "pids and epochs at the end")
     remark(f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
+
+
+@scenario(short=True, agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "100"])
+def a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
+    def until_replaced(fault):
+        leader = cluster.leader()
+        began = time.monotonic()
+        fault(f"s{leader}")
+        other = cluster.server(1 + leader % 3)
+        wait_until("another leads", lambda: (other.get("/v1/cluster?stale").json["leader"] or {}).get("id") not in (None, leader), 20)
+        return time.monotonic() - began
+
+    lost = until_replaced(cluster.wires.cut)
+    cluster.wires.mend()
+    cluster.wait_ready()
+    stalled = until_replaced(lambda machine: cluster.signal(machine, signal.SIGSTOP))
+    remark(f"with a timeout of 4 s: lost {lost:.2f} s, stalled {stalled:.2f} s")
+    expect(2.7 < lost < 3.7 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s")
 
 
 @scenario(short=True)

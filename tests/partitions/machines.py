@@ -122,11 +122,11 @@ class Machines(Cluster):
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the folder `workspace`."""
 
     def __init__(self, tools, directory, servers=3, agents=3, lease_ms=2000, offsets=None, preload=None, small_disk=None,
-                 sealed=False, private_disks=False):
+                 sealed=False, private_disks=False, server_flags=()):
         super().__init__(tools, directory, 0, servers, agents)
         self.lease_ms, self.clock = lease_ms, tools.clock
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
-        self.expected_overlaps = False
+        self.server_flags, self.expected_overlaps = server_flags, False
         self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
         self.sealed, self.desk = sealed, None
         self.front = 1  # the server that is asked when no other is named
@@ -164,7 +164,7 @@ class Machines(Cluster):
         server = super().new_server(number)
         server.wrapper = self._enter(f"s{number}")
         server.flags = [*self.desk.flags(f"s{number}", tls=self.sealed), "--lease-ms", str(self.lease_ms),
-                        "--pid-file", f"{self.data}/server-{number}.pid"]
+                        "--pid-file", f"{self.data}/server-{number}.pid", *self.server_flags]
         return server
 
     def new_agent(self, node):

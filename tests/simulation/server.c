@@ -1,4 +1,5 @@
 #include "tests/simulation/server.h"
+#include "controlplane/peers/peer_stream.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/network.h"
 #include <string.h>
@@ -158,6 +159,25 @@ void server_hang_up(unsigned number)
         loop_turn_in(other->loop, random_below(RANDOM_NETWORK, 5 * MILLISECOND), notice_hang_up,
                      NULL, GUINT_TO_POINTER(number));
     }
+}
+
+/* In the place of peer_probe.c. */
+void peer_stream_begin_probe(struct peer_stream *stream, uint64_t id)
+{
+    struct server *server = server_current(), *other = server_get((unsigned)id);
+    (void)stream;
+    server->probe_fails = !other->process.alive ||
+                          network_is_cut(server->network, other->network) ||
+                          network_is_cut(other->network, server->network);
+}
+
+bool peer_stream_end_probe(struct peer_stream *stream)
+{
+    struct server *server = server_current();
+    bool failed = server->probe_fails;
+    (void)stream;
+    server->probe_fails = false;
+    return failed;
 }
 
 /* ---- all of them */

@@ -29,6 +29,7 @@ struct server {
     struct controlplane *plane;
     struct raft_node *node;
     GPtrArray *parked; /* struct parked *: requests that wait, see server_requests.c */
+    bool probe_fails;  /* the one under way */
 };
 
 void servers_open(const struct servers_options *options);
