@@ -12,7 +12,7 @@
  * they are retried once a second. */
 #define LOOKED_AT_ONCE 64
 #define LOOK_AGAIN_MS 1000
-#define ROUND_ITEMS_MAX 1000 /* every server applies a round's commands in one turn */
+#define ROUND_ITEMS_MAX 500 /* every server applies a command in one turn */
 
 struct due {
     uint64_t at_ms;
@@ -279,13 +279,16 @@ static void decide(struct round *round, const char *name)
     else if (forget_at_ms(child) != 0) decide_forget(round, child, forget_at_ms(child));
 }
 
-/* Moves the items, if there are any, into a command. */
+/* Moves the items into as many commands as they need. */
 static void add_assign(GPtrArray *items, GPtrArray *commands)
 {
-    if (items->len == 0) return;
-    Brood__Assign *assign = commands_add(commands, BROOD__COMMAND__KIND_ASSIGN)->assign;
-    assign->n_items = items->len;
-    assign->items = (Brood__Assign__Item **)g_ptr_array_steal(items, NULL);
+    size_t count;
+    g_autofree void **all = g_ptr_array_steal(items, &count);
+    for (size_t first = 0; first < count; first += ROUND_ITEMS_MAX) {
+        Brood__Assign *assign = commands_add(commands, BROOD__COMMAND__KIND_ASSIGN)->assign;
+        assign->n_items = MIN(count - first, ROUND_ITEMS_MAX);
+        assign->items = g_memdup2(all + first, assign->n_items * sizeof *all);
+    }
 }
 
 /* Moves the items, if there are any, into a command. */

@@ -27,7 +27,7 @@ void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *
 void reconciler_step(struct reconciler *reconciler, const struct state *state, uint64_t at_ms,
                      bool (*is_time_up)(void *data), void *data, GPtrArray *commands);
 
-/* Appends one command with the reasons why children fit nowhere, if there are any. The caller can
+/* Appends commands with the reasons why children fit nowhere, if there are any. The caller can
  * delay this to batch them: a log entry per child would slow down other writes. */
 void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands);
 
