@@ -13,7 +13,7 @@
 #include "controlplane/server_status.h"
 
 #define LOOK_MS 100       /* between two looks at the leases */
-#define ROUND_MS 20       /* of decisions in one turn: elections and renewals wait behind them */
+#define ROUND_MS 10       /* of decisions in one turn: elections and renewals wait behind them */
 #define JUDGE_MAX_MS 1000 /* between two searches for bad nodes */
 #define KILL_BUDGET_MS 500
 

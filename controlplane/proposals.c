@@ -8,12 +8,15 @@
 #include <sys/random.h>
 
 #define PROPOSALS_ERROR g_quark_from_static_string("brood-proposals")
-#define BATCH_MAX 512 /* entries */
 /* Unless one entry is larger. A batch is one message, and is applied in one turn: heartbeats wait
  * behind both. */
+#define BATCH_MAX 512 /* changes; an entry has at least one */
 #define BATCH_BYTES_MAX (128 * 1024)
 #define QUORUM_TIMEOUT_MS 10000
-#define LEASE_BARRIER_GAP_MS 50 /* renewals alone cost a log entry at most this often */
+/* Renewals alone cost a log entry at most once in a hundredth of the lease, within these bounds.
+ * The wait also delays the end of a lost node's lease. */
+#define RENEWAL_GAP_MIN_MS 50
+#define RENEWAL_GAP_MAX_MS 100
 
 #define NOT_LEADING "this server does not lead; nothing has happened"
 /* With FAULT_NO_LEADER, so that a follower that has forwarded it tries the next leader. */
@@ -61,6 +64,18 @@ static void enqueue(struct proposals *proposals, struct operation *operation)
     if (wakes) uv_async_send(&proposals->wake);
 }
 
+/* What it costs to apply: small entries can change hundreds of children. */
+static size_t count_changes(const Brood__Command *command)
+{
+    switch (command->kind_case) {
+    case BROOD__COMMAND__KIND_APPLY_MANIFEST: return command->apply_manifest->n_children;
+    case BROOD__COMMAND__KIND_ASSIGN: return command->assign->n_items;
+    case BROOD__COMMAND__KIND_REPORT: return command->report->report->n_children;
+    case BROOD__COMMAND__KIND_FORGET: return command->forget->n_items;
+    default: return 1;
+    }
+}
+
 static void note_command(struct operation *operation, const Brood__Command *command)
 {
     operation->command_kind = command->kind_case;
@@ -81,6 +96,7 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
     command->at_ms = clock_wall_ms();
     operation->kind = OPERATION_WRITE;
     note_command(operation, command);
+    operation->changes = MAX(count_changes(command), 1);
     operation->entry_size = entry_size(command);
     operation->entry = NULL;
     if (operation->entry_size <= LIMIT_MANIFEST_BYTES) {
@@ -237,14 +253,15 @@ static bool admit_server(const struct proposals *proposals, struct operation *op
 static void propose_batch(struct proposals *proposals)
 {
     uint8_t *entries[BATCH_MAX];
-    size_t sizes[BATCH_MAX], count = 0, bytes = 0;
+    size_t sizes[BATCH_MAX], count = 0, changes = 0, bytes = 0;
     proposals->batch_first = proposals->next_sequence;
-    while (count < BATCH_MAX && proposals->writes.length > 0) {
+    while (proposals->writes.length > 0) {
         struct operation *operation = g_queue_peek_head(&proposals->writes);
         /* A change of the servers is judged when all before it has been applied. */
         bool alone = operation->server_id != 0;
+        changes += operation->changes;
         bytes += operation->entry_size;
-        if (count > 0 && (alone || bytes > BATCH_BYTES_MAX)) break;
+        if (count > 0 && (alone || changes > BATCH_MAX || bytes > BATCH_BYTES_MAX)) break;
         pop(&proposals->writes);
         if (alone && !admit_server(proposals, operation)) {
             finish(operation);
@@ -279,7 +296,9 @@ static void on_gap(uv_timer_t *timer)
 /* Renewals may wait a little, so that many share one barrier; trials do not. */
 static void propose_barrier(struct proposals *proposals)
 {
-    uint64_t now_ms = clock_boot_ms(), due_ms = proposals->barrier_at_ms + LEASE_BARRIER_GAP_MS;
+    uint64_t lease_ms = (uint64_t)state_settings(raft_node_state(proposals->node)).lease_ms;
+    uint64_t gap_ms = CLAMP(lease_ms / 100, RENEWAL_GAP_MIN_MS, RENEWAL_GAP_MAX_MS);
+    uint64_t now_ms = clock_boot_ms(), due_ms = proposals->barrier_at_ms + gap_ms;
     if (now_ms < due_ms && only_renewals(&proposals->readers)) {
         if (!uv_is_active((uv_handle_t *)&proposals->gap))
             uv_timer_start(&proposals->gap, on_gap, due_ms - now_ms, 0);

@@ -24,7 +24,7 @@ struct operation {
     uint64_t queued_ms;
     /* Of a write: */
     uint8_t *entry; /* NULL: too large, or handed to Raft */
-    size_t entry_size;
+    size_t entry_size, changes;
     Brood__Command__KindCase command_kind;
     uint64_t server_id, replaces_id; /* that it adds or removes; 0: none */
     /* Of a renewal: */

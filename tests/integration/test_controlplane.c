@@ -106,6 +106,25 @@ static bool is_placed(const struct child_record *child, void *data)
     return true;
 }
 
+static Brood__Command *apply_children(const char *prefix, size_t count)
+{
+    Brood__Command *command = g_new(Brood__Command, 1);
+    brood__command__init(command);
+    command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
+    Brood__ApplyManifest *manifest = command->apply_manifest = g_new(Brood__ApplyManifest, 1);
+    brood__apply_manifest__init(manifest);
+    manifest->children = g_new0(Brood__ChildSpec *, count);
+    for (size_t i = 0; i < count; i++) {
+        char name[32];
+        g_snprintf(name, sizeof name, "%s-%05zu", prefix, i);
+        Brood__Command *put = put_child(name, "/bin/true");
+        manifest->children[manifest->n_children++] = g_steal_pointer(&put->put_child->spec);
+        g_free(put->put_child);
+        g_free(put);
+    }
+    return command;
+}
+
 /* More events than are kept, of one command: the first of them are gone before the leader's loop
  * can look. */
 START_TEST(no_child_of_a_very_large_apply_is_overlooked)
@@ -114,21 +133,7 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
     static const char *const nodes[] = {"n1", "n2", "n3"};
     for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
         ck_assert_int_eq(propose(&world, register_node(nodes[i], nodes[i], "boot")), FAULT_NONE);
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
-    command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
-    Brood__ApplyManifest *manifest = command->apply_manifest = g_new(Brood__ApplyManifest, 1);
-    brood__apply_manifest__init(manifest);
-    manifest->children = g_new0(Brood__ChildSpec *, CHILDREN);
-    for (size_t i = 0; i < CHILDREN; i++) {
-        char name[32];
-        g_snprintf(name, sizeof name, "child-%05zu", i);
-        Brood__Command *put = put_child(name, "/bin/true");
-        manifest->children[manifest->n_children++] = g_steal_pointer(&put->put_child->spec);
-        g_free(put->put_child);
-        g_free(put);
-    }
-    ck_assert_int_eq(propose(&world, command), FAULT_NONE);
+    ck_assert_int_eq(propose(&world, apply_children("child", CHILDREN)), FAULT_NONE);
     unsigned placed = 0;
     for (unsigned tries = 0; tries < 1000 && placed < CHILDREN; tries++) {
         placed = 0;
@@ -137,6 +142,37 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
         g_usleep(10000);
     }
     ck_assert_uint_eq(placed, CHILDREN);
+}
+END_TEST
+
+/* In the loop, as soon as the operation's batch has been applied. */
+static void count_children(struct operation *operation)
+{
+    atomic_store((atomic_size_t *)operation->data,
+                 state_child_count(shared_state_peek(world.plane->state)));
+}
+
+/* While a reader holds the state the loop cannot apply, so that what is proposed piles up. */
+START_TEST(small_entries_that_change_many_children_are_not_applied_in_one_turn)
+{
+    enum { APPLIES = 4, CHILDREN = 400 };
+    struct operation operations[APPLIES];
+    atomic_size_t counts[APPLIES] = {0};
+    shared_state_read(world.plane->state);
+    for (size_t i = 0; i < APPLIES; i++) {
+        g_autofree char *prefix = g_strdup_printf("part%zu", i);
+        Brood__Command *command = apply_children(prefix, CHILDREN);
+        operations[i] = (struct operation){.done = count_children, .data = &counts[i]};
+        proposals_submit(world.plane->proposals, &operations[i], command);
+        brood__command__free_unpacked(command, NULL);
+    }
+    shared_state_done(world.plane->state);
+    ck_assert_int_eq(propose(&world, put_child("last", "/bin/true")), FAULT_NONE);
+    for (size_t i = 0; i < APPLIES; i++) {
+        ck_assert_uint_lt(counts[i], (i + 2) * CHILDREN);
+        ck_assert_int_eq(operations[i].result.fault.code, FAULT_NONE);
+        apply_result_clear(&operations[i].result);
+    }
 }
 END_TEST
 
@@ -384,6 +420,7 @@ int main(void)
     tcase_add_test(running, no_child_of_a_very_large_apply_is_overlooked);
     tcase_add_test(running, a_barrier_shows_what_was_acknowledged_before_it);
     tcase_add_test(running, only_the_newest_session_of_a_known_node_is_granted_a_lease);
+    tcase_add_test(running, small_entries_that_change_many_children_are_not_applied_in_one_turn);
     tcase_add_test(running, many_renewals_share_few_log_entries);
     tcase_add_test(running, a_command_that_is_too_large_is_refused_and_harms_nobody);
     tcase_add_test(running, the_largest_commands_are_stored);
