@@ -9,7 +9,7 @@ import random
 import re
 import time
 
-from bench import cpu_ns, group, memory_kib, note, percentile, say
+from bench import cpu_ns, group, median, memory_kib, note, percentile, say
 from fleet import Fleet
 from harness import wait_until
 
@@ -98,10 +98,12 @@ def place(fleet, count):
 
 
 def say_rest(name, cluster, seconds):
-    time.sleep(2)  # for what has gone before to end
-    before = spent_ms(cluster)
-    time.sleep(seconds)
-    say(f"{name}_servers_at_rest", (spent_ms(cluster) - before) / seconds, "ms/s")
+    """The median of three periods. At rest a snapshot is taken once in minutes, but the first is due about when all is placed."""
+    def period():
+        before = spent_ms(cluster)
+        time.sleep(seconds)
+        return (spent_ms(cluster) - before) / seconds
+    say(f"{name}_servers_at_rest", median([period() for _ in range(3)]), "ms/s")
 
 
 def say_put_to_agent(name, fleet, count, gap_s):
