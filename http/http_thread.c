@@ -40,6 +40,7 @@ static void turn(struct http_thread *thread)
     thread->turning = true;
     for (int i = 0; i < TURNS_MAX; i++) {
         thread->turn_wanted = false;
+        thread->may_linger = i < TURNS_MAX / 2; /* else it would keep the thread spinning */
         MHD_run(thread->daemon);
         timed = MHD_get_timeout(thread->daemon, &wait_ms);
         /* libmicrohttpd takes a request that lingers for work to do. */

@@ -55,7 +55,7 @@ struct http_thread {
     unsigned connection_count;
     struct request *requests;                              /* all that exist */
     unsigned open_count, suspended_count, lingering_count; /* of these */
-    bool closing, turning, turn_wanted;
+    bool closing, turning, turn_wanted, may_linger;
 
     struct server_status status;
     uint64_t status_at_ms; /* when it was asked, in the loop's time */

@@ -275,7 +275,7 @@ static void set_suspended(struct request *request, bool suspended, bool lingers)
 
 static bool may_linger(const struct request *request)
 {
-    return request->pending != NULL &&
+    return request->thread->may_linger && request->pending != NULL &&
            http_thread_now_ms(request->thread) < request->pending->linger_until_ms;
 }
 

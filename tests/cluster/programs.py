@@ -129,8 +129,10 @@ class Program:
         return min((task for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir() if (task / "comm").read_text() == f"{name}\n"),
                    key=lambda task: int(task.name))
 
-    def thread_wake_ups(self, name):
-        return int((self.thread(name) / "schedstat").read_text().split()[2])
+    def thread_use(self, name):
+        """(seconds on a processor, times that it was given one)"""
+        ran_ns, _, times = map(int, (self.thread(name) / "schedstat").read_text().split())
+        return ran_ns / 1e9, times
 
     @contextlib.contextmanager
     def thread_halted(self, name):

@@ -51,21 +51,31 @@ def commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fires(o
 def consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(cluster):
     leader = cluster.server(cluster.leader())
     followers = [server for server in cluster.running() if server is not leader]
+    request = f"GET /v1/children?consistent HTTP/1.1\r\nHost: {leader.http}\r\n\r\n".encode()
     with contextlib.ExitStack() as stack:
-        readers = [stack.enter_context(socket.create_connection(("127.0.0.1", leader.port), 10)) for _ in range(8)]
+        dawdler, *readers = [stack.enter_context(socket.create_connection(("127.0.0.1", leader.port), 10)) for _ in range(101)]
         for follower in followers:
             follower.freeze()
 
-        before = leader.thread_wake_ups("http")
-        for number, reader in enumerate(readers):
-            reader.sendall(f"GET /v1/children?consistent HTTP/1.1\r\nHost: {leader.http}\r\n\r\n".encode())
-            if number % 2:  # gone at once, with a reset
-                reader.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-                reader.close()
-        expect(not select.select(readers[::2], [], [], 0.5)[0], "a read was answered without a majority")
-        wake_ups = leader.thread_wake_ups("http") - before
-        expect(wake_ups < 100, f"the HTTP thread has woken {wake_ups} times")
+        for reader in readers[:4]:  # gone at once, with a reset
+            reader.sendall(request)
+            reader.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            reader.close()
+        del readers[:4]
+        before = leader.thread_use("http")
+        readers[0].sendall(request)
+        expect(not select.select(readers, [], [], 0.3)[0], "a read was answered without a majority")
+        wake_ups = leader.thread_use("http")[1] - before[1]
+        expect(wake_ups < 60, f"the HTTP thread has woken {wake_ups} times for one read")
+
+        dawdler.sendall(request[:-2])  # open, and neither answered nor suspended
+        for reader in readers[1:]:
+            reader.sendall(request)
+            expect(not select.select(readers, [], [], 0.003)[0], "a read was answered without a majority")
+        ran_s = leader.thread_use("http")[0] - before[0]
+        remark(f"{ran_s * 1000:.0f} ms on a processor")
+        expect(ran_s < 0.08 * cluster.slow, f"the HTTP thread has run for {ran_s:.3f} s")
 
         for follower in followers:
             follower.thaw()
-        expect_equal([reader.recv(12) for reader in readers[::2]], [b"HTTP/1.1 200"] * 4, "the answers")
+        expect_equal({reader.recv(12) for reader in readers}, {b"HTTP/1.1 200"}, "the answers")
