@@ -324,12 +324,22 @@ static void run_round(struct leader_loop *loop)
         proposals_wake(loop->proposals);
 }
 
+/* One command at a time, so that placements and other writes never queue behind many. */
+static void propose_reasons(struct leader_loop *loop)
+{
+    GPtrArray *commands = g_ptr_array_new();
+    reconciler_take_reasons(loop->reconciler, commands);
+    propose_all(loop, commands, &loop->in_flight);
+}
+
 void leader_loop_turn(struct leader_loop *loop)
 {
     if (!loop->leads) return;
     read_events(loop);
     if (loop->refused || loop->in_flight > 0) return;
     if (loop->rebuild || reconciler_has_work(loop->reconciler)) run_round(loop);
+    bool is_idle = loop->in_flight == 0 && !reconciler_has_work(loop->reconciler);
+    if (is_idle && reconciler_has_many_reasons(loop->reconciler)) propose_reasons(loop);
 }
 
 /* ---- every LOOK_MS */
@@ -407,11 +417,7 @@ static void on_look(uv_timer_t *timer)
     if (now_ms + 1000 < loop->wall_ms) loop->rebuild = true;
     loop->wall_ms = now_ms;
     if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);
-    if (loop->in_flight == 0) {
-        GPtrArray *commands = g_ptr_array_new();
-        reconciler_take_reasons(loop->reconciler, commands);
-        propose_all(loop, commands, &loop->in_flight);
-    }
+    if (loop->in_flight == 0) propose_reasons(loop);
 }
 
 /* ---- opening and closing */

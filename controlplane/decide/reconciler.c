@@ -27,7 +27,7 @@ struct reconciler {
     GHashTable *unplaced; /* records that fit nowhere; retried when room may have appeared */
     bool freed;           /* such a retry was put off */
     uint64_t looked_ms;   /* the last delayed retry */
-    GPtrArray *reasons;   /* Brood__Assign__Item *: why they fit nowhere, not yet proposed */
+    GHashTable *reasons;  /* name → Brood__Assign__Item *: why it fits nowhere, not yet proposed */
     GHashTable *lost;     /* node → when it was called lost (uint64_t *), for one lease */
     struct brake brake;
     bool all_ready; /* every node with a lease was ready at the last look, and none has changed */
@@ -67,7 +67,7 @@ struct reconciler *reconciler_new(void)
     reconciler->due_of = g_hash_table_new(g_str_hash, g_str_equal);
     reconciler->unplaced =
         g_hash_table_new_full(hash_name, has_same_name, (GDestroyNotify)child_unref, NULL);
-    reconciler->reasons = g_ptr_array_new_with_free_func(message_free);
+    reconciler->reasons = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, message_free);
     reconciler->lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_queue_init(&reconciler->list);
     return reconciler;
@@ -81,7 +81,7 @@ void reconciler_free(struct reconciler *reconciler)
     g_hash_table_unref(reconciler->due_of);
     g_tree_unref(reconciler->due);
     g_hash_table_unref(reconciler->unplaced);
-    g_ptr_array_unref(reconciler->reasons);
+    g_hash_table_unref(reconciler->reasons);
     g_hash_table_unref(reconciler->lost);
     g_free(reconciler);
 }
@@ -141,7 +141,7 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
     g_queue_clear(&reconciler->list);
     g_hash_table_remove_all(reconciler->listed);
     g_hash_table_remove_all(reconciler->unplaced);
-    g_ptr_array_set_size(reconciler->reasons, 0);
+    g_hash_table_remove_all(reconciler->reasons);
     g_hash_table_remove_all(reconciler->due_of);
     g_tree_remove_all(reconciler->due);
     reconciler->all_ready = false;
@@ -251,10 +251,11 @@ static void decide_placement(struct round *round, const struct child_record *chi
     if (node != NULL) {
         item->node = g_strdup(node->name);
         MESSAGE_SET(item, session, node->session);
+        g_ptr_array_add(round->assign, item);
     } else {
         item->reason = g_strdup(reason);
+        g_hash_table_replace(round->reconciler->reasons, item->name, item);
     }
-    g_ptr_array_add(node != NULL ? round->assign : round->reconciler->reasons, item);
 }
 
 static void decide_forget(struct round *round, const struct child_record *child, uint64_t at_ms)
@@ -273,22 +274,20 @@ static void decide(struct round *round, const char *name)
 {
     const struct child_record *child = state_child(round->state, name);
     g_hash_table_remove(round->reconciler->unplaced, &(struct child_record){.name = (char *)name});
+    g_hash_table_remove(round->reconciler->reasons, name);
     forget_due(round->reconciler, name);
     if (child == NULL) return;
     if (wants_placement(child)) decide_placement(round, child);
     else if (forget_at_ms(child) != 0) decide_forget(round, child, forget_at_ms(child));
 }
 
-/* Moves the items into as many commands as they need. */
+/* Moves the items, if there are any, into a command. */
 static void add_assign(GPtrArray *items, GPtrArray *commands)
 {
-    size_t count;
-    g_autofree void **all = g_ptr_array_steal(items, &count);
-    for (size_t first = 0; first < count; first += ROUND_ITEMS_MAX) {
-        Brood__Assign *assign = commands_add(commands, BROOD__COMMAND__KIND_ASSIGN)->assign;
-        assign->n_items = MIN(count - first, ROUND_ITEMS_MAX);
-        assign->items = g_memdup2(all + first, assign->n_items * sizeof *all);
-    }
+    if (items->len == 0) return;
+    Brood__Assign *assign = commands_add(commands, BROOD__COMMAND__KIND_ASSIGN)->assign;
+    assign->n_items = items->len;
+    assign->items = (Brood__Assign__Item **)g_ptr_array_steal(items, NULL);
 }
 
 /* Moves the items, if there are any, into a command. */
@@ -302,7 +301,22 @@ static void add_forget(GPtrArray *items, GPtrArray *commands)
 
 void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands)
 {
-    add_assign(reconciler->reasons, commands);
+    g_autoptr(GPtrArray) items = g_ptr_array_new();
+    GHashTableIter iterator;
+    void *item;
+    g_hash_table_iter_init(&iterator, reconciler->reasons);
+    while (items->len < ROUND_ITEMS_MAX && g_hash_table_iter_next(&iterator, NULL, &item)) {
+        g_hash_table_iter_steal(&iterator);
+        g_ptr_array_add(items, item);
+    }
+    if (g_hash_table_size(reconciler->reasons) == 0)
+        g_hash_table_remove_all(reconciler->reasons); /* which shrinks it */
+    add_assign(items, commands);
+}
+
+bool reconciler_has_many_reasons(const struct reconciler *reconciler)
+{
+    return g_hash_table_size(reconciler->reasons) >= ROUND_ITEMS_MAX;
 }
 
 static void list_what_is_due(struct reconciler *reconciler, uint64_t at_ms)

@@ -27,9 +27,11 @@ void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *
 void reconciler_step(struct reconciler *reconciler, const struct state *state, uint64_t at_ms,
                      bool (*is_time_up)(void *data), void *data, GPtrArray *commands);
 
-/* Appends commands with the reasons why children fit nowhere, if there are any. The caller can
- * delay this to batch them: a log entry per child would slow down other writes. */
+/* Appends one command with the reasons why children fit nowhere, as many as it holds. The caller
+ * can delay this to batch them: a log entry per child would slow down other writes. */
 void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands);
+/* Would they fill that command? */
+bool reconciler_has_many_reasons(const struct reconciler *reconciler);
 
 /* What the leases say of nodes, as commands: silent, heard again, lost. While the brake holds
  * (brake.h) no node is called lost, and no child of a lost one is placed. `now_ms` is

@@ -29,13 +29,16 @@ START_TEST(what_fits_nowhere_is_placed_when_a_node_comes)
 }
 END_TEST
 
-START_TEST(the_reasons_of_many_children_are_told_in_several_commands)
+START_TEST(the_reasons_of_many_children_are_told_one_command_at_a_time)
 {
     for (int i = 0; i < 1001; i++) {
         g_autofree char *name = g_strdup_printf("web-%d", i);
         add_child(name, NULL, NULL);
     }
-    ck_assert_uint_eq(round_at(1000), 3);
+    for (int i = 0; i < 3; i++) {
+        ck_assert_uint_eq(round_at(1000), 1);
+        ck_assert(reconciler_has_many_reasons(reconciler) == (i == 0));
+    }
     ck_assert_str_eq(state_child(state, "web-1000")->reason, "there is no node yet");
     ck_assert_uint_eq(round_at(1100), 0);
 }
@@ -184,7 +187,7 @@ TCase *reconciler_tests(void)
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, what_is_put_is_placed_and_then_left_alone);
     tcase_add_test(tests, what_fits_nowhere_is_placed_when_a_node_comes);
-    tcase_add_test(tests, the_reasons_of_many_children_are_told_in_several_commands);
+    tcase_add_test(tests, the_reasons_of_many_children_are_told_one_command_at_a_time);
     tcase_add_test(tests, a_spent_budget_waits_and_goes_elsewhere);
     tcase_add_test(tests, a_time_that_no_wait_can_reach_is_not_waited_for);
     tcase_add_test(tests, a_wait_that_was_over_does_not_begin_again);
