@@ -10,8 +10,10 @@
 #define PROPOSALS_ERROR g_quark_from_static_string("brood-proposals")
 /* Unless one entry is larger. A batch is one message, and is applied in one turn: heartbeats wait
  * behind both. */
-#define BATCH_MAX 512 /* changes; an entry has at least one */
+#define BATCH_MAX 512 /* entries; and children that they name, unless the queue is behind */
 #define BATCH_BYTES_MAX (128 * 1024)
+/* Writes that have waited this long, as for a slow disk, need few commits more than short turns. */
+#define BEHIND_MS 250
 #define QUORUM_TIMEOUT_MS 10000
 /* Renewals alone cost a log entry at most once in a hundredth of the lease, within these bounds.
  * The wait also delays the end of a lost node's lease. */
@@ -64,7 +66,7 @@ static void enqueue(struct proposals *proposals, struct operation *operation)
     if (wakes) uv_async_send(&proposals->wake);
 }
 
-/* What it costs to apply: small entries can change hundreds of children. */
+/* What it costs to apply, as far as the command shows: a small one can name many children. */
 static size_t count_changes(const Brood__Command *command)
 {
     switch (command->kind_case) {
@@ -96,7 +98,7 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
     command->at_ms = clock_wall_ms();
     operation->kind = OPERATION_WRITE;
     note_command(operation, command);
-    operation->changes = MAX(count_changes(command), 1);
+    operation->changes = count_changes(command);
     operation->entry_size = entry_size(command);
     operation->entry = NULL;
     if (operation->entry_size <= LIMIT_MANIFEST_BYTES) {
@@ -255,13 +257,15 @@ static void propose_batch(struct proposals *proposals)
     uint8_t *entries[BATCH_MAX];
     size_t sizes[BATCH_MAX], count = 0, changes = 0, bytes = 0;
     proposals->batch_first = proposals->next_sequence;
-    while (proposals->writes.length > 0) {
+    const struct operation *oldest = g_queue_peek_head(&proposals->writes);
+    size_t changes_max = oldest->queued_ms + BEHIND_MS < clock_boot_ms() ? SIZE_MAX : BATCH_MAX;
+    while (count < BATCH_MAX && proposals->writes.length > 0) {
         struct operation *operation = g_queue_peek_head(&proposals->writes);
         /* A change of the servers is judged when all before it has been applied. */
         bool alone = operation->server_id != 0;
         changes += operation->changes;
         bytes += operation->entry_size;
-        if (count > 0 && (alone || changes > BATCH_MAX || bytes > BATCH_BYTES_MAX)) break;
+        if (count > 0 && (alone || changes > changes_max || bytes > BATCH_BYTES_MAX)) break;
         pop(&proposals->writes);
         if (alone && !admit_server(proposals, operation)) {
             finish(operation);

@@ -153,11 +153,13 @@ static void count_children(struct operation *operation)
 }
 
 /* While a reader holds the state the loop cannot apply, so that what is proposed piles up. */
-START_TEST(small_entries_that_change_many_children_are_not_applied_in_one_turn)
+START_TEST(entries_of_many_children_share_a_batch_only_when_they_have_waited_long)
 {
+    bool behind = _i == 1;
     enum { APPLIES = 4, CHILDREN = 400 };
     struct operation operations[APPLIES];
     atomic_size_t counts[APPLIES] = {0};
+    uint64_t began_ms = clock_boot_ms();
     shared_state_read(world.plane->state);
     for (size_t i = 0; i < APPLIES; i++) {
         g_autofree char *prefix = g_strdup_printf("part%zu", i);
@@ -166,10 +168,12 @@ START_TEST(small_entries_that_change_many_children_are_not_applied_in_one_turn)
         proposals_submit(world.plane->proposals, &operations[i], command);
         brood__command__free_unpacked(command, NULL);
     }
+    if (behind) g_usleep(300000);
     shared_state_done(world.plane->state);
     ck_assert_int_eq(propose(&world, put_child("last", "/bin/true")), FAULT_NONE);
+    if (behind) ck_assert_uint_ge(counts[1], APPLIES * CHILDREN);
+    else if (clock_boot_ms() < began_ms + 250) ck_assert_uint_eq(counts[1], 2 * CHILDREN);
     for (size_t i = 0; i < APPLIES; i++) {
-        ck_assert_uint_lt(counts[i], (i + 2) * CHILDREN);
         ck_assert_int_eq(operations[i].result.fault.code, FAULT_NONE);
         apply_result_clear(&operations[i].result);
     }
@@ -420,7 +424,8 @@ int main(void)
     tcase_add_test(running, no_child_of_a_very_large_apply_is_overlooked);
     tcase_add_test(running, a_barrier_shows_what_was_acknowledged_before_it);
     tcase_add_test(running, only_the_newest_session_of_a_known_node_is_granted_a_lease);
-    tcase_add_test(running, small_entries_that_change_many_children_are_not_applied_in_one_turn);
+    tcase_add_loop_test(
+        running, entries_of_many_children_share_a_batch_only_when_they_have_waited_long, 0, 2);
     tcase_add_test(running, many_renewals_share_few_log_entries);
     tcase_add_test(running, a_command_that_is_too_large_is_refused_and_harms_nobody);
     tcase_add_test(running, the_largest_commands_are_stored);
