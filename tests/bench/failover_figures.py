@@ -1,6 +1,7 @@
 """From the end of a leader to the next write that is acknowledged: brood's, beside etcd's, in turn."""
 
 import contextlib
+import ctypes
 import random
 import shutil
 import signal
@@ -17,11 +18,23 @@ KILLS_AT_ONCE = 5  # of one contender, before the next one's turn
 SLOW_KILLS_AT_ONCE = 2  # of etcd at its defaults, where each takes seconds
 
 
-def contenders(bench):
+@contextlib.contextmanager
+def own_network():
+    """Yields whether packets can be dropped meanwhile: in a network namespace of this thread's own."""
+    with open("/proc/thread-self/ns/net", "rb") as former:
+        isolated = bool(shutil.which("nft")) and isolate()
+        try:
+            yield isolated
+        finally:
+            if isolated:
+                ctypes.CDLL(None).setns(former.fileno(), 0)
+
+
+def contenders(bench, isolated):
     """name → (what makes the cluster, the signal for its leader)."""
     found = {f"brood {how}": (lambda: Servers(bench), number)
              for how, number in (("killed", signal.SIGKILL), ("stalled", signal.SIGSTOP), ("shut down", signal.SIGTERM))}
-    if shutil.which("nft") and isolate():
+    if isolated:
         found["brood silent"] = (lambda: Servers(bench), MACHINE_LOST)
     else:
         note("a silent machine is not measured: that needs root, and nft (Debian: nftables)")
@@ -81,11 +94,15 @@ def shut_leader_down(bench, members):
 @group
 def failover_figures(bench):
     """From the end of the leader to the next acknowledged write, at the default 300/30 ms."""
+    with own_network() as isolated:
+        measure(bench, contenders(bench, isolated))
+
+
+def measure(bench, candidates):
     dice, kills = random.Random(1), bench.options.kills
     took, lost = {}, {}
     table = Table("failover", {"p50": ("ms", max), "p99": ("ms", max), "max": ("ms", max), "kills": ("kills", max),
                                "never": ("kills", max)})
-    candidates = contenders(bench)
     for start in range(0, kills, KILLS_AT_ONCE):
         for name, (make, signal_number) in candidates.items():
             members = make()

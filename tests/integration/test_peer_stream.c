@@ -200,7 +200,8 @@ END_TEST
 static bool probe(struct end *from, raft_id id)
 {
     peer_stream_begin_probe(from->stream, id);
-    return peer_stream_end_probe(from->stream); /* on loopback the handshake takes no time */
+    g_usleep(200000); /* its time limit */
+    return peer_stream_end_probe(from->stream);
 }
 
 START_TEST(a_probe_tells_a_stalled_peer_from_one_that_is_gone)

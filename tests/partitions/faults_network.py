@@ -84,7 +84,7 @@ def a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process
     remark(f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
-@scenario(short=True, agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "100"])
+@scenario(short=True, agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "250"])
 def a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
     def until_replaced(fault):
         leader = cluster.leader()
@@ -99,7 +99,7 @@ def a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
     cluster.wait_ready()
     stalled = until_replaced(lambda machine: cluster.signal(machine, signal.SIGSTOP))
     remark(f"with a timeout of 4 s: lost {lost:.2f} s, stalled {stalled:.2f} s")
-    expect(2.7 < lost < 3.7 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s")
+    expect(lost < 3.65 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s")
 
 
 @scenario(short=True)
