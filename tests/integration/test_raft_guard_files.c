@@ -171,7 +171,7 @@ START_TEST(an_installation_that_failed_is_not_acknowledged_later)
 {
     char other_address[32];
     struct raft_change change = {0};
-    bool changed = false, never = false;
+    bool changed = false;
     int status;
     g_autofree char *first = g_build_filename(directory, "one", NULL);
     g_autofree char *second = g_build_filename(directory, "two", NULL);
@@ -186,7 +186,9 @@ START_TEST(an_installation_that_failed_is_not_acknowledged_later)
         ck_assert_int_eq(files_write(&one, number, 16, &status), 0);
         ck_assert(await_status(&status) && status == 0);
     }
-    files_turn_until(&never, 100);
+    raft_set_snapshot_threshold(&one.raft, 1000); /* or its next one would meet the fault */
+    while (one.raft.snapshot.pending.term != 0)
+        uv_run(&files_loop, UV_RUN_ONCE);
     ck_assert_uint_ge(one.raft.log.snapshot.last_index, 16);
     files_open(&two, second, 2, other_address, false);
     files_fail_snapshot(-EIO);

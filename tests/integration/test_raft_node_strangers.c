@@ -198,6 +198,14 @@ static bool stays_flat(struct cluster *cluster, int i)
     return false;
 }
 
+/* Until it has applied what only this leader can have sent. */
+static void await_follower(struct cluster *cluster, int follower, int leader)
+{
+    cluster_await_writes(cluster, 50);
+    for (uint64_t revision = cluster->revisions[leader]; cluster->revisions[follower] <= revision;)
+        cluster_pass(cluster, 20);
+}
+
 /* Two have led, and so are connected with everybody; the other one is stopped, and the leadership
  * changes once more. A new leader does not know what the stopped one has, and libraft queues for it
  * all that it may lack, again with each heartbeat: here some 10 MiB a second. */
@@ -208,6 +216,7 @@ START_TEST(a_stopped_peer_takes_no_memory_of_the_leader)
     cluster->election_timeout_ms = 3000;   /* one that leads leads on, on a busy machine too */
     cluster_start_all(cluster);
     cluster_hand_over(cluster, 2);
+    await_follower(cluster, 0, 2);
     cluster_hand_over(cluster, 1);
     kill(cluster->pids[0], SIGSTOP);
     cluster_await_writes(cluster, 50);
