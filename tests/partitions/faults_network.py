@@ -86,12 +86,15 @@ def a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process
 
 @scenario(short=True, agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "250"])
 def a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
+    def named_by(number):
+        return (cluster.server(number).get("/v1/cluster?stale").json["leader"] or {}).get("id")
+
     def until_replaced(fault):
-        leader = cluster.leader()
+        leader = cluster.wait_leader()
+        wait_until("all follow it", lambda: {named_by(number) for number in cluster.numbers()} == {leader}, 20)
         began = time.monotonic()
         fault(f"s{leader}")
-        other = cluster.server(1 + leader % 3)
-        wait_until("another leads", lambda: (other.get("/v1/cluster?stale").json["leader"] or {}).get("id") not in (None, leader), 20)
+        wait_until("another leads", lambda: named_by(1 + leader % 3) not in (None, leader), 20)
         return time.monotonic() - began
 
     lost = until_replaced(cluster.wires.cut)
