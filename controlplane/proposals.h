@@ -1,5 +1,5 @@
-/* proposals.h — the queue into Raft. Any thread adds to it; the loop proposes all that waits as one
- * batch, with one batch in flight at a time. */
+/* proposals.h — the queue into Raft. Any thread adds to it; the loop proposes what waits in
+ * batches of bounded size, one at a time. */
 #ifndef BROOD_CONTROLPLANE_PROPOSALS_H
 #define BROOD_CONTROLPLANE_PROPOSALS_H
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # libuv 1.44.2-1+deb12u1 (Debian 12). uv_async_send wakes the loop with a write, and marks the handle as ready only afterwards. A sender
 # that loses its processor in between (often to the thread that it has just woken) holds up the whole loop, which spins meanwhile.
-# Here the sender is kept away for 200 ms. In a server under load it was 2 % of the machine's time.
+# Here the sender is kept away for 200 ms.
 #
 # Seen: "the callback came after 200 ms, for 200 of which the loop was on a processor".
 set -eu

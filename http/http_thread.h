@@ -15,7 +15,7 @@
 #include <microhttpd.h>
 #include <uv.h>
 
-/* To suspend and resume a connection takes four system calls, and a walk along all that are
+/* To suspend and resume a connection takes three system calls, and a walk along all that are
  * suspended: more than a look-up itself. So a request lingers for this long first, where it waits
  * for just one round trip between servers. */
 #define LINGER_MS 2

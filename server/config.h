@@ -39,7 +39,7 @@ struct config {
     char **allow_hosts;                /* further DNS names of the API */
 };
 
-/* Elections start after 300 ms of silence: nine heartbeats of 30 ms may be missed before.
+/* Elections start after 300 ms of silence, ten heartbeats; after 225 if the machine is gone.
  * Agents must find a leader again well within a lease of 3 s, also when all servers start again;
  * pre-vote keeps a server that was merely slow from deposing a leader. The log between two
  * snapshots stays in memory, about 300 bytes an entry, so 4096 + 4096 entries are 2.5 MiB; a state

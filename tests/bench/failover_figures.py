@@ -8,7 +8,7 @@ import signal
 import time
 
 from bench import Table, group, note, percentile
-from harness import call, isolate
+from harness import call, expect, isolate
 from servers import Etcd, Servers
 from writer import Load
 
@@ -27,7 +27,7 @@ def own_network():
             yield isolated
         finally:
             if isolated:
-                ctypes.CDLL(None).setns(former.fileno(), 0)
+                expect(ctypes.CDLL(None).setns(former.fileno(), 0) == 0, "cannot return to the former network")
 
 
 def contenders(bench, isolated):
