@@ -68,6 +68,7 @@ static const struct {
     {"snapshot_failed", "look at the folder of --snapshot-dir, and at its disk"},
     {"no_leader", "start the other servers: most of them must reach each other"},
     {"leader_silent", "look at the network between the servers"},
+    {"catching_up", "wait, and stop no other server meanwhile; if it lasts, look at its disk"},
     {"moves_held", "bring the nodes back; those that are dead for good: "
                    "brood api POST /v1/nodes/NODE/confirm-dead"},
     {"nodes_set_aside", "brood nodes; then the log of that node's agent"},

@@ -16,6 +16,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/consensus/raft_directory.c controlplane/consensus/raft_directory.h \
 	controlplane/consensus/raft_files.c controlplane/consensus/raft_files.h \
 	controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard.h \
+	controlplane/consensus/raft_guard_catch_up.c \
 	controlplane/consensus/raft_guard_disk.c \
 	controlplane/consensus/raft_guard_internal.h \
 	controlplane/consensus/raft_guard_reads.c \

@@ -102,6 +102,7 @@ static void read_raft(const struct raft_node *node, struct server_status *status
     /* The first leader writes the cluster's id and settings before it serves anybody. */
     status->leads =
         !status->failed && raft_node_is_ready(node) && state_settings(state).cluster_id[0] != '\0';
+    status->catching_up = raft_node_is_catching_up(node);
     status->leader_id = raft_node_leader(node, status->leader_raft, sizeof status->leader_raft);
     const Brood__ServerRecord *leader = state_find_server(state, status->leader_id);
     g_strlcpy(status->leader_http, leader != NULL ? leader->http : "", sizeof status->leader_http);

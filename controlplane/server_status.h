@@ -15,6 +15,7 @@ struct copies_state {
 struct server_status {
     uint64_t id;
     bool leads;         /* and may serve: it has applied an entry of its own term */
+    bool catching_up;   /* with the leader's log, after a start or an absence */
     uint64_t leader_id; /* 0: unknown */
     char leader_http[256], leader_raft[256]; /* host:port; "": unknown */
     uint64_t term, commit_raft_index;

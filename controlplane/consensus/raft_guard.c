@@ -332,6 +332,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         guard_drop(message);
         return;
     }
+    raft_guard_catch_up_hear(guard, message);
     /* H11: as if it had been lost; the leader sends it again. */
     if (guard->puts > 0 && guard_deletes_entries(raft, message) &&
         raft_guard_intervene(guard, RAFT_GUARD_H11)) {
@@ -354,8 +355,12 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         raft_guard_note_peer(guard, id);
         bool counts = message->append_entries_result.term == raft->current_term &&
                       message->append_entries_result.rejected == 0;
-        if (counts) guard_receive_result(guard, message);
-        else guard->receive(io, message);
+        if (counts) {
+            guard_receive_result(guard, message);
+        } else {
+            raft_guard_catch_up_aim(guard, message);
+            guard->receive(io, message);
+        }
     } else {
         guard_refuse_whole_log(guard, message);
         guard_note_handled(guard, message);
@@ -407,6 +412,7 @@ static void guard_tick(struct raft_io *io)
     raft_guard_watch_writes(guard);
     raft_guard_check(guard);
     raft_guard_reads_tick(guard);
+    raft_guard_catch_up_tick(guard);
 }
 
 static int guard_start(struct raft_io *io, unsigned period_ms, raft_io_tick_cb tick,
@@ -450,21 +456,23 @@ static void guard_correct(struct raft_guard *guard, struct raft_append_entries_r
     }
 }
 
-/* The progress of a follower that has long been silent, and is being probed; else NULL. */
-static struct raft_progress *guard_progress_of_silent(struct raft_guard *guard, raft_id id)
+struct raft_progress *raft_guard_probed(struct raft_guard *guard, raft_id id)
 {
     struct raft *raft = guard->raft;
-    raft_time heard_ms = MAX(raft_guard_peer_heard_ms(guard, id), guard->changed_ms);
-    if (raft->state != RAFT_LEADER || guard->state != RAFT_LEADER ||
-        guard->io->time(guard->io) - heard_ms < SILENT_MS) {
-        return NULL;
-    }
+    if (raft->state != RAFT_LEADER || guard->state != RAFT_LEADER) return NULL;
     for (unsigned i = 0; i < raft->configuration.n; i++) {
         struct raft_progress *progress = &raft->leader_state.progress[i];
         if (raft->configuration.servers[i].id == id)
             return progress->state == PROBING ? progress : NULL;
     }
     return NULL;
+}
+
+/* The progress of a follower that has long been silent, and is being probed; else NULL. */
+static struct raft_progress *guard_progress_of_silent(struct raft_guard *guard, raft_id id)
+{
+    raft_time heard_ms = MAX(raft_guard_peer_heard_ms(guard, id), guard->changed_ms);
+    return guard->io->time(guard->io) - heard_ms < SILENT_MS ? NULL : raft_guard_probed(guard, id);
 }
 
 static void guard_sent(struct raft_io_send *request, int status)
@@ -481,18 +489,12 @@ void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *me
 
 /* H8: libraft keeps the last messages to a server that is not there, and with them all entries
  * that it lacks: for ever once it has been removed, or another one leads. Its table of the entries
- * in use then grows with the log. So a silent follower gets only empty probes, at libraft's own
- * rate; what it lacks is sent once it has answered. */
-static int guard_ask(struct raft_guard *guard, struct raft_progress *progress,
-                     const struct raft_message *message)
+ * in use then grows with the log. So a silent follower is only pinged, at libraft's own rate; what
+ * it lacks is sent once it has answered. */
+static int guard_ping(struct raft_guard *guard, struct raft_progress *progress,
+                      const struct raft_message *message)
 {
-    struct raft_message question = *message;
-    struct raft_append_entries *append = &question.append_entries;
-    append->entries = NULL;
-    append->n_entries = 0;
-    /* The follower's later entries may differ, and must not count as committed. */
-    append->leader_commit = MIN(append->leader_commit, append->prev_log_index);
-    raft_guard_send_own(guard, &question);
+    raft_guard_reads_ping(guard, message->server_id, message->server_address);
     progress->last_send = guard->io->time(guard->io);
     return RAFT_NOCONNECTION; /* libraft lets go of the entries */
 }
@@ -512,7 +514,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     if (message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.n_entries > 0) {
         struct raft_progress *silent = guard_progress_of_silent(guard, message->server_id);
         if (silent != NULL && raft_guard_enabled(RAFT_GUARD_H8))
-            return guard_ask(guard, silent, message);
+            return guard_ping(guard, silent, message);
     }
     if (result && guard->handled.active) {
         struct raft_message answer = *message;

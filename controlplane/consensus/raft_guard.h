@@ -18,7 +18,7 @@
  * the guard's functions that reach it. Any may be NULL. */
 struct raft_guard_hooks {
     void *data;
-    /* State, term, leader or readiness have changed. */
+    /* State, term, leader or readiness have changed, or it has begun or ended catching up. */
     void (*changed)(void *data);
     /* The node has been frozen: no tick, message or acknowledgement passes any more in either
      * direction. Once. */
@@ -69,6 +69,8 @@ const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_i
 bool raft_guard_is_frozen(const struct raft_guard *guard);
 /* It leads, and an entry of its own term has been applied. */
 bool raft_guard_is_ready(const struct raft_guard *guard);
+/* As raft_node_is_catching_up. */
+bool raft_guard_is_catching_up(const struct raft_guard *guard);
 
 /* How often libraft would have done what `hazard` says, or was at the point of it. Those that are
  * closed elsewhere (H1, H6, H8, H9) are not counted. */

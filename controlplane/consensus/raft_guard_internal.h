@@ -1,5 +1,5 @@
 /* raft_guard_internal.h — what raft_guard.c (messages, elections), raft_guard_disk.c (disk, state
- * machine) and raft_guard_reads.c share. */
+ * machine), raft_guard_reads.c and raft_guard_catch_up.c share. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 
@@ -24,6 +24,15 @@ struct peer {
     struct read read;   /* on its behalf */
     uint64_t question;  /* its own number for that */
     raft_index applied; /* by it, when it asked */
+};
+
+/* How far a follower is with what it has missed. */
+struct catch_up {
+    bool heard;           /* a leader, since this server has started */
+    raft_index committed; /* the most that a leader has told */
+    unsigned laps_left;   /* 0: it has caught up */
+    raft_index goal;      /* of this lap */
+    raft_time began_ms;
 };
 
 struct raft_guard {
@@ -72,6 +81,7 @@ struct raft_guard {
     uint64_t counts[RAFT_GUARD_HAZARD_COUNT];
     raft_time leader_heard_ms;
     struct peer peers[PEERS_MAX];
+    struct catch_up catch_up;
 
     struct read read;     /* this server's own */
     uint64_t number;      /* of the latest round or question */
@@ -104,6 +114,8 @@ void raft_guard_disk_attach(struct raft_guard *guard);
 struct peer *raft_guard_find_peer(struct raft_guard *guard, raft_id id);
 /* It has just been heard. */
 struct peer *raft_guard_note_peer(struct raft_guard *guard, raft_id id);
+/* Its progress, if this server leads and is probing it; else NULL. */
+struct raft_progress *raft_guard_probed(struct raft_guard *guard, raft_id id);
 /* Sends a message without entries, of which libraft knows nothing. It may be lost. */
 void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *message);
 
@@ -113,5 +125,13 @@ void raft_guard_reads_open(struct raft_guard *guard);
 void raft_guard_reads_tick(struct raft_guard *guard);
 bool raft_guard_reads_take(struct raft_guard *guard, const struct raft_message *message);
 void raft_guard_reads_answer(struct raft_guard *guard);
+/* A follower answers this, and learns the leader's commit index. It commits nothing by it. */
+void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *address);
+
+/* raft_guard_catch_up.c: before libraft sees a message; after each tick; on a leader, before
+ * libraft sees a rejection. */
+void raft_guard_catch_up_hear(struct raft_guard *guard, const struct raft_message *message);
+void raft_guard_catch_up_tick(struct raft_guard *guard);
+void raft_guard_catch_up_aim(struct raft_guard *guard, const struct raft_message *message);
 
 #endif

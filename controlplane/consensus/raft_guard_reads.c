@@ -8,7 +8,9 @@
  *
  *   ROUND     leader → voter   an empty AppendEntries; the voter's libraft echoes it with its term
  *   QUESTION  voter → leader   a rejection; only after a ROUND, so never to an older release
- *   ANSWER    leader → voter   an empty AppendEntries with the read's index as its commit index */
+ *   ANSWER    leader → voter   an empty AppendEntries with the read's index as its commit index
+ *
+ * A ROUND carries the leader's commit index too. libraft rejects it before it looks at that. */
 #include "controlplane/consensus/raft_guard_internal.h"
 
 #include <glib.h>
@@ -34,16 +36,22 @@ void raft_guard_reads_open(struct raft_guard *guard)
 
 /* ---- the leader */
 
-static void send_tag(struct raft_guard *guard, const struct raft_server *to, raft_index tag,
+static void send_tag(struct raft_guard *guard, raft_id id, const char *address, raft_index tag,
                      raft_index commit)
 {
     raft_guard_send_own(guard,
                         &(struct raft_message){.type = RAFT_IO_APPEND_ENTRIES,
-                                               .server_id = to->id,
-                                               .server_address = to->address,
+                                               .server_id = id,
+                                               .server_address = address,
                                                .append_entries = {.term = guard->raft->current_term,
                                                                   .prev_log_index = tag,
                                                                   .leader_commit = commit}});
+}
+
+/* No read waits for round 0. */
+void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *address)
+{
+    send_tag(guard, id, address, tag_of(TAG_ROUND, 0), guard->raft->commit_index);
 }
 
 /* The asker counts, since its question bore its term. Of three voters no more are needed then. */
@@ -72,7 +80,8 @@ static void send_round(struct raft_guard *guard)
         const struct peer *peer = raft_guard_find_peer(guard, server->id);
         bool spared = guard->sparing && (peer == NULL || !peer->prompt);
         if (server->role == RAFT_VOTER && server->id != raft->id && !spared)
-            send_tag(guard, server, tag_of(TAG_ROUND, guard->number), 0);
+            send_tag(guard, server->id, server->address, tag_of(TAG_ROUND, guard->number),
+                     raft->commit_index);
     }
 }
 
@@ -106,7 +115,8 @@ void raft_guard_reads_answer(struct raft_guard *guard)
         if (peer == NULL || peer->read.term != raft->current_term) continue;
         if (raft->leader_state.progress[i].match_index < peer->read.index) continue;
         if (!has_majority(guard, peer->read.number, peer->id)) continue;
-        send_tag(guard, server, tag_of(TAG_ANSWER, peer->question), peer->read.index);
+        send_tag(guard, server->id, server->address, tag_of(TAG_ANSWER, peer->question),
+                 peer->read.index);
         peer->read.term = 0;
         if (peer->applied < peer->read.index) raft_guard_heartbeat(guard);
     }
@@ -118,8 +128,9 @@ static bool take_result(struct raft_guard *guard, const struct raft_message *mes
     enum tag_kind kind = result->rejected >> KIND_SHIFT;
     /* For a later term libraft steps down, and reads no further. */
     if (kind == TAG_NONE || result->term > guard->raft->current_term) return false;
-    if (!guard->ready || result->term < guard->raft->current_term) return true;
+    if (result->term < guard->raft->current_term) return true;
     struct peer *peer = raft_guard_note_peer(guard, message->server_id);
+    if (!guard->ready) return true;
     if (kind == TAG_ROUND) {
         take_echo(guard, peer, result->rejected & NUMBER_MASK);
     } else if (kind == TAG_QUESTION) {

@@ -474,6 +474,11 @@ bool raft_node_is_ready(const struct raft_node *node)
     return raft_guard_is_ready(node->guard);
 }
 
+bool raft_node_is_catching_up(const struct raft_node *node)
+{
+    return raft_guard_is_catching_up(node->guard);
+}
+
 uint64_t raft_node_term(const struct raft_node *node)
 {
     return node->raft.current_term;

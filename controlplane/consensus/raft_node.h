@@ -107,6 +107,9 @@ struct peer_stream *raft_node_peers(const struct raft_node *node);
 uint64_t raft_node_id(const struct raft_node *node);
 enum raft_node_role raft_node_role(const struct raft_node *node);
 bool raft_node_is_ready(const struct raft_node *node);
+/* It has just started, or has missed much of the log, and does not keep up with its leader yet.
+ * A majority cannot rely on it. */
+bool raft_node_is_catching_up(const struct raft_node *node);
 uint64_t raft_node_term(const struct raft_node *node);
 uint64_t raft_node_commit_raft_index(const struct raft_node *node);
 /* The leader's id; 0: unknown. */

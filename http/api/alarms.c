@@ -66,6 +66,11 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
         raise_alarm(alarms, "leader_silent", "this server has not heard the leader for %d seconds",
                     CONTACT_MAX_MS / 1000);
     }
+    if (status->catching_up) {
+        raise_alarm(alarms, "catching_up",
+                    "server %" G_GUINT64_FORMAT " is catching up with the leader's log",
+                    status->id);
+    }
 }
 
 static void of_other_servers(const struct alarms *alarms)

@@ -38,6 +38,7 @@ void health_ready(struct request *request)
             append_check(out, "contact", status->leads || status->last_contact_ms <= CONTACT_MAX_MS,
                          "the leader has not been heard for 5 seconds") &&
             ready;
+        ready = append_check(out, "log", !status->catching_up, "it is catching up") && ready;
     }
     g_string_append(out, ready ? "ready\n" : "not ready\n");
     size_t size = out->len;

@@ -2,13 +2,16 @@
 
 import json
 import os
+import pathlib
 import signal
 import time
 
+from cluster import Cluster
 from harness import expect, expect_equal, remark, scenario, wait_until
 from writer import Load
 
 CHILDREN, RATE = 12, 500
+MISSED = 3000  # writes
 # The first release refuses a server.json with any other field.
 FIRST_FIELDS = {"id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id"}
 
@@ -32,6 +35,11 @@ def restart_agents(cluster):
         wait_until(f"n{number} is ready", lambda n=number: cluster.node(f"n{n}")["state"] == "ready", 20 * cluster.slow)
 
 
+def wardens_said(cluster, word):
+    logs = pathlib.Path(cluster.data).glob("agent-*.log")
+    return [line for log in logs for line in log.read_text().splitlines() if line.startswith(f"brood-warden: {word}")]
+
+
 def expect_one_state(cluster):
     """What two releases have made of the same log, one after the other, is the same on every server."""
     def shown(server):
@@ -50,7 +58,36 @@ def a_server_stores_no_field_that_would_keep_the_former_release_from_starting(cl
     expect_equal(cluster.get("/v1/cluster/self").json["tls"], False, "what it tells the other servers of TLS")
 
 
-@scenario(seconds=180, installed=True)
+@scenario(kind=Cluster, seconds=120)
+def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
+    leader = cluster.wait_leader()
+    back = cluster.server(leader % 3 + 1)
+    back.stop()
+    others = [server.http for server in cluster.running()]
+    load = Load(cluster.build, others, "--clients", 64, "--rate", 5000 / cluster.slow ** 2, "--names", 10 ** 6, "--seconds", 100 * cluster.slow)
+
+    def index():
+        return cluster.get("/v1/children?limit=1", server=leader).index
+    wait_until("it has missed much", lambda: index() > MISSED, 60 * cluster.slow, 0.1)
+    load.finish(end=True)
+    missed = index()
+    back.start()
+
+    def has_leader():
+        answer = back.get("/readyz")
+        return answer if "[+] leader" in answer.text else None
+    first = wait_until("it knows its leader", has_leader, 20 * cluster.slow, 0.001)
+    alarms = [alarm["code"] for alarm in back.get("/v1/cluster?stale").json["alarms"]]
+    if back.get("/readyz").status == 503:
+        expect("catching_up" in alarms, f"the alarms of a server that is not ready: {alarms}")
+    wait_until("it is ready", lambda: back.get("/readyz").status == 200, 30 * cluster.slow, 0.001)
+    found = back.get("/v1/children?stale&limit=1").index
+    expect(found >= missed, f"it is ready at index {found} of {missed}")
+    remark("seen catching up" if "[-] log" in first.text else "it had caught up before it was asked")
+
+
+# Timed: under a lease of 3 s, children are stopped when no renewal is granted for 1.35 s.
+@scenario(seconds=180, installed=True, timed=True)
 def a_cluster_goes_from_one_release_to_another_and_back(cluster):
     """BROOD_FORMER names a build of the former release; without it both are this one."""
     for number in range(CHILDREN):
@@ -70,7 +107,7 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
         with open(os.path.join(cluster.data, "server-1", "server.json"), encoding="utf-8") as file:
             expect_equal(json.load(file).keys() - FIRST_FIELDS, set(), "fields in server.json that prevent a downgrade")
     for number in range(CHILDREN):
-        expect_equal(len(cluster.starts(f"w{number}")), 1, f"starts of w{number}")
+        expect_equal(len(cluster.starts(f"w{number}")), 1, f"starts of w{number} ({wardens_said(cluster, f'w{number}: ')})")
     found = load.finish(end=True)
     expect(found["acknowledged"] and not found["failed"] and not found["unanswered"], f"the writes: {found}")
     written = sorted((int(child["spec"]["env"]["COUNT"]), child["generation"]) for child in cluster.children("prefix=k"))

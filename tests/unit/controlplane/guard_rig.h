@@ -90,5 +90,6 @@ void add_follower_tests(Suite *suite);
 void add_member_tests(Suite *suite);
 /* Of what the guard adds to libraft. */
 void add_read_tests(Suite *suite);
+void add_catch_up_tests(Suite *suite);
 
 #endif

@@ -86,6 +86,7 @@ int main(void)
     add_follower_tests(suite);
     add_member_tests(suite);
     add_read_tests(suite);
+    add_catch_up_tests(suite);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

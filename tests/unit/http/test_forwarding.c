@@ -53,7 +53,10 @@ START_TEST(a_follower_shows_its_own_state_when_asked_to)
     answer = expect(200, "GET", "/v1/events?follow=false", NULL); /* alike on every server */
     ck_assert_ptr_nonnull(strstr(answer->body, "\"type\":\"created\""));
     expect(200, "GET", "/v1/nodes?stale", NULL);
-    ck_assert_ptr_nonnull(strstr(expect(200, "GET", "/readyz", NULL)->body, "[+] leader: ok"));
+    while ((answer = ask("GET", "/readyz", "", NULL))->status == 503)
+        g_usleep(10 * 1000); /* it is catching up; the test has a time limit */
+    ck_assert_ptr_nonnull(strstr(answer->body, "[+] leader: ok"));
+    ck_assert_ptr_nonnull(strstr(answer->body, "[+] log: ok"));
 }
 END_TEST
 
