@@ -21,14 +21,18 @@ NPM_REGISTRY, NPM_RELAY = "registry.npmjs.org", "127.0.4.43"
 libc = ctypes.CDLL(None, use_errno=True)
 
 
-def why_not():
-    """Why there cannot be such machines here, in a sentence; None when there can."""
+def why_not(directory):
+    """Why there cannot be such machines in that directory, in a sentence; None when there can. Makes the directory."""
     if os.geteuid() != 0:
         return "a machine in namespaces of its own needs root"
     for program in ("debootstrap", "unshare", "nsenter", "git", "ip"):
         if shutil.which(program) is None:
             return f"the program {program} is not installed"
-    return None
+    os.makedirs(directory, exist_ok=True)
+    overlay = "mkdir lower upper work && mount -t overlay overlay -o lowerdir=lower,upperdir=upper,workdir=work,volatile lower"
+    with tempfile.TemporaryDirectory(dir=directory) as trial:  # in a container it may be on an overlay itself
+        done = subprocess.run(["unshare", "--mount", "--net", "sh", "-c", overlay], cwd=trial, capture_output=True, text=True, check=False)
+    return f"no overlay can be mounted in {directory}: {' '.join(done.stderr.split())}" if done.returncode else None
 
 
 def mirror():
