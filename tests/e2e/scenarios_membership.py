@@ -165,10 +165,11 @@ def a_dead_server_is_replaced_in_one_command(cluster):
         dead = grown.at(3)
         dead.end()
         living = grown.servers[:2]
-        wait_until("the dead server raises an alarm",
-                   lambda: any(alarm["code"] == "server_unreachable"
-                               for alarm in (cluster_of(living[0]) or {"alarms": []})["alarms"]),
-                   20 * cluster.slow, 0.05)
+
+        def missed():
+            alarms = (cluster_of(living[0]) or {"alarms": []})["alarms"]
+            return [alarm["detail"].split()[1] for alarm in alarms if alarm["code"] == "server_unreachable"]
+        wait_until("the dead server alone raises an alarm", lambda: missed() == ["3"], 20 * cluster.slow, 0.05)
         expect_equal(living[0].ask("DELETE", "/v1/cluster/servers/2")[0], 409, "removing one of two that live")
         expect_equal([living[0].ask("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0] for number in (2, 3)], [409, 204],
                      "dry runs of removing a live server, and the dead one")
