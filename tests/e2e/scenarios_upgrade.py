@@ -67,10 +67,12 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     load = Load(cluster.build, others, "--clients", 64, "--rate", 5000 / cluster.slow ** 2, "--names", 10 ** 6, "--seconds", 100 * cluster.slow)
 
     def index():
-        return cluster.get("/v1/children?limit=1", server=leader).index
+        answer = cluster.get("/v1/children?limit=1", server=leader)
+        expect_equal(answer.status, 200, "a read")
+        return answer.index
     wait_until("it has missed much", lambda: index() > MISSED, 60 * cluster.slow, 0.1)
     load.finish(end=True)
-    missed = index()
+    missed = wait_until("the two answer", index, 10 * cluster.slow)
     back.start()
 
     def has_leader():
@@ -78,7 +80,7 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
         return answer if "[+] leader" in answer.text else None
     first = wait_until("it knows its leader", has_leader, 20 * cluster.slow, 0.001)
     alarms = [alarm["code"] for alarm in back.get("/v1/cluster?stale").json["alarms"]]
-    if back.get("/readyz").status == 503:
+    if "[-] log" in back.get("/readyz").text:
         expect("catching_up" in alarms, f"the alarms of a server that is not ready: {alarms}")
     wait_until("it is ready", lambda: back.get("/readyz").status == 200, 30 * cluster.slow, 0.001)
     found = back.get("/v1/children?stale&limit=1").index
