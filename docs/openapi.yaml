@@ -2290,7 +2290,7 @@ paths:
       parameters:
         - name: noleader
           in: query
-          description: "Report ready even without a leader"
+          description: "Report ready even without a leader, or while catching up"
           schema: {"type": "boolean"}
       responses:
         "200":

@@ -10,7 +10,8 @@
  *   QUESTION  voter → leader   a rejection; only after a ROUND, so never to an older release
  *   ANSWER    leader → voter   an empty AppendEntries with the read's index as its commit index
  *
- * A ROUND carries the leader's commit index too. libraft rejects it before it looks at that. */
+ * A ROUND carries the leader's commit index too. libraft rejects it before it looks at that. So it
+ * also serves to ping a silent follower, voter or not. */
 #include "controlplane/consensus/raft_guard_internal.h"
 
 #include <glib.h>
