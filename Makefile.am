@@ -39,7 +39,7 @@ precompiled_copies = build-aux/precompiled.h.gch
 EXTRA_DIST += build-aux/precompiled.h
 CLEANFILES += $(precompiled_copies)/*
 if PRECOMPILE
-without_glib = agent/unpack/% agent/warden/% libbrood/% examples/% %warden_core.o
+without_glib = unpack/% warden/% libbrood/% examples/% %warden_core.o
 PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include build-aux/precompiled.h)
 BUILT_SOURCES += $(precompiled)
 precompiled := $(precompiled_copies)/$(firstword $(shell echo $(CFLAGS) | cksum))
@@ -54,11 +54,16 @@ include model/local.mk
 include raft_fsm/local.mk
 include client/local.mk
 include discovery/local.mk
+include warden/local.mk
+include unpack/local.mk
 include agent/local.mk
+include runner/local.mk
 include controlplane/local.mk
+include blobs/local.mk
 include web/local.mk
 include http/local.mk
 include server/local.mk
+include import/local.mk
 include cli/local.mk
 include libbrood/local.mk
 include tests/local.mk

@@ -1,6 +1,6 @@
 #include "agent/agent_internal.h"
 #include "agent/log.h"
-#include "agent/runner_order.h"
+#include "agent/start/runner_order.h"
 #include "agent/stop_signal.h"
 #include "base/clock.h"
 #include "base/descriptor_table.h"
@@ -8,7 +8,7 @@
 #include "base/message.h"
 #include "base/trace.h"
 #include "client/endpoints.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,9 +1,9 @@
 #include "agent/agent_http.h"
 #include "agent/log.h"
 #include "agent/logs/log_request.h"
-#include "agent/message_request.h"
+#include "agent/messages/message_request.h"
 #include "base/origin.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include "tls/port.h"
 #include <arpa/inet.h>
 #include <cjson/cJSON.h>

@@ -11,8 +11,8 @@
 #ifndef BROOD_AGENT_AGENT_HTTP_H
 #define BROOD_AGENT_AGENT_HTTP_H
 
-#include "agent/channel.h"
 #include "agent/logs/logs.h"
+#include "agent/messages/channel.h"
 #include "tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>

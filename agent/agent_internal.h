@@ -3,18 +3,18 @@
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
-#include "agent/account.h"
 #include "agent/agent.h"
 #include "agent/agent_http.h"
 #include "agent/artifacts/cache.h"
-#include "agent/channel.h"
 #include "agent/checks/checks.h"
 #include "agent/decide/reports.h"
-#include "agent/decide/supervisor.h"
-#include "agent/launch.h"
+#include "agent/decide/supervisor/supervisor.h"
 #include "agent/logs/logs.h"
-#include "agent/session.h"
-#include "agent/store.h"
+#include "agent/messages/channel.h"
+#include "agent/session/session.h"
+#include "agent/start/account.h"
+#include "agent/start/launch.h"
+#include "agent/store/store.h"
 #include "agent/warden_link.h"
 #include "base/deadline.h"
 

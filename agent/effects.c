@@ -1,13 +1,13 @@
-/* effects.c — the shell around decide/supervisor.c: feeds it events and carries out its effects.
+/* effects.c — the shell around supervisor.c: feeds it events and carries out its effects.
  * Whatever may block (a name service, a file server) runs in another thread. */
 #include "agent/agent_internal.h"
 #include "agent/decide/assignment_events.h"
 #include "agent/log.h"
-#include "agent/runner_order.h"
+#include "agent/start/runner_order.h"
 #include "base/clock.h"
 #include "base/trace.h"
-#include "model/json.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "agent/log.h"
 #include "base/clock.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>

@@ -8,7 +8,7 @@
 
 #define ANCESTORS_MAX 64
 
-/* As agent/warden/cgroup.c names it. */
+/* As warden/kernel/cgroup.c names it. */
 static char *entry_of(const struct process_owner *owner)
 {
     return g_strdup_printf("/%s%s.%" PRIu64 ".%u", owner->ends_with_lease ? "fenced/" : "",

@@ -2,9 +2,9 @@
  * after a warden that has died. */
 #include "agent/agent_internal.h"
 #include "agent/log.h"
-#include "agent/start_diagnosis.h"
+#include "agent/start/start_diagnosis.h"
 #include "base/clock.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

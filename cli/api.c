@@ -1,10 +1,10 @@
 #include "cli/api.h"
 #include "base/message.h"
 #include "cli/command.h"
-#include "cli/token.h"
+#include "cli/token_lookup.h"
 #include "client/client.h"
 #include "client/endpoints.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

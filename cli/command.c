@@ -1,5 +1,5 @@
 #include "cli/command.h"
-#include "cli/human.h"
+#include "cli/output/human.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -6,30 +6,17 @@ cli_libcli_a_SOURCES = \
 	cli/config_file.c cli/config_file.h \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
-	cli/human.c cli/human.h \
-	cli/job.c cli/job.h \
 	cli/libexec.c cli/libexec.h \
-	cli/log_follower.c cli/log_follower.h \
-	cli/manifest_file.c cli/manifest_file.h \
-	cli/manifest_set.c cli/manifest_set.h \
-	cli/manifest_vars.c cli/manifest_vars.h \
 	cli/node_join.c cli/node_join.h \
 	cli/pages.c cli/pages.h \
-	cli/plan_text.c cli/plan_text.h \
-	cli/rollout.c cli/rollout.h \
-	cli/secrets.c cli/secrets.h \
-	cli/show.c cli/show.h \
+	cli/secret_input.c cli/secret_input.h \
 	cli/spec_options.c cli/spec_options.h \
 	cli/status.c cli/status.h \
-	cli/table.c cli/table.h \
-	cli/token.c cli/token.h \
-	cli/wait.c cli/wait.h \
-	cli/yaml.c cli/yaml.h \
+	cli/token_lookup.c cli/token_lookup.h \
 	cli/commands/api.c \
 	cli/commands/apply.c \
 	cli/commands/blobs.c \
 	cli/commands/children.c \
-	cli/commands/reload.c \
 	cli/commands/cluster.c \
 	cli/commands/deployments.c \
 	cli/commands/events.c \
@@ -45,35 +32,24 @@ cli_libcli_a_SOURCES = \
 	cli/commands/names.c \
 	cli/commands/nodes.c \
 	cli/commands/rebalance.c \
+	cli/commands/reload.c \
 	cli/commands/run.c \
-	cli/commands/tls.c cli/commands/status.c \
 	cli/commands/secret.c \
-	cli/commands/supervisors.c
-CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(MODEL_LIBS) $(YAML_LIBS)
-
-# The readers of other supervisors' files. Pure.
-cli_libcli_a_SOURCES += \
-	cli/import/compose.c \
-	cli/import/compose.h \
-	cli/import/compose_file.c \
-	cli/import/draft.c \
-	cli/import/finish.c \
-	cli/import/formats.c \
-	cli/import/import.h \
-	cli/import/output.c \
-	cli/import/pm2.c \
-	cli/import/procfile.c \
-	cli/import/reader.c \
-	cli/import/reader.h \
-	cli/import/running.c \
-	cli/import/service_directory.c \
-	cli/import/supervisord.c \
-	cli/import/systemd.c \
-	cli/import/unit.h \
-	cli/import/unit_commands.c \
-	cli/import/unit_file.c \
-	cli/import/unit_values.c \
-	cli/import/words.c
+	cli/commands/status.c \
+	cli/commands/supervisors.c \
+	cli/commands/tls.c \
+	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
+	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
+	cli/manifest/manifest_vars.c cli/manifest/manifest_vars.h \
+	cli/manifest/plan_text.c cli/manifest/plan_text.h \
+	cli/output/human.c cli/output/human.h \
+	cli/output/show.c cli/output/show.h \
+	cli/output/table.c cli/output/table.h \
+	cli/wait/job.c cli/wait/job.h \
+	cli/wait/log_follower.c cli/wait/log_follower.h \
+	cli/wait/rollout_wait.c cli/wait/rollout_wait.h \
+	cli/wait/wait.c cli/wait/wait.h
+CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(IMPORT_LIBS)
 
 bin_PROGRAMS += brood
 brood_SOURCES = cli/main.c \

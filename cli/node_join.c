@@ -2,7 +2,7 @@
 
 #include "base/new_file.h"
 #include "cli/command.h"
-#include "cli/token.h"
+#include "cli/token_lookup.h"
 #include <errno.h>
 #include <stdio.h>
 

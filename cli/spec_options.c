@@ -1,6 +1,6 @@
 #include "cli/spec_options.h"
 #include "cli/command.h"
-#include "cli/secrets.h"
+#include "cli/secret_input.h"
 #include <string.h>
 
 static char **given_env, **given_ports, **given_require, **given_prefer, **given_groups,

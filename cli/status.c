@@ -1,7 +1,7 @@
 #include "cli/status.h"
 #include "cli/api.h"
-#include "cli/human.h"
-#include "cli/show.h"
+#include "cli/output/human.h"
+#include "cli/output/show.h"
 #include <glib.h>
 #include <stdarg.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 
 #include "base/decimal.h"
 #include "base/trace.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include <inttypes.h>
 
 #define TICK_MS 100

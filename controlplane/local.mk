@@ -1,8 +1,9 @@
 # controlplane: what the leader decides (decide/, pure), libraft (consensus/), its connections (peers/).
 noinst_LIBRARIES += controlplane/libcontrolplane.a
 controlplane_libcontrolplane_a_SOURCES = \
+	controlplane/backup_files.c controlplane/backup_files.h \
+	controlplane/backups.c controlplane/backups.h \
 	controlplane/controlplane.c controlplane/controlplane.h \
-	controlplane/copy_folder.c controlplane/copy_folder.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
 	controlplane/guard_switch.h \
 	controlplane/leader_loop.c controlplane/leader_loop.h \
@@ -11,7 +12,6 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/proposals.c controlplane/proposals.h \
 	controlplane/server_status.c controlplane/server_status.h \
 	controlplane/shared_state.c controlplane/shared_state.h \
-	controlplane/snapshot_copies.c controlplane/snapshot_copies.h \
 	controlplane/consensus/aio_release.c controlplane/consensus/aio_release.h \
 	controlplane/consensus/raft_directory.c controlplane/consensus/raft_directory.h \
 	controlplane/consensus/raft_files.c controlplane/consensus/raft_files.h \

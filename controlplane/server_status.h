@@ -6,7 +6,7 @@
 #include "controlplane/disk_watch.h"
 #include "controlplane/guard_switch.h"
 
-/* See snapshot_copies.h. */
+/* See backups.h. */
 struct copies_state {
     uint64_t newest_ms; /* since 1970; 0: there is none, or this server keeps none now */
     char trouble[200];  /* why the last one could not be stored; "": it was */

@@ -1,7 +1,7 @@
 #include "discovery/view.h"
 #include "base/address.h"
 #include "base/message.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include <inttypes.h>
 

@@ -1,10 +1,10 @@
 #include "http/forward.h"
 
 #include "base/decimal.h"
+#include "http/auth/sender.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/sender.h"
 #include "model/limits.h"
 
 #include <string.h>

@@ -1,8 +1,8 @@
 #include "http/http_server.h"
 #include "base/clock.h"
 
-#include "http/audit.h"
-#include "http/blobs/upkeep.h"
+#include "blobs/blob_upkeep.h"
+#include "http/auth/audit.h"
 #include "http/http_thread.h"
 
 #include <errno.h>

@@ -18,7 +18,7 @@ struct http_options {
     unsigned threads;   /* 0: one */
     uint64_t server_id;
     const char *data_dir;                   /* for blobs; used only by http_server_open */
-    uint64_t blob_bytes_max, blob_grace_ms; /* see blobs/store.h and blobs/upkeep.h */
+    uint64_t blob_bytes_max, blob_grace_ms; /* see blob_store.h and blob_upkeep.h */
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;
     struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP, here and to the others */

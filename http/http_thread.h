@@ -7,7 +7,7 @@
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/agent_answers.h"
 #include "controlplane/decide/waiters.h"
-#include "http/agent_certificates.h"
+#include "http/auth/certificate_expiry.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"

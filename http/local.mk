@@ -1,11 +1,8 @@
 # http: the REST API; api/ has one file for each resource.
 noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
-	http/agent_certificates.c http/agent_certificates.h \
-	http/audit.c http/audit.h \
 	http/connections.c http/connections.h \
 	http/forward.c http/forward.h \
-	http/gate.c http/gate.h \
 	http/http_server.c http/http_server.h \
 	http/http_thread.c http/http_thread.h \
 	http/metrics.c http/metrics.h \
@@ -14,15 +11,7 @@ http_libhttp_a_SOURCES = \
 	http/request.c http/request.h \
 	http/response.c http/response.h \
 	http/routes.c http/routes.h \
-	http/sender.c http/sender.h \
 	http/target.c http/target.h \
-	http/blobs/server_removal.c http/blobs/server_removal.h \
-	http/blobs/receive.c \
-	http/blobs/replicate.c \
-	http/blobs/send.c \
-	http/blobs/store.c http/blobs/store.h \
-	http/blobs/transfer.c http/blobs/transfer.h \
-	http/blobs/upkeep.c http/blobs/upkeep.h \
 	http/api/agents.c \
 	http/api/alarms.c http/api/alarms.h \
 	http/api/blobs.c \
@@ -45,5 +34,14 @@ http_libhttp_a_SOURCES = \
 	http/api/render.c http/api/render.h \
 	http/api/snapshot.c \
 	http/api/supervisors.c \
-	http/api/tokens.c
-HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(CONTROLPLANE_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)
+	http/api/tokens.c \
+	http/api/blobs/blob_receive.c \
+	http/api/blobs/blob_replicate.c \
+	http/api/blobs/blob_send.c \
+	http/api/blobs/blob_transfer.c http/api/blobs/blob_transfer.h \
+	http/api/blobs/server_removal.c http/api/blobs/server_removal.h \
+	http/auth/audit.c http/auth/audit.h \
+	http/auth/certificate_expiry.c http/auth/certificate_expiry.h \
+	http/auth/gate.c http/auth/gate.h \
+	http/auth/sender.c http/auth/sender.h
+HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(BLOBS_LIBS) $(MHD_LIBS)

@@ -4,7 +4,7 @@
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
 #include "http/api/render.h"
-#include "http/audit.h"
+#include "http/auth/audit.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 

@@ -1,6 +1,6 @@
 #include "http/problem.h"
 #include "model/brood.pb-c.h"
-#include "model/json.h"
+#include "model/json/json.h"
 
 #include <glib.h>
 #include <stdbool.h>

@@ -1,15 +1,15 @@
 #include "http/request.h"
 
+#include "http/auth/sender.h"
 #include "http/connections.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/sender.h"
-#include "model/json.h"
+#include "model/auth/secret_sealing.h"
+#include "model/auth/secrets.h"
+#include "model/json/json.h"
 #include "model/limits.h"
-#include "model/secret_sealing.h"
-#include "model/secrets.h"
 
 #include <string.h>
 

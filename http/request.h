@@ -7,7 +7,7 @@
 
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/waiters.h"
-#include "http/gate.h"
+#include "http/auth/gate.h"
 #include "http/routes.h"
 #include "http/target.h"
 #include "model/fault.h"

@@ -3,7 +3,7 @@
 #include "base/decimal.h"
 #include "http/http_thread.h"
 #include "http/problem.h"
-#include "model/json.h"
+#include "model/json/json.h"
 
 #include <stdarg.h>
 #include <string.h>

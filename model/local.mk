@@ -2,36 +2,37 @@
 noinst_LIBRARIES += model/libmodel.a
 model_libmodel_a_SOURCES = \
 	model/arena.c model/arena.h \
-	model/artifact.c model/artifact.h \
-	model/attributes.c model/attributes.h \
-	model/constraint.c model/constraint.h \
 	model/fault.c model/fault.h \
-	model/json.h \
-	model/json_decode.c \
-	model/json_encode.c \
-	model/json_internal.h \
-	model/json_parse.c \
-	model/json_path.c model/json_path.h \
-	model/json_text.c model/json_text.h \
-	model/json_time.c \
 	model/limits.h \
-	model/manifest.c model/manifest.h \
-	model/manifest_rollout.c model/manifest_rollout.h \
 	model/message_check.c model/message_check.h \
-	model/spec_packed.c model/spec_packed.h \
-	model/spec_privilege.c model/spec_privilege.h \
-	model/token.c model/token.h \
 	model/nearest.c model/nearest.h \
-	model/secret_sealing.c model/secret_sealing.h \
-	model/secrets.c model/secrets.h \
-	model/secrets_merge.c \
-	model/signals.c model/signals.h \
-	model/spec.c model/spec.h \
-	model/spec_diff.c model/spec_diff.h \
-	model/spec_daemon.c \
-	model/spec_helpers.c model/spec_helpers.h \
-	model/variables.c model/variables.h \
-	model/spec_form.c
+	model/auth/secret_sealing.c model/auth/secret_sealing.h \
+	model/auth/secrets.c model/auth/secrets.h \
+	model/auth/secrets_merge.c \
+	model/auth/token_rules.c model/auth/token_rules.h \
+	model/json/json.h \
+	model/json/json_decode.c \
+	model/json/json_encode.c \
+	model/json/json_internal.h \
+	model/json/json_parse.c \
+	model/json/json_path.c model/json/json_path.h \
+	model/json/json_text.c model/json/json_text.h \
+	model/json/json_time.c \
+	model/json/yaml.c model/json/yaml.h \
+	model/manifest/manifest.c model/manifest/manifest.h \
+	model/manifest/manifest_rollout.c model/manifest/manifest_rollout.h \
+	model/spec/artifact.c model/spec/artifact.h \
+	model/spec/attributes.c model/spec/attributes.h \
+	model/spec/constraint.c model/spec/constraint.h \
+	model/spec/signals.c model/spec/signals.h \
+	model/spec/spec.c model/spec/spec.h \
+	model/spec/spec_diff.c model/spec/spec_diff.h \
+	model/spec/spec_form.c \
+	model/spec/spec_helpers.c model/spec/spec_helpers.h \
+	model/spec/spec_packed.c model/spec/spec_packed.h \
+	model/spec/spec_privilege.c model/spec/spec_privilege.h \
+	model/spec/spec_runner.c \
+	model/spec/variables.c model/spec/variables.h
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
 # Most of the generated functions are never called: so the linker can drop them.
 %.pb-c.o: private AM_CFLAGS += -ffunction-sections -fdata-sections

@@ -1,7 +1,7 @@
 /* message_check.c — walks a message by its descriptors. */
 #include "model/message_check.h"
 #include "base/message.h"
-#include "model/json_internal.h"
+#include "model/json/json_internal.h"
 
 static bool check_message(const ProtobufCMessage *message, const struct json_path *path,
                           struct fault *fault);

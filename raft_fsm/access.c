@@ -1,9 +1,9 @@
 #include "raft_fsm/access.h"
 
 #include "base/message.h"
-#include "model/spec_privilege.h"
-#include "raft_fsm/commands/rollout.h"
-#include "raft_fsm/deployments.h"
+#include "model/spec/spec_privilege.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/fsm.h"
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "raft_fsm/blobs.h"
 #include "base/compare.h"
 #include "base/message.h"
-#include "raft_fsm/history.h"
+#include "raft_fsm/deployments/history.h"
 #include "raft_fsm/state_internal.h"
 
 const Brood__Blob *state_blob(const struct state *state, const char *sum)

@@ -1,9 +1,9 @@
 /* blobs.h — which blobs the cluster has, and which of them specs name. The files themselves are
- * beside the log: http/blobs/store.h. Pure. */
+ * beside the log: blobs/blob_store.h. Pure. */
 #ifndef BROOD_RAFT_FSM_BLOBS_H
 #define BROOD_RAFT_FSM_BLOBS_H
 
-#include "raft_fsm/deployments.h"
+#include "raft_fsm/deployments/deployments.h"
 
 /* Borrowed until the state changes; NULL: there is none. */
 const Brood__Blob *state_blob(const struct state *state, const char *sum);

@@ -1,6 +1,6 @@
 #include "raft_fsm/events.h"
 #include "base/message.h"
-#include "model/json.h"
+#include "model/json/json.h"
 
 struct events {
     size_t size_max;

@@ -7,9 +7,9 @@
 #include "model/message_check.h"
 #include "raft_fsm/access.h"
 #include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/commands/rollout.h"
+#include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/format.h"
-#include "raft_fsm/snapshot.h"
+#include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include <raft.h>
 #include <string.h>

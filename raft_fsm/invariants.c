@@ -1,6 +1,6 @@
 /* invariants.c — the invariants of the state as a whole. */
 #include "model/limits.h"
-#include "raft_fsm/deployments_internal.h"
+#include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
 #include <string.h>

@@ -2,25 +2,18 @@
 noinst_LIBRARIES += raft_fsm/libraft_fsm.a
 raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/access.c raft_fsm/access.h \
-	raft_fsm/child_map.c raft_fsm/child_map.h \
 	raft_fsm/blobs.c raft_fsm/blobs.h \
-	raft_fsm/deployment_snapshot.c \
-	raft_fsm/deployments.c raft_fsm/deployments.h \
-	raft_fsm/deployments_internal.h \
+	raft_fsm/child_map.c raft_fsm/child_map.h \
 	raft_fsm/era.c raft_fsm/era.h \
 	raft_fsm/events.c raft_fsm/events.h \
 	raft_fsm/external_names.c \
 	raft_fsm/format.h \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/groups.c \
-	raft_fsm/history.c raft_fsm/history.h \
 	raft_fsm/invariants.c \
 	raft_fsm/name_set.c raft_fsm/name_set.h \
 	raft_fsm/penalties.c raft_fsm/penalties.h \
 	raft_fsm/records.c raft_fsm/records.h \
-	raft_fsm/snapshot.c raft_fsm/snapshot.h \
-	raft_fsm/snapshot_file.c raft_fsm/snapshot_file.h \
-	raft_fsm/snapshot_restore.c \
 	raft_fsm/state.c raft_fsm/state.h \
 	raft_fsm/state_internal.h \
 	raft_fsm/state_servers.c \
@@ -31,8 +24,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/blobs.c \
 	raft_fsm/commands/children.c \
 	raft_fsm/commands/cluster.c \
-	raft_fsm/commands/deploy.c \
-	raft_fsm/commands/deployment_requests.c \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handoff.c \
@@ -44,12 +35,21 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/prefetch.c \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/restarts.c \
-	raft_fsm/commands/rollout.c raft_fsm/commands/rollout.h \
-	raft_fsm/commands/rollout_pacer.c \
 	raft_fsm/commands/secrets.c \
 	raft_fsm/commands/sibling_restart.c \
 	raft_fsm/commands/spec_change.c \
 	raft_fsm/commands/start_elsewhere.c \
 	raft_fsm/commands/supervisors.c \
-	raft_fsm/commands/tokens.c
+	raft_fsm/commands/tokens.c \
+	raft_fsm/deployments/deploy.c \
+	raft_fsm/deployments/deployment_requests.c \
+	raft_fsm/deployments/deployment_snapshot.c \
+	raft_fsm/deployments/deployments.c raft_fsm/deployments/deployments.h \
+	raft_fsm/deployments/deployments_internal.h \
+	raft_fsm/deployments/history.c raft_fsm/deployments/history.h \
+	raft_fsm/deployments/rollout.c raft_fsm/deployments/rollout.h \
+	raft_fsm/deployments/rollout_pacer.c \
+	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
+	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
+	raft_fsm/snapshot/snapshot_restore.c
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

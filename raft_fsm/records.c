@@ -2,10 +2,10 @@
 #include "base/compare.h"
 #include "base/message.h"
 #include "model/arena.h"
+#include "model/auth/secrets.h"
 #include "model/limits.h"
-#include "model/secrets.h"
-#include "model/spec.h"
-#include "raft_fsm/history.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/deployments/history.h"
 #include <string.h>
 
 void string_set(char **string, const char *value)

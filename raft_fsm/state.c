@@ -1,10 +1,10 @@
 #include "raft_fsm/state.h"
 #include "base/compare.h"
 #include "base/message.h"
-#include "model/constraint.h"
 #include "model/limits.h"
-#include "model/spec.h"
-#include "raft_fsm/deployments_internal.h"
+#include "model/spec/constraint.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
 #include <glib.h>

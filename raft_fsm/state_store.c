@@ -1,7 +1,7 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
 #include "base/message.h"
 #include "base/shared_string.h"
-#include "raft_fsm/deployments_internal.h"
+#include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 
 #include <string.h>

@@ -2,7 +2,7 @@
 
 #include "base/compare.h"
 #include "base/message.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #ifndef BROOD_RAFT_FSM_TOKENS_H
 #define BROOD_RAFT_FSM_TOKENS_H
 
-#include "model/token.h"
+#include "model/auth/token_rules.h"
 #include "raft_fsm/state.h"
 
 /* The id of a node's token is this and the node's name; any other is "t-" and a revision. */

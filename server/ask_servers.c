@@ -1,7 +1,7 @@
 #include "server/ask_servers.h"
 
 #include "base/message.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include <signal.h>
 
 #define WRITE_TIMEOUT_MS 12000 /* a write is answered within ten seconds */

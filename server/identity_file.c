@@ -2,7 +2,7 @@
 #include "base/message.h"
 #include "base/new_file.h"
 #include "controlplane/decide/bootstrap.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include <string.h>
 
 bool json_file_read(const char *folder, const char *name, const ProtobufCMessageDescriptor *type,

@@ -5,7 +5,7 @@ server_libserver_a_SOURCES = \
 	server/config.c server/config.h \
 	server/first_start.c server/first_start.h \
 	server/identity_file.c server/identity_file.h \
-	server/main.c server/main.h \
+	server/server_main.c server/server_main.h \
 	server/readmission.c server/readmission.h \
 	server/removal_watch.c server/removal_watch.h \
 	server/server.c server/server.h \

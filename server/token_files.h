@@ -2,7 +2,7 @@
 #ifndef BROOD_SERVER_TOKEN_FILES_H
 #define BROOD_SERVER_TOKEN_FILES_H
 
-#include "model/token.h"
+#include "model/auth/token_rules.h"
 #include "server/config.h"
 
 struct server_tokens {

@@ -6,6 +6,7 @@ include tests/unit/base/local.mk
 include tests/unit/model/local.mk
 include tests/unit/raft_fsm/local.mk
 include tests/unit/client/local.mk
+include tests/unit/warden/local.mk
 include tests/unit/agent/local.mk
 include tests/unit/controlplane/local.mk
 include tests/unit/http/local.mk

@@ -3,7 +3,7 @@
 #include "agent/log.h"
 #include "base/hex.h"
 #include "base/message.h"
-#include "model/artifact.h"
+#include "model/spec/artifact.h"
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

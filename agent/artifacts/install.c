@@ -3,8 +3,8 @@
 #include "base/clock.h"
 #include "base/fail_errno.h"
 #include "base/folder.h"
-#include "model/artifact.h"
 #include "model/limits.h"
+#include "model/spec/artifact.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -4,7 +4,7 @@
 #include "agent/agent_internal.h"
 #include "base/clock.h"
 #include "base/message.h"
-#include "model/artifact.h"
+#include "model/spec/artifact.h"
 
 #define RETRY_FIRST_MS 2000
 #define RETRY_LAST_MS 300000

@@ -1,6 +1,6 @@
 #include "agent/artifacts/tree.h"
 #include "base/fail_errno.h"
-#include "model/artifact.h"
+#include "model/spec/artifact.h"
 #include <fcntl.h>
 #include <ftw.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 #include "agent/checks/check_command.h"
 #include "agent/decide/last_words.h"
 #include "agent/log.h"
-#include "agent/warden/spawn.h"
 #include "base/deadline.h"
-#include "model/signals.h"
-#include "model/spec.h"
+#include "model/spec/signals.h"
+#include "model/spec/spec.h"
+#include "warden/kernel/spawn.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>

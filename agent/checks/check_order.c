@@ -1,6 +1,6 @@
 #include "agent/checks/check_order.h"
-#include "agent/decide/supervisor_child.h"
-#include "agent/runner_order.h"
+#include "agent/decide/supervisor/supervisor_child.h"
+#include "agent/start/runner_order.h"
 #include "base/message.h"
 
 struct check_order {

@@ -4,8 +4,8 @@
 #ifndef BROOD_AGENT_CHECKS_CHECK_ORDER_H
 #define BROOD_AGENT_CHECKS_CHECK_ORDER_H
 
-#include "agent/account.h"
-#include "agent/launch.h"
+#include "agent/start/account.h"
+#include "agent/start/launch.h"
 #include <uv.h>
 
 struct check_order;

@@ -1,7 +1,7 @@
 #include "agent/checks/checks.h"
 #include "agent/checks/check_command.h"
 #include "agent/checks/check_order.h"
-#include "agent/checks/notify.h"
+#include "agent/checks/notify_socket.h"
 #include "agent/checks/probe.h"
 #include "agent/decide/check_policy.h"
 #include "agent/decide/restart_policy.h"
@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/deadline.h"
 #include "base/message.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>

@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_CHECKS_CHECKS_H
 #define BROOD_AGENT_CHECKS_CHECKS_H
 
-#include "agent/decide/supervisor.h"
-#include "agent/launch.h"
+#include "agent/decide/supervisor/supervisor.h"
+#include "agent/start/launch.h"
 #include <uv.h>
 
 struct child_checks_hooks {

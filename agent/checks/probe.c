@@ -1,6 +1,6 @@
 #include "agent/checks/probe.h"
 #include "agent/checks/listener.h"
-#include "agent/decide/http_answer.h"
+#include "agent/decide/formats/http_response.h"
 #include "base/deadline.h"
 #include <string.h>
 

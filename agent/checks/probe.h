@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_CHECKS_PROBE_H
 #define BROOD_AGENT_CHECKS_PROBE_H
 
-#include "agent/port_owner.h"
 #include "agent/process_owner.h"
+#include "agent/start/port_owner.h"
 #include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_DECIDE_ASSIGNMENT_EVENTS_H
 #define BROOD_AGENT_DECIDE_ASSIGNMENT_EVENTS_H
 
-#include "agent/decide/supervisor.h"
+#include "agent/decide/supervisor/supervisor.h"
 
 /* In feeding order: stops before starts, so that ports are free. Events borrow from the answer or
  * from `names`. */

@@ -1,6 +1,6 @@
 #include "agent/decide/environment.h"
-#include "agent/warden/protocol.h"
-#include "model/secrets.h"
+#include "model/auth/secrets.h"
+#include "warden/protocol.h"
 #include <stdbool.h>
 #include <string.h>
 

@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_DECIDE_RESTART_POLICY_H
 #define BROOD_AGENT_DECIDE_RESTART_POLICY_H
 
-#include "agent/warden/protocol.h"
 #include "model/brood.pb-c.h"
+#include "warden/protocol.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 #include "agent/decide/secret_mask.h"
+#include "model/auth/secrets.h"
 #include "model/limits.h"
-#include "model/secrets.h"
 #include <string.h>
 
 #define MARK "***"

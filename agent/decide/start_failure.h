@@ -2,8 +2,8 @@
 #ifndef BROOD_AGENT_DECIDE_START_FAILURE_H
 #define BROOD_AGENT_DECIDE_START_FAILURE_H
 
-#include "agent/warden/protocol.h"
 #include "model/brood.pb-c.h"
+#include "warden/protocol.h"
 #include <stdbool.h>
 
 #define START_FAILURE_REASON_SIZE 448

@@ -1,8 +1,8 @@
 #include "agent/logs/log_writer.h"
-#include "agent/decide/log_line.h"
+#include "agent/decide/formats/log_line.h"
 #include "agent/log.h"
 #include "agent/logs/log_file.h"
-#include "agent/waits.h"
+#include "agent/session/waits.h"
 #include "base/clock.h"
 #include "model/limits.h"
 #include <errno.h>

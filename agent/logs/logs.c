@@ -1,6 +1,6 @@
 #include "agent/logs/logs.h"
+#include "agent/decide/formats/log_line.h"
 #include "agent/decide/last_words.h"
-#include "agent/decide/log_line.h"
 #include "agent/decide/secret_mask.h"
 #include "agent/log.h"
 #include "agent/logs/log_writer.h"

@@ -7,11 +7,11 @@
 #include "cli/config_file.h"
 #include "cli/libexec.h"
 #include "cli/node_join.h"
-#include "cli/secrets.h"
+#include "cli/secret_input.h"
 #include "client/endpoints.h"
-#include "model/constraint.h"
 #include "model/limits.h"
-#include "model/spec.h"
+#include "model/spec/constraint.h"
+#include "model/spec/spec.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* apply: children from manifests. */
 #include "cli/command.h"
-#include "cli/job.h"
-#include "cli/manifest_set.h"
-#include "cli/plan_text.h"
-#include "cli/rollout.h"
-#include "cli/show.h"
-#include "cli/wait.h"
-#include "model/manifest.h"
+#include "cli/manifest/manifest_set.h"
+#include "cli/manifest/plan_text.h"
+#include "cli/output/show.h"
+#include "cli/wait/job.h"
+#include "cli/wait/rollout_wait.h"
+#include "cli/wait/wait.h"
+#include "model/manifest/manifest.h"
 #include <stdio.h>
 
 static char *option_timeout, *option_if_plan;

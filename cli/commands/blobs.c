@@ -1,7 +1,7 @@
 /* push, blobs, blobs rm: files that the servers keep for the nodes. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/show.h"
+#include "cli/output/show.h"
 #include "client/client.h"
 #include "client/summed_file.h"
 #include "model/limits.h"

@@ -1,8 +1,8 @@
 /* start, stop, restart, move, rm, signal, whereis: what is asked of one child by its name. */
 #include "cli/command.h"
-#include "cli/show.h"
-#include "cli/table.h"
-#include "cli/wait.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
+#include "cli/wait/wait.h"
 #include <stdio.h>
 #include <string.h>
 

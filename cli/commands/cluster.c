@@ -1,10 +1,10 @@
 /* cluster: shows the servers; adds, removes or replaces one; raises the format. */
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
 #include "cli/pages.h"
-#include "cli/show.h"
-#include "cli/table.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 

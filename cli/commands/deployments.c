@@ -1,9 +1,9 @@
 /* deployments: list, show, watch, pause, resume, abort; rollback. */
 #include "base/clock.h"
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include "cli/pages.h"
-#include "cli/rollout.h"
-#include "cli/show.h"
+#include "cli/wait/rollout_wait.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -8,7 +8,7 @@
 #include "discovery/decide/template.h"
 #include "discovery/dns_server.h"
 #include "libbrood/brood.h"
-#include "model/signals.h"
+#include "model/spec/signals.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* events: what happened in the cluster, line by line. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/show.h"
+#include "cli/output/show.h"
 #include <stdio.h>
 #include <string.h>
 

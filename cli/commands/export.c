@@ -1,9 +1,9 @@
 /* export: what there is, as manifests that apply takes. */
 #include "cli/command.h"
-#include "cli/manifest_vars.h"
+#include "cli/manifest/manifest_vars.h"
 #include "cli/pages.h"
-#include "cli/yaml.h"
 #include "model/brood.pb-c.h"
+#include "model/json/yaml.h"
 #include "model/limits.h"
 #include <stdio.h>
 #include <string.h>

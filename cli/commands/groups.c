@@ -1,8 +1,8 @@
 /* groups: the groups and their members, and to join and leave one. */
 #include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
 #include "cli/pages.h"
-#include "cli/show.h"
-#include "cli/table.h"
 #include <stdio.h>
 #include <string.h>
 

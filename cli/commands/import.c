@@ -1,7 +1,7 @@
 /* import: the files of other supervisors, or what systemd runs, as a manifest. */
 #include "cli/commands/import.h"
 #include "cli/command.h"
-#include "cli/manifest_vars.h"
+#include "cli/manifest/manifest_vars.h"
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

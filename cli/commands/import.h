@@ -2,7 +2,7 @@
 #ifndef BROOD_CLI_COMMANDS_IMPORT_H
 #define BROOD_CLI_COMMANDS_IMPORT_H
 
-#include "cli/import/import.h"
+#include "import/import.h"
 
 /* This machine. It borrows `directory`, the working directory. */
 struct import_machine import_this_machine(const char *directory, bool may_evaluate);

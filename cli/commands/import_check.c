@@ -1,6 +1,6 @@
 /* import_check.c — `brood import --check`: starts each child once, under another name. */
 #include "cli/commands/import.h"
-#include "cli/wait.h"
+#include "cli/wait/wait.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

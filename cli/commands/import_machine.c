@@ -1,4 +1,4 @@
-/* import_machine.c — files and programs, for the readers in cli/import. */
+/* import_machine.c — files and programs, for the readers in import. */
 #include "cli/commands/import.h"
 #include <errno.h>
 #include <fcntl.h>

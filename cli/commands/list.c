@@ -1,9 +1,9 @@
 /* ps: the children, problems first; show: one of them. */
 #include "base/clock.h"
 #include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
 #include "cli/pages.h"
-#include "cli/show.h"
-#include "cli/table.h"
 #include <stdio.h>
 #include <string.h>
 

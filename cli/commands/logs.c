@@ -1,7 +1,7 @@
 /* logs: what a child wrote, and writes. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/log_follower.h"
+#include "cli/wait/log_follower.h"
 #include <stdio.h>
 
 #define RESUME_LIMIT_MS 30000 /* without any server */

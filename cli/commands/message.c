@@ -1,8 +1,8 @@
 /* call, send: messages to a child's channel by its name, or to all members of a group. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/show.h"
-#include "cli/table.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
 #include "model/limits.h"
 #include <stdio.h>
 #include <string.h>

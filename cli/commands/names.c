@@ -1,7 +1,7 @@
 /* register, unregister: names for what brood does not run. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/show.h"
+#include "cli/output/show.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* nodes, nodes set, nodes rm, drain, undrain: list the nodes; change, forget or empty one. */
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include "cli/pages.h"
-#include "cli/show.h"
-#include "cli/wait.h"
+#include "cli/wait/wait.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* rebalance: moves children until the nodes are even, or says which it would move. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/show.h"
-#include "cli/table.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
 #include <stdio.h>
 #include <string.h>
 

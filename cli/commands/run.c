@@ -1,9 +1,9 @@
 /* run: one child from the command line. */
 #include "cli/command.h"
-#include "cli/job.h"
-#include "cli/show.h"
+#include "cli/output/show.h"
 #include "cli/spec_options.h"
-#include "cli/wait.h"
+#include "cli/wait/job.h"
+#include "cli/wait/wait.h"
 #include <stdio.h>
 #include <string.h>
 

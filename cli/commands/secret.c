@@ -2,9 +2,9 @@
 #include "base/new_file.h"
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/secrets.h"
-#include "cli/show.h"
-#include "cli/table.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
+#include "cli/secret_input.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

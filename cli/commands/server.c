@@ -1,8 +1,8 @@
-/* server.c — `brood server`: its flags. The program is server/main.c. */
+/* server.c — `brood server`: its flags. The program is server/server_main.c. */
 #include "cli/command.h"
 #include "cli/config_file.h"
-#include "cli/secrets.h"
-#include "server/main.h"
+#include "cli/secret_input.h"
+#include "server/server_main.h"
 #include <signal.h>
 
 static struct config config = CONFIG_DEFAULTS;

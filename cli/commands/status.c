@@ -2,9 +2,9 @@
 #include "cli/status.h"
 #include "base/clock.h"
 #include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
 #include "cli/pages.h"
-#include "cli/show.h"
-#include "cli/table.h"
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS 10000 /* the usual timeout of a monitoring check */

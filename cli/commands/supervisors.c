@@ -1,7 +1,7 @@
 /* supervisors: lists them, with the counts of their children. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/show.h"
+#include "cli/output/show.h"
 
 /* Such as "3 in 10 s, stop_all". */
 static void add_limit(struct table *table, const cJSON *supervisor)

@@ -1,7 +1,7 @@
 /* tls: makes a cluster's certificate authority and its certificates. No server is asked. */
 #include "base/address.h"
 #include "cli/command.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include "tls/issue.h"
 #include <errno.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* token …, nodes revoke, server recover-token: who may do what. */
-#include "cli/token.h"
 #include "base/message.h"
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include "cli/pages.h"
-#include "cli/show.h"
+#include "cli/token_lookup.h"
 #include "server/token_files.h"
 #include <stdio.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "raft_fsm/fsm.h"
-#include "raft_fsm/snapshot.h"
+#include "raft_fsm/snapshot/snapshot.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 #include "controlplane/decide/agent_answers.h"
 #include "base/message.h"
-#include "model/secrets.h"
-#include "model/spec.h"
+#include "model/auth/secrets.h"
+#include "model/spec/spec.h"
 
 void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
                             const char *name, uint64_t index)

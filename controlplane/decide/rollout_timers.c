@@ -1,7 +1,7 @@
 #include "controlplane/decide/rollout_timers.h"
 #include "base/message.h"
 #include "controlplane/decide/commands.h"
-#include "raft_fsm/deployments.h"
+#include "raft_fsm/deployments/deployments.h"
 
 /* A longer gap between two looks does not count: a report of a crash may be waiting unread. */
 #define GAP_MAX_MS 500

@@ -2,10 +2,10 @@
 #include "base/hash.h"
 #include "base/message.h"
 #include "model/arena.h"
-#include "model/constraint.h"
 #include "model/limits.h"
-#include "model/spec.h"
-#include "model/spec_packed.h"
+#include "model/spec/constraint.h"
+#include "model/spec/spec.h"
+#include "model/spec/spec_packed.h"
 #include <math.h>
 #include <string.h>
 

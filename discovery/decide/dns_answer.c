@@ -1,5 +1,5 @@
 #include "discovery/decide/dns_answer.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include <ldns/ldns.h>
 
 #define ZONE "brood."

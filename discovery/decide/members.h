@@ -22,7 +22,7 @@ struct members {
 };
 
 struct members_source {
-    /* `name` is valid (model/spec.h). The result is borrowed until the next call. */
+    /* `name` is valid (model/spec/spec.h). The result is borrowed until the next call. */
     struct members (*find)(enum members_of kind, const char *name, void *data);
     void *data;
 };

@@ -1,6 +1,6 @@
 #include "discovery/decide/template.h"
 #include "model/limits.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 
 #define SAFE_MARKS "._-:/@+=,[]" /* with letters and digits, one word in any configuration file */
 

@@ -6,12 +6,12 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/constraint.h"
-#include "model/json.h"
+#include "model/auth/secret_sealing.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include "model/message_check.h"
-#include "model/secret_sealing.h"
-#include "model/spec.h"
+#include "model/spec/constraint.h"
+#include "model/spec/spec.h"
 
 #include <string.h>
 

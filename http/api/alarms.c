@@ -1,5 +1,5 @@
 #include "http/api/alarms.h"
-#include "http/blobs/upkeep.h"
+#include "blobs/blob_upkeep.h"
 #include "http/http_thread.h"
 
 #include <string.h>

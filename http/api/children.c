@@ -9,8 +9,8 @@
 #include "http/reading.h"
 #include "http/response.h"
 #include "model/limits.h"
-#include "model/signals.h"
-#include "model/spec.h"
+#include "model/spec/signals.h"
+#include "model/spec/spec.h"
 
 #include <string.h>
 

@@ -6,9 +6,9 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
-#include "raft_fsm/deployments.h"
+#include "raft_fsm/deployments/deployments.h"
 
 #include <string.h>
 

@@ -9,7 +9,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 
 #include <string.h>

@@ -3,10 +3,10 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/response.h"
-#include "model/json.h"
-#include "model/spec.h"
-#include "raft_fsm/deployments.h"
-#include "raft_fsm/history.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/deployments/history.h"
 
 static GString *append_generation(GString *text, const GArray *all, guint position)
 {

@@ -3,11 +3,11 @@
 #include "http/api/deployments.h"
 #include "http/api/handlers.h"
 #include "http/response.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
-#include "model/manifest.h"
-#include "model/spec_diff.h"
-#include "raft_fsm/deployments.h"
+#include "model/manifest/manifest.h"
+#include "model/spec/spec_diff.h"
+#include "raft_fsm/deployments/deployments.h"
 
 #include <string.h>
 

@@ -7,10 +7,10 @@
 #include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/json.h"
-#include "model/json_text.h"
+#include "model/json/json.h"
+#include "model/json/json_text.h"
 #include "model/limits.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 
 #include <string.h>
 

@@ -5,7 +5,7 @@
 #include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 
 /* Takes the reference over. */
 static void answer_external(struct request *request, unsigned status, struct name_record *record)

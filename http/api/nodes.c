@@ -6,9 +6,9 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/constraint.h"
 #include "model/limits.h"
-#include "model/spec.h"
+#include "model/spec/constraint.h"
+#include "model/spec/spec.h"
 
 #include <string.h>
 

@@ -3,8 +3,8 @@
 #include "base/compare.h"
 #include "base/message.h"
 #include "model/arena.h"
-#include "model/json.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
 
 #include <stdlib.h>
 #include <string.h>

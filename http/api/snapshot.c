@@ -4,7 +4,7 @@
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "raft_fsm/snapshot_file.h"
+#include "raft_fsm/snapshot/snapshot_file.h"
 
 #include <string.h>
 

@@ -5,7 +5,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 
 #include <string.h>
 

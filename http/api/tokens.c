@@ -5,8 +5,8 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/json.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* assignments.c — an assignment from start to end: placement, the agent's reports, release. */
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>

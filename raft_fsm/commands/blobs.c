@@ -1,8 +1,8 @@
 /* blobs.c — a blob is entered once the servers have its file, and stays while a spec names it. */
 #include "raft_fsm/blobs.h"
 #include "base/message.h"
-#include "model/artifact.h"
 #include "model/limits.h"
+#include "model/spec/artifact.h"
 #include "raft_fsm/commands/apply_internal.h"
 
 bool check_put_blob(const struct state *state, const Brood__PutBlob *command,

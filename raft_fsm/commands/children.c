@@ -2,13 +2,13 @@
  * remove. */
 #include "base/message.h"
 #include "model/arena.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
-#include "model/spec.h"
-#include "model/spec_packed.h"
+#include "model/spec/spec.h"
+#include "model/spec/spec_packed.h"
 #include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments_internal.h"
-#include "raft_fsm/history.h"
+#include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/deployments/history.h"
 #include <string.h>
 
 /* ------------------------------------------------------------ shared steps */

@@ -2,7 +2,7 @@
  * era.h. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/commands/rollout.h"
+#include "raft_fsm/deployments/rollout.h"
 #include <string.h>
 
 static void note_era(struct state *state, const char *type, const char *reason)

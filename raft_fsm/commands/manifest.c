@@ -1,13 +1,13 @@
 /* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its children, their
  * order. */
-#include "model/manifest.h"
+#include "model/manifest/manifest.h"
 #include "base/decimal.h"
 #include "base/hash.h"
 #include "base/little_endian.h"
 #include "base/message.h"
 #include "model/limits.h"
-#include "model/spec.h"
-#include "raft_fsm/commands/rollout.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/deployments/rollout.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
  * expired. */
 #include "base/message.h"
 #include "model/limits.h"
-#include "model/spec.h"
+#include "model/spec/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

@@ -1,10 +1,10 @@
 /* prefetch.c — a child whose new spec has other artifacts is stopped only once its node has them.
  * Until then its assignment stays that of the outgoing generation, so a fetch that is slow or fails
  * takes nothing away, and a return to that generation restarts nothing. */
-#include "model/artifact.h"
 #include "model/limits.h"
+#include "model/spec/artifact.h"
 #include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments.h"
+#include "raft_fsm/deployments/deployments.h"
 #include <string.h>
 
 static char *folder_of(const Brood__ChildSpec *spec)

@@ -1,9 +1,9 @@
 /* secrets.c — completes the specs of a command with the secrets that are stored. This is part of
  * applying it, so that two writes at once cannot undo each other's secrets. */
-#include "model/secrets.h"
+#include "model/auth/secrets.h"
 #include "base/message.h"
 #include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments.h"
+#include "raft_fsm/deployments/deployments.h"
 #include <string.h>
 
 /* Whoever may write `asked` could also have written `other`, which has the same name. */

@@ -1,4 +1,4 @@
-"""Many agents in one thread, as the servers see them. Each follows agent/session.c and agent/renewer.c: it registers, renews its
+"""Many agents in one thread, as the servers see them. Each follows agent/session/session.c and agent/session/renewer.c: it registers, renews its
 lease, polls for its assignments and reports them as running. No process is started."""
 
 import json

@@ -3,9 +3,9 @@
  * with is whole JSON within its bound; nothing is left open.
  *
  * In an input the byte 1 stands for the id of the call, 2 for that of the question. */
-#include "agent/channel.h"
 #include "agent/log.h"
-#include "model/json.h"
+#include "agent/messages/channel.h"
+#include "model/json/json.h"
 #include "tests/fuzz/fuzz.h"
 #include <fcntl.h>
 #include <string.h>

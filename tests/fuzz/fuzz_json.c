@@ -2,10 +2,10 @@
  * shown and read again. Built with fuzz_main.c by default; with clang's -fsanitize=fuzzer it needs
  * no other file. */
 #include "base/message.h"
-#include "model/json.h"
-#include "model/manifest.h"
-#include "model/spec.h"
-#include "model/spec_packed.h"
+#include "model/json/json.h"
+#include "model/manifest/manifest.h"
+#include "model/spec/spec.h"
+#include "model/spec/spec_packed.h"
 #include "tests/fuzz/fuzz.h"
 #include <glib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* fuzz_snapshot.c — any bytes as a snapshot: it is refused with a reason, or gives a whole state
  * that saves alike. The same as a file that is kept, also with a checksum that fits. */
-#include "raft_fsm/snapshot_file.h"
+#include "raft_fsm/snapshot/snapshot_file.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_state.h"
 

@@ -57,8 +57,8 @@ endif
 # The warden's own files but for those that ask the kernel for processes and cgroups.
 check_PROGRAMS += tests/fuzz/fuzz_warden
 tests_fuzz_fuzz_warden_SOURCES = tests/fuzz/fuzz_warden.c $(FUZZ_DRIVER) \
-	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/loop.c agent/warden/armed.c \
-	agent/warden/request.c agent/warden/start.c base/trace.c agent/warden/fence.c agent/warden/stop.c agent/warden/table.c libbrood/notify.c
+	warden/process.c warden/lease_clock.c warden/link.c warden/loop.c warden/armed.c \
+	warden/request_check.c warden/start.c base/trace.c warden/fence.c warden/stop.c warden/process_table.c libbrood/notify.c
 tests_fuzz_fuzz_warden_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_warden_LDADD = $(GLIB_LIBS)
 
@@ -71,5 +71,5 @@ tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a model/libmodel.a
 check_PROGRAMS += tests/fuzz/fuzz_import
 tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_import_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=3000
-tests_fuzz_fuzz_import_LDADD = $(CLI_LIBS)
-tests_fuzz_fuzz_import_DEPENDENCIES = cli/libcli.a model/libmodel.a
+tests_fuzz_fuzz_import_LDADD = $(IMPORT_LIBS)
+tests_fuzz_fuzz_import_DEPENDENCIES = import/libimport.a model/libmodel.a

@@ -1,7 +1,7 @@
 #include "tests/integration/cores_rig.h"
 #include "controlplane/decide/agent_answers.h"
-#include "model/json.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
 #include <signal.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* raft_rig_cluster.c — the test's view of the members. */
-#include "raft_fsm/snapshot.h"
+#include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state.h"
 #include "tests/integration/peer_files.h"
 #include "tests/integration/raft_rig.h"

@@ -1,5 +1,5 @@
 /* raft_rig_member.c — the process that runs a node. */
-#include "raft_fsm/snapshot.h"
+#include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state.h"
 #include "tests/integration/raft_rig.h"
 

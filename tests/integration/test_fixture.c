@@ -3,7 +3,7 @@
  * be alike to the last byte. */
 #include "controlplane/consensus/raft_guard.h"
 #include "raft_fsm/fsm.h"
-#include "raft_fsm/snapshot.h"
+#include "raft_fsm/snapshot/snapshot.h"
 
 #include <check.h>
 #include <inttypes.h>

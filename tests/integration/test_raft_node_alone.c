@@ -2,7 +2,7 @@
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_inspect.h"
-#include "raft_fsm/snapshot.h"
+#include "raft_fsm/snapshot/snapshot.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/integration/scratch.h"
 #include "tests/unit/ports.h"

@@ -2,8 +2,8 @@
  * (output, HTTP, log), and agent/warden_link.h over the simulated kernel. */
 #include "agent/log.h"
 #include "agent/loop_thread.h"
+#include "agent/session/stuck.h"
 #include "agent/stop_signal.h"
-#include "agent/stuck.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
 #include <signal.h>

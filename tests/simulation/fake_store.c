@@ -1,6 +1,6 @@
-/* fake_store.c — agent/store.h over a simulated disk. */
-#include "agent/decide/end_mark.h"
-#include "agent/store.h"
+/* fake_store.c — agent/store/store.h over a simulated disk. */
+#include "agent/decide/formats/end_mark.h"
+#include "agent/store/store.h"
 #include "model/limits.h"
 #include "tests/simulation/node.h"
 #include <string.h>

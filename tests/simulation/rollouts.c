@@ -1,8 +1,8 @@
 #include "tests/simulation/rollouts.h"
 #include "base/message.h"
-#include "model/json.h"
-#include "model/manifest.h"
-#include "raft_fsm/deployments.h"
+#include "model/json/json.h"
+#include "model/manifest/manifest.h"
+#include "raft_fsm/deployments/deployments.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/workload.h"
 #include <string.h>

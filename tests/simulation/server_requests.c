@@ -2,7 +2,7 @@
  * http/request.c, which live in threads of their own and cannot be simulated. What is said to
  * agents comes from controlplane/decide/agent_answers.c, as there. */
 #include "controlplane/decide/agent_answers.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"

@@ -1,22 +1,22 @@
 /* warden_core.c — joins the warden's own files to a simulated kernel: in the place of its main
  * loop, of cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
-#include "agent/warden/cgroup.h"
-#include "agent/warden/fence.h"
-#include "agent/warden/guardian.h"
-#include "agent/warden/lease_clock.h"
-#include "agent/warden/limits.h"
-#include "agent/warden/link.h"
-#include "agent/warden/log.h"
-#include "agent/warden/loop.h"
-#include "agent/warden/members.h"
-#include "agent/warden/output.h"
-#include "agent/warden/process.h"
-#include "agent/warden/request.h"
-#include "agent/warden/spawn.h"
-#include "agent/warden/start.h"
-#include "agent/warden/stop.h"
-#include "agent/warden/worker.h"
 #include "base/trace.h"
+#include "warden/fence.h"
+#include "warden/guardian.h"
+#include "warden/kernel/cgroup.h"
+#include "warden/kernel/limits.h"
+#include "warden/kernel/members.h"
+#include "warden/kernel/spawn.h"
+#include "warden/lease_clock.h"
+#include "warden/link.h"
+#include "warden/loop.h"
+#include "warden/output_drain.h"
+#include "warden/process.h"
+#include "warden/request_check.h"
+#include "warden/start.h"
+#include "warden/stop.h"
+#include "warden/warden_log.h"
+#include "warden/worker.h"
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -257,7 +257,7 @@ void limits_remove(struct process *process)
     (void)process;
 }
 
-/* ---- output.h: simulated children write nothing */
+/* ---- output_drain.h: simulated children write nothing */
 
 void output_count(struct process *process)
 {

@@ -1,6 +1,6 @@
 #include "tests/simulation/workload.h"
-#include "model/json.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/http.h"

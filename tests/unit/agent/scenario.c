@@ -1,7 +1,7 @@
 #include "tests/unit/agent/scenario.h"
-#include "model/json.h"
-#include "model/signals.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/spec/signals.h"
+#include "model/spec/spec.h"
 #include <check.h>
 #include <signal.h>
 #include <string.h>

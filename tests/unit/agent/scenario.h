@@ -11,7 +11,7 @@
 #ifndef BROOD_TESTS_UNIT_AGENT_SCENARIO_H
 #define BROOD_TESTS_UNIT_AGENT_SCENARIO_H
 
-#include "agent/decide/supervisor.h"
+#include "agent/decide/supervisor/supervisor.h"
 
 #define SCENARIO_WALL_MS UINT64_C(1700000000000) /* the time of day at now = 0 */
 

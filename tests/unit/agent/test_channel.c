@@ -1,4 +1,4 @@
-#include "agent/channel.h"
+#include "agent/messages/channel.h"
 #include "base/clock.h"
 #include "tests/patience.h"
 #include "tests/unit/agent/suites.h"

@@ -1,4 +1,4 @@
-#include "agent/decide/channel_line.h"
+#include "agent/decide/formats/channel_line.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* What is said of an end: its class, and words that help. */
 #include "agent/decide/exit_reason.h"
-#include "agent/decide/supervisor_child.h"
+#include "agent/decide/supervisor/supervisor_child.h"
 #include "tests/unit/agent/suites.h"
 #include <signal.h>
 

@@ -1,4 +1,4 @@
-#include "agent/decide/http_answer.h"
+#include "agent/decide/formats/http_response.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 

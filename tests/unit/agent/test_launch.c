@@ -1,5 +1,5 @@
-#include "agent/account.h"
-#include "agent/launch.h"
+#include "agent/start/account.h"
+#include "agent/start/launch.h"
 #include "tests/unit/agent/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>

@@ -1,4 +1,4 @@
-#include "agent/decide/notify_message.h"
+#include "agent/decide/formats/notify_message.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "agent/port_owner.h"
+#include "agent/start/port_owner.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
 #include <glib.h>

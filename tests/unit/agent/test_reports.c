@@ -1,5 +1,5 @@
 #include "agent/decide/reports.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>

@@ -1,4 +1,4 @@
-#include "agent/session.h"
+#include "agent/session/session.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "client/endpoints.h"

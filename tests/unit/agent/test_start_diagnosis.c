@@ -1,5 +1,5 @@
 #include "agent/decide/start_failure.h"
-#include "agent/start_diagnosis.h"
+#include "agent/start/start_diagnosis.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <glib/gstdio.h>

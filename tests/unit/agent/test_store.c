@@ -1,5 +1,5 @@
 #include "agent/disk_thread.h"
-#include "agent/store.h"
+#include "agent/store/store.h"
 #include "base/folder.h"
 #include "model/limits.h"
 #include "tests/unit/agent/scenario.h"

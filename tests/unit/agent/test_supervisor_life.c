@@ -1,4 +1,4 @@
-#include "agent/decide/supervisor_life.h"
+#include "agent/decide/supervisor/supervisor_life.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 

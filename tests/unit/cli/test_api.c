@@ -1,7 +1,7 @@
 /* Asking servers: the next one when one is away, and what the outcome is called. */
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/job.h"
+#include "cli/wait/job.h"
 #include "tests/unit/cli/suites.h"
 #include "tests/unit/client/http_peer.h"
 #include <netinet/in.h>

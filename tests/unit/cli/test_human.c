@@ -1,4 +1,4 @@
-#include "cli/human.h"
+#include "cli/output/human.h"
 #include "tests/unit/cli/suites.h"
 #include <glib.h>
 #include <inttypes.h>

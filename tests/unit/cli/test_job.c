@@ -1,5 +1,5 @@
 /* The exit code of a job. */
-#include "cli/job.h"
+#include "cli/wait/job.h"
 #include "tests/unit/cli/suites.h"
 
 static int exit_code_of(const char *state, const char *last_exit, const char *before)

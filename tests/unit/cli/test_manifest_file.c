@@ -1,5 +1,5 @@
 /* Manifests from files and folders. */
-#include "cli/manifest_file.h"
+#include "cli/manifest/manifest_file.h"
 #include "tests/unit/cli/suites.h"
 #include <glib/gstdio.h>
 #include <string.h>

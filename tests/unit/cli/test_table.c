@@ -1,5 +1,5 @@
-#include "cli/show.h"
-#include "cli/table.h"
+#include "cli/output/show.h"
+#include "cli/output/table.h"
 #include "tests/unit/cli/suites.h"
 #include <glib.h>
 

@@ -1,5 +1,5 @@
 /* When a wait for a child is over. */
-#include "cli/wait.h"
+#include "cli/wait/wait.h"
 #include "tests/unit/cli/suites.h"
 
 static enum wait_verdict judge(const char *state, const char *desired, enum wait_goal goal)

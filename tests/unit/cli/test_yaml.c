@@ -1,5 +1,5 @@
 /* Reading and writing YAML. */
-#include "cli/yaml.h"
+#include "model/json/yaml.h"
 #include "tests/unit/cli/suites.h"
 #include <stdbool.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* test_copy_folder.c — which copies of the state stay, and which go. */
-#include "controlplane/copy_folder.h"
+#include "controlplane/backup_files.h"
 
 #include <check.h>
 #include <glib/gstdio.h>

@@ -1,9 +1,9 @@
 /* test_snapshot_copies.c — what is told of a disk that hangs. The folder and the control plane are
  * stand-ins. */
 #include "base/clock.h"
+#include "controlplane/backup_files.h"
+#include "controlplane/backups.h"
 #include "controlplane/controlplane.h"
-#include "controlplane/copy_folder.h"
-#include "controlplane/snapshot_copies.h"
 
 #include <check.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* The audit's lines, against a hostile client and a journal that does not read. */
-#include "http/audit.h"
+#include "http/auth/audit.h"
 #include "tests/unit/http/suites.h"
 
 #include <fcntl.h>

@@ -4,8 +4,8 @@
 
 #include "model/brood.pb-c.h"
 #include "model/fault.h"
-#include "model/json.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
 #include <check.h>
 #include <glib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* random_message.c — messages with random fields, by descriptor. */
 #include "base/message.h"
-#include "model/json_internal.h"
+#include "model/json/json_internal.h"
 #include "tests/unit/model/model_test.h"
 
 static bool chance(GRand *random, int percent)

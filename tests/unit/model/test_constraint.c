@@ -1,6 +1,6 @@
 /* test_constraint.c — constraints on a node's labels. */
-#include "model/constraint.h"
 #include "model/limits.h"
+#include "model/spec/constraint.h"
 #include "tests/unit/model/model_test.h"
 
 START_TEST(constraints_are_read)

@@ -1,4 +1,4 @@
-#include "model/json_text.h"
+#include "model/json/json_text.h"
 #include "tests/unit/model/model_test.h"
 
 static struct json_text text_of(const char *text)

@@ -1,6 +1,6 @@
 /* test_manifest.c — many children in one document. */
 #include "model/limits.h"
-#include "model/manifest.h"
+#include "model/manifest/manifest.h"
 #include "tests/unit/model/model_test.h"
 
 static bool read_manifest(const char *quoted, struct manifest *manifest, struct fault *fault)

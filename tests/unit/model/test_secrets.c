@@ -1,7 +1,7 @@
 /* test_secrets.c — secrets in JSON, what a write does to them, and sealing. */
 #include "base/message.h"
-#include "model/secret_sealing.h"
-#include "model/secrets.h"
+#include "model/auth/secret_sealing.h"
+#include "model/auth/secrets.h"
 #include "tests/unit/model/model_test.h"
 
 #define KEY_A "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\n"

@@ -1,5 +1,5 @@
 /* test_signals.c — signals by name. */
-#include "model/signals.h"
+#include "model/spec/signals.h"
 #include "tests/unit/model/model_test.h"
 #include <signal.h>
 

@@ -1,6 +1,6 @@
 #include "base/message.h"
 #include "model/limits.h"
-#include "model/variables.h"
+#include "model/spec/variables.h"
 #include "tests/unit/model/model_test.h"
 
 static const struct refusal refusals[] = {

@@ -1,8 +1,8 @@
 #include "tests/unit/raft_fsm/build.h"
 #include "base/message.h"
-#include "model/json.h"
-#include "model/manifest.h"
-#include "model/spec.h"
+#include "model/json/json.h"
+#include "model/manifest/manifest.h"
+#include "model/spec/spec.h"
 #include <string.h>
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)

@@ -3,7 +3,7 @@
 #define BROOD_TESTS_UNIT_RAFT_FSM_BUILD_H
 
 #include "raft_fsm/fsm.h"
-#include "raft_fsm/snapshot.h"
+#include "raft_fsm/snapshot/snapshot.h"
 #include <check.h>
 
 Suite *suite_children(void);

@@ -1,11 +1,11 @@
 /* Deployments, command by command. A second state applies the same commands, and is restored from
  * a snapshot before each: it is the leader that has just taken over, and must not differ. */
 #include "base/message.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
-#include "raft_fsm/deployments.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/deployments/history.h"
 #include "raft_fsm/era.h"
-#include "raft_fsm/history.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* test_snapshot_file.c — a snapshot that is kept: what it says of itself, and how it is refused. */
-#include "raft_fsm/snapshot_file.h"
+#include "raft_fsm/snapshot/snapshot_file.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* Tokens in the state, and what they let a command do at the moment when it is applied. */
 #include "base/message.h"
-#include "model/json.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/access.h"
 #include "tests/unit/raft_fsm/build.h"

@@ -1,0 +1,133 @@
+#include "agent/checks/notify_socket.h"
+#include "agent/log.h"
+#include "base/message.h"
+#include <errno.h>
+#include <glib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define DATAGRAMS_PER_TURN 16 /* so that a flood delays no other child */
+
+struct notify {
+    uv_poll_t poll;
+    int socket;
+    struct process_owner process_owner;
+    bool closing, has_warned;
+    void (*on_notice)(const struct notify_message *message, void *data);
+    void (*on_report)(const Brood__RunnerReport *report, void *data); /* NULL: no runner */
+    void *data;
+};
+
+/* Looks at the next datagram, which stays where it is: its size, or -1. `sender` is 0 when the
+ * kernel does not say who it is. */
+static ssize_t peek(const struct notify *notify, char *bytes, size_t size, pid_t *sender)
+{
+    union {
+        struct cmsghdr header;
+        char space[CMSG_SPACE(sizeof(struct ucred))]; /* no room for descriptors: they are closed */
+    } control;
+    struct iovec part = {.iov_base = bytes, .iov_len = size};
+    struct msghdr message = {.msg_iov = &part,
+                             .msg_iovlen = 1,
+                             .msg_control = &control,
+                             .msg_controllen = sizeof control};
+    ssize_t got = recvmsg(notify->socket, &message, MSG_DONTWAIT | MSG_PEEK | MSG_CMSG_CLOEXEC);
+    *sender = 0;
+    if (got < 0) return -1;
+    struct cmsghdr *first = CMSG_FIRSTHDR(&message);
+    if (first != NULL && first->cmsg_level == SOL_SOCKET && first->cmsg_type == SCM_CREDENTIALS &&
+        first->cmsg_len >= CMSG_LEN(sizeof(struct ucred))) {
+        struct ucred credentials;
+        memcpy(&credentials, CMSG_DATA(first), sizeof credentials);
+        *sender = credentials.pid;
+    }
+    return got;
+}
+
+static void drop(const struct notify *notify)
+{
+    char byte;
+    while (recv(notify->socket, &byte, sizeof byte, MSG_DONTWAIT) < 0 && errno == EINTR) {}
+}
+
+/* False: nothing waits. */
+static bool receive_one(struct notify *notify)
+{
+    char bytes[NOTIFY_MESSAGE_SIZE_MAX];
+    pid_t sender;
+    ssize_t size = peek(notify, bytes, sizeof bytes, &sender);
+    if (size < 0) return errno == EINTR;
+    if (notify->on_report != NULL && sender == notify->process_owner.pid) {
+        message_autofree Brood__RunnerReport *report =
+            brood__runner_report__unpack(NULL, (size_t)size, (const uint8_t *)bytes);
+        if (report != NULL) notify->on_report(report, notify->data);
+    } else if (process_owner_has(&notify->process_owner, sender)) {
+        struct notify_message message;
+        notify_message_parse(&message, bytes, (size_t)size);
+        notify->on_notice(&message, notify->data);
+    } else if (!notify->has_warned) {
+        notify->has_warned = true;
+        log_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
+                    "one of this child's",
+                    notify->process_owner.name, (int)sender);
+    }
+    if (!notify->closing) drop(notify);
+    return !notify->closing;
+}
+
+void notify_expect_runner(struct notify *notify,
+                          void (*on_report)(const Brood__RunnerReport *report, void *data))
+{
+    notify->on_report = on_report;
+}
+
+void notify_drain(struct notify *notify)
+{
+    for (unsigned i = 0; i < DATAGRAMS_PER_TURN && receive_one(notify); i++) {}
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    struct notify *notify = poll->data;
+    (void)events;
+    if (status < 0) {
+        log_warning("notify name=%s: %s", notify->process_owner.name, uv_strerror(status));
+        uv_poll_stop(poll);
+        return;
+    }
+    notify_drain(notify);
+}
+
+struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
+                           void (*on_notice)(const struct notify_message *message, void *data),
+                           void *data)
+{
+    struct notify *notify = g_new0(struct notify, 1);
+    notify->socket = socket;
+    notify->process_owner = *process_owner;
+    notify->on_notice = on_notice;
+    notify->data = data;
+    notify->poll.data = notify;
+    int status = uv_poll_init(loop, &notify->poll, socket);
+    if (status == 0) status = uv_poll_start(&notify->poll, UV_READABLE, on_readable);
+    if (status == 0) return notify;
+    log_warning("notify name=%s: %s", process_owner->name, uv_strerror(status));
+    close(socket);
+    g_free(notify);
+    return NULL;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct notify *notify = handle->data;
+    close(notify->socket);
+    g_free(notify);
+}
+
+void notify_close(struct notify *notify)
+{
+    if (notify == NULL) return;
+    notify->closing = true;
+    uv_close((uv_handle_t *)&notify->poll, on_closed);
+}

@@ -1,0 +1,49 @@
+/* channel_line.h — the lines on a channel: one JSON object each, as bytes. Pure.
+ *
+ * To a child:   {"type":"message","body":…}           a message that wants no answer
+ *               {"type":"message","id":7,"body":…}    a call: {"type":"reply","id":7,"body":…}
+ *               {"type":"begin_handoff","id":8}       and so on: the answer's type says it all;
+ *                                                     it may name the id
+ * An empty line, or one that is no such object, is skipped by both sides: it is the rest of a line
+ * whose writer ended in the middle of it. */
+#ifndef BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
+#define BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
+
+#include "model/fault.h"
+#include "model/json/json_text.h"
+#include "model/limits.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#define CHANNEL_LINE_BYTES (LIMIT_MESSAGE_BYTES + 1024) /* without the newline */
+#define CHANNEL_TYPE_SIZE 32
+
+/* A line from a child. `body` and `state` point into the parsed text. */
+struct channel_line {
+    char type[CHANNEL_TYPE_SIZE];
+    uint64_t id;            /* 0: it names none */
+    struct json_text body;  /* size 0: there is none */
+    struct json_text state; /* likewise */
+};
+/* False with `fault`: it is no such line, or its body or state is larger than
+ * LIMIT_MESSAGE_BYTES. */
+bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
+                        struct fault *fault);
+
+/* A line with its newline. `id` 0: none; `key` NULL: no value. `value` is one line of JSON. */
+GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value);
+
+/* Splits a byte stream into lines, skipping those longer than CHANNEL_LINE_BYTES. Calls `take` for
+ * each line until it returns false. */
+struct channel_reader {
+    GString *rest;
+    bool skipping; /* the line that is coming is too long */
+    uint64_t skipped;
+};
+void channel_reader_open(struct channel_reader *reader);
+void channel_reader_close(struct channel_reader *reader);
+void channel_reader_feed(struct channel_reader *reader, const char *bytes, size_t size,
+                         bool (*take)(const char *text, size_t size, void *data), void *data);
+
+#endif

@@ -1,0 +1,14 @@
+/* end_mark.h — how a child ended, in 32 bits that are written into its old record when the disk has
+ * no room for a new one (docs/decisions/0013-record-file.md). Pure. */
+#ifndef BROOD_AGENT_DECIDE_FORMATS_END_MARK_H
+#define BROOD_AGENT_DECIDE_FORMATS_END_MARK_H
+
+#include "model/brood.pb-c.h"
+#include <stdint.h>
+
+/* `status` must have ended. The mark is never 0 or UINT32_MAX. */
+uint32_t end_mark_of(const Brood__ChildStatus *status);
+/* Applies a mark to the status in the old record. 0 changes nothing. */
+void end_mark_apply(Brood__ChildStatus *status, uint32_t mark);
+
+#endif

@@ -1,0 +1,56 @@
+#include "agent/decide/formats/http_response.h"
+#include "agent/decide/last_words.h"
+#include <glib.h>
+#include <string.h>
+
+#define STATUS_LINE_MAX 64 /* as much of it as has the status */
+
+void http_answer_add(struct http_answer *answer, const char *bytes, size_t size)
+{
+    size = MIN(size, HTTP_ANSWER_BYTES - answer->size);
+    memcpy(answer->text + answer->size, bytes, size);
+    answer->size += size;
+    answer->text[answer->size] = '\0';
+}
+
+bool http_answer_is_full(const struct http_answer *answer)
+{
+    return answer->size == HTTP_ANSWER_BYTES;
+}
+
+/* "HTTP/1.1 200 OK" */
+bool http_answer_has_status(const struct http_answer *answer, unsigned *status)
+{
+    if (answer->size < STATUS_LINE_MAX && strchr(answer->text, '\n') == NULL) return false;
+    const char *space = strchr(answer->text, ' ');
+    guint64 number = space != NULL ? g_ascii_strtoull(space + 1, NULL, 10) : 0;
+    bool good = g_str_has_prefix(answer->text, "HTTP/") && number >= 100 && number <= 999;
+    *status = good ? (unsigned)number : 0;
+    return true;
+}
+
+/* The first chunk of a chunked body. */
+static const char *take_chunk(const char *page, size_t *size)
+{
+    const char *line_end = strchr(page, '\n');
+    if (line_end == NULL) return "";
+    *size = MIN(strlen(line_end + 1), g_ascii_strtoull(page, NULL, 16));
+    return line_end + 1;
+}
+
+char *http_answer_words(const struct http_answer *answer)
+{
+    const char *end = strstr(answer->text, "\r\n\r\n");
+    if (end == NULL) return NULL;
+    g_autofree char *head = g_ascii_strdown(answer->text, end - answer->text);
+    const char *page = end + 4;
+    size_t size = strlen(page);
+    if (strstr(head, "\r\ntransfer-encoding: chunked") != NULL) page = take_chunk(page, &size);
+    if (strstr(head, "\r\ncontent-encoding:") != NULL || page[strspn(page, " \r\n\t")] == '<')
+        return NULL;
+    g_autofree char *text = g_strndup(page, size);
+    struct last_words words = {.size = 0};
+    g_strdelimit(text, "\r\n", ' ');
+    last_words_add(&words, text, strlen(text));
+    return last_words_line(&words);
+}

@@ -1,0 +1,22 @@
+/* http_response.h — parses status and body of the response to an HTTP check. Pure. */
+#ifndef BROOD_AGENT_DECIDE_FORMATS_HTTP_RESPONSE_H
+#define BROOD_AGENT_DECIDE_FORMATS_HTTP_RESPONSE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define HTTP_ANSWER_BYTES 4096 /* the rest is ignored */
+
+/* All zero: nothing has come. */
+struct http_answer {
+    size_t size;
+    char text[HTTP_ANSWER_BYTES + 1];
+};
+void http_answer_add(struct http_answer *answer, const char *bytes, size_t size);
+bool http_answer_is_full(const struct http_answer *answer);
+/* Has the status line arrived? `status` is 0 if the response is not HTTP. */
+bool http_answer_has_status(const struct http_answer *answer, unsigned *status);
+/* The body as one shortened line, for g_free. NULL if it is empty, compressed or HTML. */
+char *http_answer_words(const struct http_answer *answer);
+
+#endif

@@ -1,0 +1,48 @@
+/* log_line.h — one line of a child's output file, written and read. Pure.
+ *
+ *     1732304929123 stdout 812.2 listening on port 31001
+ *
+ * that is: milliseconds since 1970, the stream, epoch.incarnation of the process, the text.
+ * `stdout+` and `stderr+` mark text that goes on in the next line of the same stream and process:
+ * its end had not come yet. The stream `brood` is what brood itself has to say, of output that was
+ * lost. */
+#ifndef BROOD_AGENT_DECIDE_FORMATS_LOG_LINE_H
+#define BROOD_AGENT_DECIDE_FORMATS_LOG_LINE_H
+
+#include <glib.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define LOG_LINE_MARK_MAX 128 /* the prefix before the text */
+
+enum log_line_stream { LOG_STDOUT, LOG_STDERR, LOG_BROOD };
+
+struct log_line {
+    uint64_t at_ms;
+    enum log_line_stream stream;
+    bool continued;
+    uint64_t epoch;
+    uint32_t incarnation;
+};
+
+/* Appends `bytes`, which may be several lines and end within one: then `continued` is set for the
+ * last. */
+void log_line_write(GString *text, struct log_line line, const char *bytes, size_t size);
+
+/* Appends brood's own line: so many bytes are missing here, and why. */
+void log_line_write_lost(GString *text, struct log_line line, uint64_t bytes, const char *why);
+
+/* Reads the mark at `bytes`: how long it is; 0 when this is no line of ours. */
+size_t log_line_read(const char *bytes, size_t size, struct log_line *line);
+
+/* Which lines are wanted. */
+struct log_filter {
+    bool standard_output, standard_error;
+    uint64_t epoch;        /* 0: all */
+    uint64_t since, until; /* the first and the last epoch; 0: none */
+};
+/* brood's own lines pass as either stream. */
+bool log_filter_passes(const struct log_filter *filter, const struct log_line *line);
+
+#endif

@@ -1,0 +1,185 @@
+/* supervisor.h — decides what happens to the children of one node.
+ * Pure: callers bring events and the time in, and carry the effects out (effects.c, or a test).
+ * `now_ms` is CLOCK_BOOTTIME, `wall_ms` the time of day since 1970; both in milliseconds. */
+#ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_H
+#define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_H
+
+#include "agent/decide/lease.h"
+#include "agent/decide/restart_policy.h"
+#include "agent/decide/start_failure.h"
+#include "model/brood.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Events about a process name it by (name, epoch, incarnation); those of an unknown one are
+ * refused. */
+enum supervisor_event_kind {
+    EVENT_WANT,         /* `assignment`: new, changed, or to be stopped */
+    EVENT_DISOWN,       /* (name, epoch) is not ours: kill it, forget it, report nothing */
+    EVENT_STARTED,      /* exec succeeded; `pid` */
+    EVENT_NOT_STARTED,  /* the start failed, and no process is left; `failure` */
+    EVENT_EXITED,       /* its main process has ended; `exit` */
+    EVENT_EMPTY,        /* all its processes have ended; `exit` */
+    EVENT_RESTARTED,    /* the same, and the warden has begun its armed restart; `exit` */
+    EVENT_DISARMED,     /* the warden has died, and has told of all its restarts */
+    EVENT_READY,        /* it passed its readiness check; stable_ms starts now */
+    EVENT_UNHEALTHY,    /* it failed a check; `failure` */
+    EVENT_UNREADY,      /* its readiness check keeps failing; `text` */
+    EVENT_STATUS_TEXT,  /* it sent STATUS=; `text` */
+    EVENT_EXTEND,       /* it needs `limit_ms` more to stop */
+    EVENT_RUNNER,       /* its runner has sent `report` */
+    EVENT_UNKILLABLE,   /* a process of it has survived SIGKILL */
+    EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
+    EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
+    EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
+    EVENT_HANDOFF_ANSWERED,  /* `answer` to EFFECT_HANDOFF_ASK */
+    EVENT_CONFLICT,          /* another epoch has taken the place of (name, epoch) */
+    EVENT_CONFLICT_ANSWERED, /* `answer` to EFFECT_CONFLICT_ASK */
+    EVENT_HANDOFF_GIVEN,     /* `handoff_state_index` was delivered, unless `trouble` */
+    EVENT_LEASE,             /* `lease` */
+    EVENT_LEAVE,             /* stop all children, within `limit_ms` at most */
+    EVENT_TIMER,             /* the deadline has come */
+};
+
+struct supervisor_event {
+    enum supervisor_event_kind kind;
+    const char *name;
+    uint64_t epoch;
+    uint32_t incarnation;
+    const Brood__Assignment *assignment;
+    int32_t pid;
+    struct child_exit exit;
+    struct start_failure failure;
+    const char *text;
+    const Brood__RunnerReport *report;
+    bool executed, stopping, ended; /* ended: its exit follows after LISTED */
+    uint64_t started_ms;
+    uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force, of what was STARTED or is ALIVE */
+    struct lease lease;
+    int64_t limit_ms;
+    const Brood__HandoffAnswer *answer;
+    uint64_t handoff_state_index;
+    const char *trouble; /* NULL: there was none */
+};
+
+enum supervisor_effect_kind {
+    EFFECT_START,  /* write the record (a fencing token is never reused), then start it */
+    EFFECT_STOP,   /* `signal` to it, kill all after `kill_after_ms` (-1: never); signal 0: now */
+    EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
+    EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
+    EFFECT_ARM,    /* write the record, then leave the next incarnation with the warden */
+    EFFECT_DISARM,
+    EFFECT_RESTARTED,    /* write the record; then the warden may forget the previous incarnation */
+    EFFECT_ASK_RUNNER,   /* `request` with `value` */
+    EFFECT_HANDOFF_ASK,  /* ask it for its state as its assignment says: EVENT_HANDOFF_ANSWERED */
+    EFFECT_CONFLICT_ASK, /* tell it of the other and ask for its state: EVENT_CONFLICT_ANSWERED */
+    EFFECT_HANDOFF_GIVE, /* give it the state of its assignment: EVENT_HANDOFF_GIVEN */
+    EFFECT_SAVE,         /* write the record */
+    EFFECT_FORGET,       /* remove the record */
+    EFFECT_REPORT,       /* tell the control plane the status */
+    EFFECT_REPORT_DEAD,  /* tell it that a disowned epoch has no process left */
+    EFFECT_REPORT_STUCK, /* or that its process cannot be killed */
+    EFFECT_CHECK,        /* its checks have changed: see supervisor_watched */
+};
+
+struct supervisor_effect {
+    enum supervisor_effect_kind kind;
+    const char *name;
+    uint64_t epoch;
+    uint32_t incarnation;
+    int signal;
+    int64_t kill_after_ms;
+    enum runner_request request;
+    int32_t value;
+};
+
+/* Made and freed by the caller, filled by steps. */
+struct supervisor_effects {
+    GArray *items; /* struct supervisor_effect */
+};
+void supervisor_effects_open(struct supervisor_effects *effects);
+void supervisor_effects_close(struct supervisor_effects *effects);
+
+#define SUPERVISOR_ERROR supervisor_error_quark()
+GQuark supervisor_error_quark(void);
+enum supervisor_error {
+    SUPERVISOR_ERROR_NOT_FOUND, /* no such child, or another process of it */
+    SUPERVISOR_ERROR_STALE,     /* an epoch or index lower than one seen */
+    SUPERVISOR_ERROR_INVALID,   /* an assignment without name, epoch or command */
+};
+
+struct supervisor;
+struct supervisor *supervisor_new(void);
+void supervisor_free(struct supervisor *supervisor);
+
+/* Restores a child from a copy of its record, before the first step. Its times count only with
+ * `same_boot`. False if the record is invalid. */
+bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *record,
+                       bool same_boot);
+
+/* From now on there may be an EFFECT_ARM. */
+void supervisor_allow_arming(struct supervisor *supervisor);
+
+/* Takes one event at `now_ms` (never less than before) and appends to `effects` what must be done,
+ * in order.
+ * ownership  borrows `event`; names in `effects` belong to `supervisor` until its next step
+ * errors     SUPERVISOR_ERROR_*: nothing has changed */
+bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wall_ms,
+                     const struct supervisor_event *event, struct supervisor_effects *effects,
+                     GError **error);
+/* When to step again with EVENT_TIMER; UINT64_MAX when nothing is due. */
+uint64_t supervisor_deadline_ms(const struct supervisor *supervisor);
+
+/* A child's assignment and status, NULL when it is not known. Borrowed until the next step. */
+const Brood__Assignment *supervisor_assignment(const struct supervisor *supervisor,
+                                               const char *name);
+const Brood__ChildStatus *supervisor_status(const struct supervisor *supervisor, const char *name);
+/* Which checks the agent should run for a child. */
+enum supervisor_watch {
+    WATCH_NOTHING,   /* no process of it lives */
+    WATCH_QUIETLY,   /* it lives, but no check applies now */
+    WATCH_READINESS, /* it was started: is it ready? */
+    WATCH_HEALTH,    /* it runs: is it healthy? */
+};
+struct supervisor_watched {
+    enum supervisor_watch watch;
+    uint64_t epoch; /* of the process. This and the rest are unset for WATCH_NOTHING */
+    uint32_t incarnation;
+    uint64_t started_ms;
+    const Brood__Assignment *assignment; /* borrowed until the next step, as is `status` */
+    const Brood__ChildStatus *status;
+};
+struct supervisor_watched supervisor_watched(const struct supervisor *supervisor, const char *name);
+/* The record to keep on disk, packed, for g_free; NULL when the child is not known. */
+uint8_t *supervisor_pack_record(const struct supervisor *supervisor, const char *name,
+                                size_t *size);
+/* The ports that its next process gets; takes effect in the status. Copies. */
+void supervisor_set_ports(struct supervisor *supervisor, const char *name,
+                          Brood__PortEntry *const *ports, size_t count);
+
+/* Each child in the order of names; `visit` must not step the supervisor. `live` is true while a
+ * process of (name, epoch) may live or may be started again: what a registration lists. */
+struct supervisor_child_view {
+    const char *name;
+    uint64_t epoch; /* of the process that may live, else of the assignment */
+    uint32_t incarnation;
+    bool live;
+    bool idle;           /* nothing of it lives: it waits for its start, or has ended */
+    bool disowned;       /* being killed; it has no status */
+    bool unkillable;     /* it was killed, and does not end */
+    bool conflict;       /* another has its place: it is asked for its state before it is killed */
+    uint64_t next_epoch; /* while disowned: of what takes its place; 0: nothing does */
+    const Brood__ChildStatus *status;
+};
+void supervisor_each(const struct supervisor *supervisor,
+                     void (*visit)(const struct supervisor_child_view *view, void *data),
+                     void *data);
+/* Is there a process that lives or is being started? */
+bool supervisor_any_alive(const struct supervisor *supervisor);
+/* Is there one of this epoch? */
+bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch);
+size_t supervisor_count(const struct supervisor *supervisor);
+
+#endif

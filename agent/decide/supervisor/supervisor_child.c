@@ -1,0 +1,562 @@
+#include "agent/decide/supervisor/supervisor_child.h"
+#include "agent/decide/exit_reason.h"
+#include "base/message.h"
+#include "model/spec/signals.h"
+#include "model/spec/spec.h"
+#include <glib.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <string.h>
+
+struct child *child_new(const char *name)
+{
+    size_t size = strlen(name) + 1;
+    struct child *child = g_malloc0(sizeof *child + size);
+    memcpy(child->name, name, size);
+    child->deadline_ms = NO_DEADLINE;
+    child->status = message_new(&brood__child_status__descriptor);
+    child->status->name = g_strdup(name);
+    return child;
+}
+
+void child_free(struct child *child)
+{
+    if (child == NULL) return;
+    message_free(child->assignment);
+    message_free(child->next);
+    message_free(child->status);
+    restart_history_clear(&child->history);
+    g_free(child->failing_why);
+    g_free(child->why);
+    g_free(child->left);
+    g_free(child);
+}
+
+Brood__Assignment *assignment_copy(const Brood__Assignment *assignment)
+{
+    Brood__Assignment *copy = message_copy(&assignment->base);
+    if (copy->spec != NULL) spec_canonicalise(copy->spec); /* a third of the memory */
+    return copy;
+}
+
+bool assignment_limits_stop(const Brood__Assignment *assignment)
+{
+    return assignment->has_stop_within_ms && assignment->stop_within_ms >= 0;
+}
+
+int64_t assignment_stop_ms(const Brood__Assignment *assignment)
+{
+    int64_t limit_ms = assignment->spec->shutdown_ms;
+    if (!assignment_limits_stop(assignment)) return limit_ms;
+    return limit_ms < 0 ? assignment->stop_within_ms : MIN(limit_ms, assignment->stop_within_ms);
+}
+
+bool assignment_is_temporary(const Brood__Assignment *assignment)
+{
+    return assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+}
+
+static void set_reason(struct child *child, const char *reason)
+{
+    g_free(child->status->reason);
+    child->status->reason = g_strdup(reason);
+}
+
+static void hide_pid(Brood__ChildStatus *status)
+{
+    status->has_pid = FALSE;
+    status->pid = 0;
+}
+
+static void free_ports(Brood__ChildStatus *status)
+{
+    for (size_t i = 0; i < status->n_ports; i++)
+        message_free(status->ports[i]);
+    g_free(status->ports);
+    status->ports = NULL;
+    status->n_ports = 0;
+}
+
+void child_set_ports(struct child *child, Brood__PortEntry *const *ports, size_t count)
+{
+    free_ports(child->status);
+    if (count == 0) return;
+    child->status->ports = g_new0(Brood__PortEntry *, count);
+    for (size_t i = 0; i < count; i++)
+        child->status->ports[i] = message_copy(&ports[i]->base);
+    child->status->n_ports = count;
+}
+
+void child_set_text(struct child *child, const char *text)
+{
+    g_free(child->status->status_text);
+    child->status->status_text = text != NULL && text[0] != '\0' ? g_strdup(text) : NULL;
+}
+
+/* Results of checks apply to one process only. */
+static void forget_checks(struct child *child)
+{
+    child->passed_ms = 0;
+    child->failing = BROOD__CHILD_STATUS__FAILURE__NONE;
+    g_clear_pointer(&child->failing_why, g_free);
+    child_set_text(child, NULL);
+}
+
+bool child_checks_readiness(const struct child *child)
+{
+    const Brood__Ready *ready = child->assignment != NULL ? child->assignment->spec->ready : NULL;
+    return ready != NULL && ready->type != BROOD__READY__TYPE__EXEC;
+}
+
+bool child_is_checked(const struct child *child)
+{
+    return child->assignment != NULL &&
+           (child_checks_readiness(child) || child->assignment->spec->health != NULL ||
+            child->status->runner != NULL);
+}
+
+void child_take_assignment(struct child *child, Brood__Assignment *assignment, uint32_t incarnation)
+{
+    g_assert(assignment != child->assignment && assignment->spec != NULL);
+    Brood__ChildStatus *status = child->status;
+    message_free(child->assignment);
+    child->assignment = assignment;
+    g_clear_pointer(&child->why, g_free);
+    forget_checks(child);
+    g_clear_pointer(&status->stop_trouble, g_free);
+    g_clear_pointer(&status->runner, message_free);
+    g_clear_pointer(&status->reload_trouble, g_free);
+    status->has_reloaded_index = FALSE;
+    status->reloaded_index = 0;
+    restart_history_clear(&child->history);
+    child->history.streak = assignment->streak;
+    free_ports(status);
+    g_clear_pointer(&status->last_exit, message_free);
+    hide_pid(status);
+    limits_in_force_clear(status);
+    status->has_started_at = status->has_restart_at = status->has_good_ends = FALSE;
+    status->good_ends = 0;
+    status->has_epoch = status->has_incarnation = TRUE;
+    status->epoch = assignment->epoch;
+    status->incarnation = incarnation;
+    child->live_epoch = assignment->epoch;
+    child->live_incarnation = incarnation;
+    child->unrecorded = false;
+    child_forget_handoff(child);
+    child->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+    child->signal_seen = assignment->signal_index;
+}
+
+int child_stop_signal(const struct child *child)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    /* A missed watchdog gets SIGABRT, as under systemd: the core dump shows where it hangs. */
+    if (child->state == CHILD_UNHEALTHY && child->failing == BROOD__CHILD_STATUS__FAILURE__HEALTH &&
+        spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY)
+        return SIGABRT;
+    int signal = signal_from_name(spec->stop_signal);
+    return signal != 0 ? signal : SIGTERM;
+}
+
+bool child_wants_up(const struct child *child)
+{
+    return child->assignment->want == BROOD__ASSIGNMENT__WANT__UP;
+}
+
+void child_set_why(struct child *child, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_free(child->why);
+    child->why = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+}
+
+static void append_why(struct child *child, const char *more)
+{
+    g_autofree char *why = g_steal_pointer(&child->why);
+    child->why = g_strdup_printf("%s; %s", why, more);
+}
+
+void child_note_left(struct child *child, const struct child_exit *exit)
+{
+    g_free(child->left);
+    child->left = g_strdup(exit->left_names);
+}
+
+/* Adds to the reason that it daemonised, or had to be killed. */
+static void note_stop(struct child *child, const struct child_exit *exit)
+{
+    bool by_itself = child_wants_up(child) && !exit->fenced &&
+                     child->failing == BROOD__CHILD_STATUS__FAILURE__NONE;
+    g_autofree char *background = by_itself ? stop_reason_of_background(exit) : NULL;
+    if (background != NULL) append_why(child, background);
+    g_clear_pointer(&child->left, g_free);
+    g_free(child->status->stop_trouble);
+    child->status->stop_trouble = stop_reason_of_kill(exit);
+    if (child->status->stop_trouble != NULL) append_why(child, child->status->stop_trouble);
+}
+
+void child_note_exit(struct child *child, const struct child_exit *exit, uint64_t wall_ms)
+{
+    Brood__ChildStatus *status = child->status;
+    g_free(child->why);
+    child->why = exit_reason(child->assignment->spec, exit, &child->failure);
+    note_stop(child, exit);
+    if (status->runner != NULL && status->runner->hook_trouble != NULL)
+        append_why(child, status->runner->hook_trouble);
+    if (!exit->known) return;
+    if (status->last_exit == NULL) status->last_exit = message_new(&brood__last_exit__descriptor);
+    Brood__LastExit *last = status->last_exit;
+    g_clear_pointer(&last->signal, g_free);
+    last->has_code = exit->signal == 0;
+    last->code = exit->code;
+    last->has_at = TRUE;
+    last->at = wall_ms;
+    last->has_oom = TRUE;
+    last->oom = exit->oom != WARDEN_OOM_NONE;
+    if (exit->signal != 0) {
+        const char *name = signal_to_name(exit->signal);
+        last->signal = name != NULL ? g_strdup(name) : g_strdup_printf("%d", exit->signal);
+    }
+}
+
+void child_note_good_end(struct child *child)
+{
+    child->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+    child->status->has_good_ends = TRUE;
+    child->status->good_ends += 1;
+}
+
+void child_note_failure(struct child *child, const struct start_failure *failure)
+{
+    child->failure = failure->class;
+    child_set_why(child, "%s", failure->reason);
+}
+
+void child_note_failing(struct child *child, Brood__ChildStatus__Failure failing, const char *why)
+{
+    child->failing = failing;
+    g_free(child->failing_why);
+    child->failing_why = g_strdup(why);
+}
+
+void child_note_failed_check(struct child *child)
+{
+    child->failure = child->failing;
+    child_set_why(child, "%s", child->failing_why != NULL ? child->failing_why : "a check failed");
+    if (child->status->stop_trouble != NULL) append_why(child, child->status->stop_trouble);
+}
+
+void child_note_limit(struct child *child, const struct restart_decision *decision)
+{
+    g_autofree char *last = g_steal_pointer(&child->why);
+    const char *times = decision->restarts == 1 ? "time" : "times";
+    bool seconds = decision->within_ms % 1000 == 0;
+    child_set_why(child, "restarted %u %s in %" G_GINT64_FORMAT " %s; last: %s", decision->restarts,
+                  times, decision->within_ms / (seconds ? 1000 : 1), seconds ? "s" : "ms", last);
+}
+
+void child_begin(struct child *child, uint64_t now_ms)
+{
+    g_assert(child->assignment != NULL && (child->state == CHILD_STARTING || child->next_reserved));
+    Brood__ChildStatus *status = child->status;
+    status->has_incarnation = TRUE;
+    status->incarnation += 1;
+    child->live_epoch = child->assignment->epoch;
+    child->live_incarnation = status->incarnation;
+    child->next_reserved = false;
+    child->executed = false;
+    child->unkillable = false;
+    g_clear_pointer(&child->left, g_free);
+    child->started_ms = now_ms;
+    child->ended_ms = 0;
+    forget_checks(child);
+    child->signal_seen = child->assignment->signal_index;
+    child_begin_runner(child);
+    child->handoff_given = 0;
+    g_clear_pointer(&status->handoff_trouble, g_free);
+}
+
+void child_skip_reserved(struct child *child)
+{
+    if (!child->next_reserved) return;
+    child->next_reserved = false;
+    child->live_incarnation = child->status->incarnation += 1;
+    MESSAGE_SET(child->status, good_ends, child->status->good_ends + 1);
+}
+
+void child_give_back(struct child *child)
+{
+    if (child->status == NULL || child->status->incarnation != child->live_incarnation) return;
+    child->status->incarnation -= 1;
+    child->live_incarnation -= 1;
+}
+
+static void show_state(Brood__ChildStatus *status, Brood__ChildState state)
+{
+    status->has_state = TRUE;
+    status->state = state;
+}
+
+static void show_end(struct child *child, Brood__ChildState state, const char *reason)
+{
+    show_state(child->status, state);
+    child->status->has_ended = child->status->ended = TRUE;
+    set_reason(child, reason);
+}
+
+static void show_failure(struct child *child, Brood__ChildStatus__Failure failure)
+{
+    child->status->failure = failure;
+    child->status->has_failure = failure != BROOD__CHILD_STATUS__FAILURE__NONE;
+}
+
+static void show_unkillable(struct child *child)
+{
+    child->status->has_unkillable = TRUE;
+    child->status->unkillable = TRUE;
+    set_reason(child, "it was killed and does not end: the kernel holds a process of it");
+}
+
+/* Resets the fields that depend on the state. */
+static void show_nothing(struct child *child)
+{
+    Brood__ChildStatus *status = child->status;
+    status->has_ready = TRUE;
+    status->ready = FALSE;
+    status->has_restart_at = FALSE;
+    show_failure(child, BROOD__CHILD_STATUS__FAILURE__NONE);
+    status->has_ended = status->ended = FALSE;
+    status->has_unkillable = status->unkillable = FALSE;
+    status->has_limit_reached = status->limit_reached = FALSE;
+    if (!child_state_is_alive(child->state)) {
+        hide_pid(status);
+        limits_in_force_clear(status);
+        child_set_text(child, NULL);
+    }
+}
+
+static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
+{
+    show_state(child->status, BROOD__CHILD_STATE__BACKOFF);
+    show_failure(child, child->failure);
+    child->status->has_restart_at = TRUE;
+    child->status->restart_at = wall_ms + (child->retry_ms > now_ms ? child->retry_ms - now_ms : 0);
+    set_reason(child, child->why != NULL ? child->why : "waiting to be started again");
+}
+
+static void show_unhealthy(struct child *child)
+{
+    show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+    show_failure(child, child->failing);
+    g_autofree char *reason = g_strdup_printf("being stopped: %s", child->failing_why);
+    set_reason(child, reason);
+}
+
+static void show_stopped(struct child *child)
+{
+    g_autofree char *reason = child->why != NULL
+                                  ? g_strdup_printf("stopped as asked (%s)", child->why)
+                                  : g_strdup("stopped as asked");
+    show_end(child, BROOD__CHILD_STATE__STOPPED, reason);
+    if (child->status->stop_trouble != NULL)
+        show_failure(child, BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT);
+}
+
+/* It is stopping until its remaining processes have ended too. */
+static void show_left(struct child *child)
+{
+    g_autofree char *reason =
+        g_strdup_printf("it has ended, and what it had started is to end too: %s", child->left);
+    show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+    set_reason(child, reason);
+}
+
+static void show_starting(struct child *child)
+{
+    Brood__ChildStatus *status = child->status;
+    show_state(status, BROOD__CHILD_STATE__STARTING);
+    if (!child->executed) hide_pid(status);
+    const char *how = child->why != NULL ? "being started again" : "being started";
+    if (child->executed && child_checks_readiness(child))
+        how = child->passed_ms != 0 ? "ready; not yet for stable_ms" : "started, and not ready yet";
+    if (child->passed_ms != 0 && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__STARTED))
+        how = "started; waiting for its daemon or its after_start commands";
+    if (child->executed && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__EXECUTING))
+        how = "being prepared: directories, sandbox, before_start commands";
+    g_autofree char *reason =
+        child->why != NULL ? g_strdup_printf("%s (%s)", how, child->why) : g_strdup(how);
+    set_reason(child, reason);
+}
+
+bool child_show_unready(struct child *child, const char *why)
+{
+    /* After a restart the reason tells how the previous process ended, which says more. */
+    if (child->state != CHILD_STARTING || child->why != NULL) return false;
+    g_autofree char *reason = g_strconcat("started, and not ready yet: ", why, NULL);
+    if (g_strcmp0(reason, child->status->reason) == 0) return false;
+    set_reason(child, reason);
+    return true;
+}
+
+void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
+{
+    if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;
+    if (child->state == CHILD_ENDING && child->unkillable) {
+        show_unkillable(child);
+        return;
+    }
+    if (child->state == CHILD_RECALLED) return; /* the recorded status still applies */
+    if (child->state == CHILD_ENDING && child->left == NULL) return;
+    show_nothing(child);
+    const char *why = child->why != NULL ? child->why : "";
+    switch (child->state) {
+    case CHILD_NEW:
+    case CHILD_RECALLED:
+    case CHILD_DISOWNED:
+    case CHILD_GONE:
+    case CHILD_STATES: break;
+    case CHILD_WAITING:
+        show_state(child->status, BROOD__CHILD_STATE__STARTING);
+        set_reason(child, "waiting for the node's lease to be renewed");
+        break;
+    case CHILD_STARTING: show_starting(child); break;
+    case CHILD_ENDING: show_left(child); break;
+    case CHILD_RUNNING:
+        show_state(child->status, BROOD__CHILD_STATE__RUNNING);
+        child->status->ready = TRUE;
+        set_reason(child, "");
+        break;
+    case CHILD_STOPPING:
+        show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+        set_reason(child, "asked to stop");
+        break;
+    case CHILD_UNHEALTHY: show_unhealthy(child); break;
+    case CHILD_BACKOFF: show_backoff(child, now_ms, wall_ms); break;
+    case CHILD_STOPPED: show_stopped(child); break;
+    case CHILD_COMPLETED: show_end(child, BROOD__CHILD_STATE__COMPLETED, why); break;
+    case CHILD_FAILED:
+        show_end(child, BROOD__CHILD_STATE__FAILED, why);
+        show_failure(child, child->failure);
+        break;
+    case CHILD_EXHAUSTED:
+        show_end(child, BROOD__CHILD_STATE__BACKOFF, why);
+        show_failure(child, child->failure);
+        child->status->has_limit_reached = child->status->limit_reached = TRUE;
+        break;
+    case CHILD_FENCED:
+        show_end(child, BROOD__CHILD_STATE__LOST, why);
+        show_failure(child, child->failure);
+        break;
+    }
+    if (child->unkillable && child_state_is_alive(child->state)) show_unkillable(child);
+}
+
+uint8_t *child_pack_record(const struct child *child, size_t *size)
+{
+    Brood__AgentRecord record = BROOD__AGENT_RECORD__INIT;
+    record.assignment = child->assignment;
+    record.status = child->status;
+    if (child->history.restarts_ms != NULL) {
+        record.n_crashes_ms = child->history.restarts_ms->len;
+        record.crashes_ms = (uint64_t *)(void *)child->history.restarts_ms->data;
+    }
+    record.has_streak = TRUE;
+    record.streak = child->history.streak;
+    record.has_retry_ms = child->state == CHILD_BACKOFF || child->state == CHILD_WAITING;
+    record.retry_ms = child->retry_ms;
+    record.has_failing = child->failing != BROOD__CHILD_STATUS__FAILURE__NONE;
+    record.failing = child->failing;
+    record.failing_reason = child->failing_why;
+    record.has_next_reserved = record.next_reserved = child->next_reserved;
+    record.has_passed_ms = child->passed_ms != 0;
+    record.passed_ms = child->passed_ms;
+    return message_pack(&record.base, size);
+}
+
+static enum child_state state_of_record(const Brood__ChildStatus *status)
+{
+    if (!status->ended) return CHILD_RECALLED;
+    if (status->limit_reached) return CHILD_EXHAUSTED;
+    if (status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) return CHILD_FENCED;
+    switch (status->state) {
+    case BROOD__CHILD_STATE__STOPPED: return CHILD_STOPPED;
+    case BROOD__CHILD_STATE__COMPLETED: return CHILD_COMPLETED;
+    default: return CHILD_FAILED;
+    }
+}
+
+struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot)
+{
+    const Brood__Assignment *assignment = record->assignment;
+    const Brood__ChildStatus *status = record->status;
+    if (assignment == NULL || assignment->spec == NULL || status == NULL) return NULL;
+    const char *name = assignment->spec->name;
+    if (name == NULL || !name_is_valid(name) || g_strcmp0(name, status->name) != 0) return NULL;
+    if (assignment->epoch == 0 || assignment->epoch != status->epoch) return NULL;
+
+    struct child *child = child_new(name);
+    child_take_assignment(child, assignment_copy(assignment), status->incarnation);
+    message_free(child->status);
+    child->status = message_copy(&status->base);
+    child->state = state_of_record(status);
+    child->failure = status->failure;
+    child->conflict = status->conflict != NULL;
+    child->had_been_up = same_boot;
+    child->had_ended = record->has_retry_ms;
+    child->next_reserved = record->next_reserved;
+    if (status->ended) child_skip_reserved(child); /* by a mark on an older record */
+    if (status->reason != NULL && (status->ended || status->restart_at != 0))
+        child->why = g_strdup(status->reason);
+    if (record->has_failing) {
+        child_note_failing(child, record->failing,
+                           record->failing_reason != NULL ? record->failing_reason : "");
+    }
+    if (same_boot) {
+        child->passed_ms = record->passed_ms;
+        child->retry_ms = record->retry_ms;
+        child->history.streak = record->streak;
+        if (record->n_crashes_ms > 0) {
+            child->history.restarts_ms = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+            g_array_append_vals(child->history.restarts_ms, record->crashes_ms,
+                                (guint)record->n_crashes_ms);
+        }
+    }
+    return child;
+}
+
+void limits_in_force_clear(Brood__ChildStatus *status)
+{
+    for (size_t i = 0; i < status->n_limits_in_force; i++)
+        g_free(status->limits_in_force[i]);
+    g_free(status->limits_in_force);
+    status->limits_in_force = NULL;
+    status->n_limits_in_force = 0;
+}
+
+static const char *force_name(uint8_t force)
+{
+    switch ((enum warden_force)force) {
+    case WARDEN_CGROUP2: return "cgroup2";
+    case WARDEN_CGROUP1: return "cgroup1";
+    case WARDEN_RLIMIT: return "rlimit";
+    case WARDEN_UNLIMITED:
+    case WARDEN_NO_FORCE: break;
+    }
+    return "none";
+}
+
+void limits_in_force_set(Brood__ChildStatus *status, const uint8_t limits[WARDEN_RESOURCES])
+{
+    static const char *const names[WARDEN_RESOURCES] = {
+        [WARDEN_MEMORY] = "memory", [WARDEN_CPU] = "cpu", [WARDEN_PIDS] = "pids"};
+    limits_in_force_clear(status);
+    for (size_t i = 0; i < WARDEN_RESOURCES; i++) {
+        if (limits[i] == WARDEN_UNLIMITED) continue;
+        if (status->limits_in_force == NULL)
+            status->limits_in_force = g_new0(char *, WARDEN_RESOURCES);
+        status->limits_in_force[status->n_limits_in_force++] =
+            g_strdup_printf("%s:%s", names[i], force_name(limits[i]));
+    }
+}

@@ -1,0 +1,166 @@
+/* supervisor_handoff.c — the state that a child hands over when it is moved: it is asked for it,
+ * and its next process, elsewhere or here, is given it once that is ready. The control plane keeps
+ * the state in between. */
+#include "agent/decide/supervisor/supervisor_internal.h"
+#include "base/message.h"
+#include <string.h>
+
+static Brood__HandoffAnswer *answer_copy(const Brood__HandoffAnswer *answer)
+{
+    Brood__HandoffAnswer *copy = message_copy(&answer->base);
+    copy->has_index = copy->has_kind = TRUE;
+    copy->index = answer->index;
+    copy->kind = answer->kind;
+    return copy;
+}
+
+static void keep_answer(struct supervisor *supervisor, struct child *child,
+                        const Brood__HandoffAnswer *answer)
+{
+    g_clear_pointer(&child->status->handoff, message_free);
+    child->status->handoff = answer_copy(answer);
+    supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+}
+
+/* A state that its process is to be given, once, when it is ready. */
+static void follow_delivery(struct supervisor *supervisor, struct child *child)
+{
+    const Brood__Assignment *assignment = child->assignment;
+    const Brood__HandoffState *waiting = assignment->handoff_state;
+    if (child->state != CHILD_RUNNING || waiting == NULL || waiting->text == NULL) return;
+    if (child->handoff_given == waiting->index || waiting->index == 0) return;
+    if (child->status->handoff_delivered == waiting->index) return;
+    child->handoff_given = waiting->index;
+    supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_GIVE);
+}
+
+static void follow_question(struct supervisor *supervisor, struct child *child)
+{
+    const Brood__Assignment *assignment = child->assignment;
+    uint64_t answered = child->status->handoff != NULL ? child->status->handoff->index : 0;
+    if (answered != assignment->handoff)
+        g_clear_pointer(&child->status->handoff, message_free); /* its answer is known */
+    if (assignment->handoff == 0 || answered == assignment->handoff || !child_wants_up(child))
+        return;
+    /* Ask only once: an answer always comes, even if the process dies. */
+    if (child->handoff_asked == assignment->handoff || child->state == CHILD_RECALLED) return;
+    child->handoff_asked = assignment->handoff;
+    if (child->state == CHILD_RUNNING) {
+        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_ASK);
+        return;
+    }
+    Brood__HandoffAnswer nothing = BROOD__HANDOFF_ANSWER__INIT;
+    nothing.index = assignment->handoff;
+    nothing.reason = (char *)"it was not running when it was to be asked";
+    keep_answer(supervisor, child, &nothing);
+}
+
+void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child)
+{
+    if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;
+    follow_delivery(supervisor,
+                    child); /* first, so that a new answer includes the delivered state */
+    follow_question(supervisor, child);
+}
+
+void child_forget_handoff(struct child *child)
+{
+    Brood__ChildStatus *status = child->status;
+    g_clear_pointer(&status->handoff, message_free);
+    g_clear_pointer(&status->handoff_trouble, g_free);
+    status->has_handoff_delivered = FALSE;
+    status->handoff_delivered = 0;
+    child->handoff_asked = 0;
+    child->handoff_given = 0;
+    child->conflict = false;
+    g_clear_pointer(&status->conflict, message_free);
+}
+
+/* ---------------------------------------------------------------- two that live at once */
+
+bool child_has_told_conflict(const struct child *child)
+{
+    return child->status->conflict != NULL && child->status->conflict->index != 0;
+}
+
+/* Also in the record, so that the next agent does not restart the child. */
+static void keep_conflict(struct supervisor *supervisor, struct child *child,
+                          const Brood__HandoffAnswer *answer, bool answered)
+{
+    Brood__ChildStatus *status = child->status;
+    message_free(status->conflict);
+    status->conflict = answer_copy(answer);
+    status->conflict->index = answered;
+    supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    if (answered) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+}
+
+bool supervisor_step_conflict(struct supervisor *supervisor, const struct supervisor_event *event,
+                              GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child == NULL || child->live_epoch != event->epoch || child->state == CHILD_DISOWNED)
+        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "not known");
+    Brood__HandoffAnswer nothing = BROOD__HANDOFF_ANSWER__INIT;
+    nothing.reason = (char *)"the older one was not running";
+    child->conflict = true;
+    if (child_has_told_conflict(child)) {
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    } else if (child->state == CHILD_RUNNING) {
+        keep_conflict(supervisor, child, &nothing, false);
+        supervisor_add_effect(supervisor, child, EFFECT_CONFLICT_ASK);
+    } else {
+        keep_conflict(supervisor, child, &nothing, true);
+    }
+    return true;
+}
+
+bool supervisor_step_conflict_answered(struct supervisor *supervisor,
+                                       const struct supervisor_event *event, GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child == NULL || !child->conflict || child->live_epoch != event->epoch ||
+        child_has_told_conflict(child) || child->state == CHILD_DISOWNED)
+        return supervisor_stale(error, event->name, "was not told of another");
+    keep_conflict(supervisor, child, event->answer, true);
+    return true;
+}
+
+/* ---------------------------------------------------------------- news */
+
+bool supervisor_step_handoff_answered(struct supervisor *supervisor,
+                                      const struct supervisor_event *event, GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    const Brood__HandoffAnswer *answer = event->answer;
+    if (child == NULL || child->state == CHILD_DISOWNED || child->handoff_asked != answer->index ||
+        child->assignment->handoff != answer->index || child->status->handoff != NULL)
+        return supervisor_stale(error, event->name, "was not asked for its state");
+    keep_answer(supervisor, child, answer);
+    return true;
+}
+
+bool supervisor_step_handoff_given(struct supervisor *supervisor,
+                                   const struct supervisor_event *event, GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child == NULL || child->state == CHILD_DISOWNED || event->handoff_state_index == 0 ||
+        child->handoff_given != event->handoff_state_index || child->live_epoch != event->epoch ||
+        child->live_incarnation != event->incarnation || child->assignment->handoff_state == NULL ||
+        child->assignment->handoff_state->index != event->handoff_state_index)
+        return supervisor_stale(error, event->name, "another state, or process, is known");
+    Brood__ChildStatus *status = child->status;
+    g_clear_pointer(&status->handoff_trouble, g_free);
+    if (event->trouble != NULL) {
+        status->handoff_trouble = g_strdup(event->trouble);
+    } else {
+        status->has_handoff_delivered = TRUE;
+        status->handoff_delivered = event->handoff_state_index;
+        /* Delivered: keep it out of later records. */
+        g_clear_pointer(&child->assignment->handoff_state->text, g_free);
+        supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    }
+    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    return true;
+}

@@ -1,0 +1,83 @@
+/* supervisor_internal.h — what the parts of the supervisor share; inside of supervisor*.c.
+ * Pure. */
+#ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_INTERNAL_H
+#define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_INTERNAL_H
+
+#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/supervisor/supervisor_child.h"
+
+#define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
+
+/* The newest epoch that is over here. */
+struct ended_epoch {
+    uint64_t epoch;
+    uint32_t resume_after; /* not 0: it may go on after this incarnation, whose record was lost */
+};
+
+struct supervisor {
+    GTree *children;          /* name → struct child, owned */
+    GTree *deadlines;         /* those that have one, soonest first */
+    GTree *waiting;           /* name → struct child: start them when the lease allows it */
+    GHashTable *ended_epochs; /* name → struct ended_epoch */
+    GPtrArray *gone;          /* freed at the next step: effects may still name them */
+    struct lease lease;
+    size_t alive, armed;
+    bool may_arm;
+    bool listed; /* the warden has listed its processes; nothing starts before that */
+    bool leaving;
+    int64_t leave_limit_ms;   /* how long a child may take to stop then */
+    uint64_t leave_end_ms;    /* no extension goes beyond this */
+    uint64_t now_ms, wall_ms; /* of the step under way */
+    struct supervisor_effects *effects;
+};
+
+void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
+                           enum supervisor_effect_kind kind);
+void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
+void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
+                             uint64_t deadline_ms);
+void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
+/* Remembers that the child's epoch is over on this node. */
+void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
+/* Both set `error` and return false. */
+bool supervisor_stale(GError **error, const char *name, const char *why);
+bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
+                       const char *why);
+
+/* supervisor_questions.c: each chooses the event to look up in the table. */
+enum life_event supervisor_ask_start(const struct supervisor *supervisor,
+                                     const struct child *child);
+enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
+                                   const struct child_exit *exit);
+enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
+                                           const struct start_failure *failure);
+enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
+
+/* supervisor_armed.c. supervisor_follow_arming runs after every transition; supervisor_arm at the
+ * deadline of a running child. */
+void supervisor_follow_arming(struct supervisor *supervisor, struct child *child);
+void supervisor_arm(struct supervisor *supervisor, struct child *child);
+bool supervisor_step_restarted(struct supervisor *supervisor, const struct supervisor_event *event,
+                               GError **error);
+void supervisor_step_disarmed(struct supervisor *supervisor);
+
+/* supervisor_runner.c. supervisor_follow_reload runs after every transition. */
+void supervisor_follow_reload(struct supervisor *supervisor, struct child *child);
+/* Of a starting child: lets its runner go on once it is ready. False if there is no runner to wait
+ * for. */
+bool supervisor_await_runner(struct supervisor *supervisor, struct child *child);
+bool supervisor_step_runner(struct supervisor *supervisor, struct child *child,
+                            const Brood__RunnerReport *report, GError **error);
+
+/* supervisor_handoff.c. supervisor_follow_handoff runs after every transition. */
+void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
+bool supervisor_step_handoff_answered(struct supervisor *supervisor,
+                                      const struct supervisor_event *event, GError **error);
+bool supervisor_step_conflict(struct supervisor *supervisor, const struct supervisor_event *event,
+                              GError **error);
+bool supervisor_step_conflict_answered(struct supervisor *supervisor,
+                                       const struct supervisor_event *event, GError **error);
+bool supervisor_step_handoff_given(struct supervisor *supervisor,
+                                   const struct supervisor_event *event, GError **error);
+
+#endif

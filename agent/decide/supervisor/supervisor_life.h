@@ -1,0 +1,84 @@
+/* supervisor_life.h — the life of one child as a table; inside of supervisor.c, and walked by its
+ * test. Pure. */
+#ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_LIFE_H
+#define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_LIFE_H
+
+#include <stdbool.h>
+
+enum child_state {
+    CHILD_NEW,      /* just made; the first event decides */
+    CHILD_RECALLED, /* known from the disk; the warden has not yet said whether it lives */
+    CHILD_WAITING,  /* should be started; the lease does not allow it */
+    CHILD_STARTING,
+    CHILD_RUNNING,
+    CHILD_STOPPING,
+    CHILD_UNHEALTHY, /* it failed a check and is being stopped, to go on by policy */
+    CHILD_ENDING,    /* the main process has ended, the rest is being killed */
+    CHILD_BACKOFF,
+    CHILD_DISOWNED, /* being killed; another epoch may be waiting for its place */
+    /* From here on nothing lives, and nothing will be started under this epoch. */
+    CHILD_STOPPED,
+    CHILD_COMPLETED,
+    CHILD_FAILED,
+    CHILD_EXHAUSTED,
+    CHILD_FENCED,
+    CHILD_GONE, /* to be freed */
+    CHILD_STATES
+};
+
+/* Events after all questions (retry? allowed? wanted?) have been answered. */
+enum life_event {
+    LIFE_START,   /* due and allowed */
+    LIFE_WAIT,    /* due, but not allowed */
+    LIFE_CHANGED, /* still wanted, with other details */
+    LIFE_WANT_DOWN,
+    LIFE_REFUSED, /* its epoch is over here */
+    LIFE_DISOWNED,
+    LIFE_EXECUTED, /* but not yet ready */
+    LIFE_READY,
+    LIFE_UNHEALTHY, /* not ready in time, or not healthy any more */
+    LIFE_EXITED,
+    LIFE_RESTARTED,      /* by the warden: the process is the next incarnation now */
+    LIFE_ADOPT_STARTING, /* it lives */
+    LIFE_ADOPT_RUNNING,
+    LIFE_ADOPT_STOPPING,
+    LIFE_ADOPT_UNHEALTHY, /* it lives, and had failed a check */
+    LIFE_ADOPT_STOP,      /* it lives, and was to be stopped */
+    LIFE_ADOPT_KILL,      /* a process lives that is not the one we know */
+    LIFE_END_RETRY,       /* nothing of it lives any more, and: it is to start again later */
+    LIFE_END_RESTART,     /* … now */
+    LIFE_END_WAIT,        /* … as soon as the lease allows it */
+    LIFE_END_STOPPED,     /* … it was asked to stop */
+    LIFE_END_COMPLETED,
+    LIFE_END_FAILED,
+    LIFE_END_EXHAUSTED,
+    LIFE_END_FENCED,
+    LIFE_END_GONE, /* … it was disowned, and nothing waits for its place */
+    LIFE_ACKNOWLEDGED,
+    LIFE_EVENTS
+};
+
+enum life_action {
+    ACTION_START = 1 << 0,
+    ACTION_STOP = 1 << 1,
+    ACTION_KILL = 1 << 2,
+    ACTION_SAVE = 1 << 3,
+    ACTION_FORGET = 1 << 4,
+    ACTION_REPORT = 1 << 5,
+};
+
+struct life_rule {
+    bool possible; /* false: this event cannot come in this state */
+    enum child_state next;
+    unsigned actions; /* carried out in the order of enum life_action, SAVE and FORGET first */
+};
+
+const struct life_rule *life_rule(enum child_state state, enum life_event event);
+const char *child_state_name(enum child_state state);
+const char *life_event_name(enum life_event event);
+/* Nothing lives and nothing will be started under this epoch. */
+bool child_state_is_final(enum child_state state);
+/* A process lives, or may. */
+bool child_state_is_alive(enum child_state state);
+
+#endif

@@ -1,0 +1,145 @@
+/* supervisor_questions.c — decides which event of the life table applies: may a child start now,
+ * and does its end lead to a restart, a back-off or a final state? */
+#include "agent/decide/supervisor/supervisor_internal.h"
+#include "model/spec/spec.h"
+
+static bool may_start(const struct supervisor *supervisor, const struct child *child)
+{
+    bool ends_with_lease = spec_ends_with_lease(child->assignment->spec);
+    return supervisor->listed && !supervisor->leaving && !child->conflict &&
+           lease_may_start(&supervisor->lease, supervisor->now_ms, ends_with_lease);
+}
+
+bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch)
+{
+    const struct child *child = g_tree_lookup(supervisor->children, name);
+    return child != NULL && child_state_is_alive(child->state) && child->live_epoch == epoch;
+}
+
+enum life_event supervisor_ask_start(const struct supervisor *supervisor, const struct child *child)
+{
+    return may_start(supervisor, child) ? LIFE_START : LIFE_WAIT;
+}
+
+static enum life_event restart_or_wait(const struct supervisor *supervisor,
+                                       const struct child *child)
+{
+    return may_start(supervisor, child) ? LIFE_END_RESTART : LIFE_END_WAIT;
+}
+
+/* Retry, or give up? `exit` is already noted. */
+static enum life_event ask_policy(struct supervisor *supervisor, struct child *child,
+                                  const struct child_exit *exit)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : supervisor->now_ms;
+    uint64_t ran_ms =
+        child->executed && ended_ms > child->started_ms ? ended_ms - child->started_ms : 0;
+    if (restart_end_is_good(spec, exit, ran_ms)) child_note_good_end(child);
+    /* The control plane restarts it, after stopping its siblings. */
+    if (child->assignment->ordered && restart_is_wanted(spec, exit)) return LIFE_END_EXHAUSTED;
+    uint64_t seed = restart_seed(child->name, child->live_epoch, child->live_incarnation);
+    struct restart_decision decision =
+        restart_decide(spec, exit, ran_ms, &child->history, seed, supervisor->now_ms);
+    child->retry_ms = decision.at_ms;
+    if (child->status->incarnation >= INCARNATION_MAX &&
+        (decision.verdict == RESTART_NOW || decision.verdict == RESTART_LATER)) {
+        child_set_why(child, "started %u times on this node", INCARNATION_MAX);
+        return LIFE_END_EXHAUSTED;
+    }
+    switch (decision.verdict) {
+    case RESTART_NOW: return restart_or_wait(supervisor, child);
+    case RESTART_LATER: return LIFE_END_RETRY;
+    case RESTART_COMPLETED: return LIFE_END_COMPLETED;
+    case RESTART_FAILED: return LIFE_END_FAILED;
+    case RESTART_EXHAUSTED: child_note_limit(child, &decision); return LIFE_END_EXHAUSTED;
+    }
+    g_assert_not_reached();
+}
+
+/* A disowned child has ended. Is another epoch waiting? */
+static enum life_event ask_next(struct supervisor *supervisor, struct child *child)
+{
+    bool unwanted = child->unwanted;
+    child->unwanted = false;
+    if (child->next == NULL) {
+        if (unwanted) supervisor_add_effect(supervisor, child, EFFECT_REPORT_DEAD);
+        return LIFE_END_GONE;
+    }
+    uint32_t incarnation = child->next_incarnation;
+    supervisor_note_ended_epoch(supervisor, child);
+    child_take_assignment(child, g_steal_pointer(&child->next), incarnation);
+    child->next_incarnation = 0;
+    if (incarnation > 0 && assignment_is_temporary(child->assignment)) {
+        child_set_why(child, "its record was lost, and it is temporary");
+        return LIFE_END_STOPPED;
+    }
+    return child_wants_up(child) ? restart_or_wait(supervisor, child) : LIFE_END_STOPPED;
+}
+
+/* It was stopped for a failed check: however well it ended, that is a failure. */
+static enum life_event ask_after_check(struct supervisor *supervisor, struct child *child)
+{
+    child_note_failed_check(child);
+    /* A runner could not execute it: as in supervisor_ask_not_started. */
+    bool may_pass = child->failing == BROOD__CHILD_STATUS__FAILURE__HOOK ||
+                    child->failing == BROOD__CHILD_STATUS__FAILURE__CRASH ||
+                    child->failing == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
+    if (child->status->runner != NULL && !child->status->has_started_at && !may_pass)
+        return LIFE_END_FAILED;
+    return ask_policy(supervisor, child,
+                      &(struct child_exit){.known = true, .started = true, .code = -1});
+}
+
+enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
+                                   const struct child_exit *exit)
+{
+    g_assert(child_state_is_alive(child->state));
+    if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
+    struct child_exit of_program = child_exit_of_program(child, exit);
+    child_note_exit(child, &of_program, supervisor->wall_ms);
+    if (!child_wants_up(child)) return LIFE_END_STOPPED;
+    if (exit->fenced || child->conflict) return LIFE_END_FENCED;
+    if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
+        return ask_after_check(supervisor, child);
+    return ask_policy(supervisor, child, exit);
+}
+
+enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
+                                           const struct start_failure *failure)
+{
+    if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
+    if (!child_wants_up(child)) return LIFE_END_STOPPED;
+    if (failure->lease) return LIFE_END_WAIT;
+    child_note_failure(child, failure);
+    /* If it has run in this epoch, the spec is right, and what is missing now may come back. */
+    if (!failure->retry && !child->status->has_started_at) return LIFE_END_FAILED;
+    return ask_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
+}
+
+/* The child has a record, but the warden does not list it. */
+enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child)
+{
+    g_assert(child->state == CHILD_RECALLED);
+    const Brood__ChildStatus *status = child->status;
+    if (!child_wants_up(child)) return LIFE_END_STOPPED;
+    child_skip_reserved(child);
+    if (status->incarnation == 0) return restart_or_wait(supervisor, child);
+    if (child->had_ended)
+        return child->retry_ms > supervisor->now_ms ? LIFE_END_RETRY
+                                                    : restart_or_wait(supervisor, child);
+    child_note_exit(child, &(struct child_exit){.known = false}, supervisor->wall_ms);
+    if (status->has_started_at && supervisor->wall_ms > status->started_at) {
+        uint64_t ago_ms = MIN(supervisor->wall_ms - status->started_at, supervisor->now_ms);
+        child->executed = true;
+        child->started_ms = supervisor->now_ms - ago_ms; /* the best estimate */
+    }
+    if (!child->had_been_up) {
+        child_set_why(child, "its node was restarted");
+        if (assignment_is_temporary(child->assignment)) return LIFE_END_FAILED;
+        return child->assignment->ordered ? LIFE_END_EXHAUSTED : restart_or_wait(supervisor, child);
+    }
+    if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
+        return ask_after_check(supervisor, child);
+    return ask_policy(supervisor, child, &(struct child_exit){.known = false});
+}

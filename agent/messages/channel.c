@@ -1,0 +1,472 @@
+#include "agent/messages/channel.h"
+#include "agent/log.h"
+#include "base/clock.h"
+#include "base/deadline.h"
+#include <errno.h>
+#include <inttypes.h>
+#include <linux/sockios.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define READ_BYTES (64u * 1024) /* from one child in one turn of the loop */
+#define LAST_WORDS_READS 8      /* of a process that has ended */
+#define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
+
+struct channels {
+    uv_loop_t *loop;
+    GHashTable *connections; /* name → struct connection */
+    GHashTable *paused;      /* set of struct connection */
+    GSequence *due;          /* struct channel_call, by due_ms */
+    struct deadline timer;
+    uint64_t last_id;
+    size_t waiting_bytes;
+    unsigned handles; /* open ones: the timer's, and one for each connection */
+    bool closing;
+};
+
+struct connection {
+    uv_poll_t poll;
+    struct channels *channels;
+    char *name;
+    uint64_t epoch;
+    uint32_t incarnation;
+    int fd;
+    bool closing;
+    bool complained;
+    GQueue outgoing; /* struct outgoing */
+    size_t waiting_bytes;
+    GQueue calls; /* struct channel_call, in the order of their ids */
+    struct channel_reader reader;
+    uint64_t window_ms; /* when `window_bytes` began to count; it is paused until its end */
+    size_t window_bytes;
+};
+
+/* A line that waits for the socket. */
+struct outgoing {
+    GBytes *line;
+    size_t written;
+    struct channel_call *call; /* NULL: nobody waits for it */
+};
+
+struct channel_call {
+    struct connection *connection;
+    GSequenceIter *due;
+    uint64_t due_ms;
+    struct outgoing *outgoing; /* NULL: written */
+    uint64_t id;               /* 0: done when written */
+    const char *const *answers;
+    channel_done done;
+    void *data;
+};
+
+/* ---------------------------------------------------------------- calls */
+
+static void outgoing_drop(struct connection *connection, struct outgoing *outgoing)
+{
+    size_t size = g_bytes_get_size(outgoing->line);
+    connection->waiting_bytes -= size;
+    connection->channels->waiting_bytes -= size;
+    g_queue_remove(&connection->outgoing, outgoing);
+    g_bytes_unref(outgoing->line);
+    g_free(outgoing);
+}
+
+/* Unlinks the call. A line that is partly written is still written to its end. */
+static void call_remove(struct channel_call *call)
+{
+    struct connection *connection = call->connection;
+    g_sequence_remove(call->due);
+    g_queue_remove(&connection->calls, call);
+    if (call->outgoing != NULL) {
+        call->outgoing->call = NULL;
+        if (call->outgoing->written == 0) outgoing_drop(connection, call->outgoing);
+    }
+}
+
+static void call_finish(struct channel_call *call, enum channel_outcome outcome,
+                        const struct channel_line *line)
+{
+    channel_done done = call->done;
+    void *data = call->data;
+    call_remove(call);
+    g_free(call);
+    if (done != NULL) done(outcome, line, data);
+}
+
+void channel_cancel(struct channel_call *call)
+{
+    call_remove(call);
+    g_free(call);
+}
+
+/* ---------------------------------------------------------------- the timer */
+
+static void wake_again(struct channels *channels)
+{
+    uint64_t due_ms = UINT64_MAX;
+    GSequenceIter *first = g_sequence_get_begin_iter(channels->due);
+    if (!g_sequence_iter_is_end(first))
+        due_ms = ((struct channel_call *)g_sequence_get(first))->due_ms;
+    GHashTableIter iterator;
+    gpointer key;
+    g_hash_table_iter_init(&iterator, channels->paused);
+    while (g_hash_table_iter_next(&iterator, &key, NULL))
+        due_ms = MIN(due_ms, ((struct connection *)key)->window_ms + CHANNEL_READ_MS);
+    deadline_set(&channels->timer, due_ms);
+}
+
+static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
+{
+    const struct channel_call *first = a, *second = b;
+    (void)data;
+    return first->due_ms < second->due_ms ? -1 : first->due_ms > second->due_ms;
+}
+
+static void watch(struct connection *connection);
+
+static void resume_paused(struct channels *channels, uint64_t now_ms)
+{
+    g_autoptr(GList) paused = g_hash_table_get_keys(channels->paused);
+    for (GList *link = paused; link != NULL; link = link->next) {
+        struct connection *connection = link->data;
+        if (connection->window_ms + CHANNEL_READ_MS > now_ms) continue;
+        connection->window_bytes = 0;
+        g_hash_table_remove(channels->paused, connection);
+        watch(connection);
+    }
+}
+
+static void on_timer(void *data)
+{
+    struct channels *channels = data;
+    uint64_t now_ms = clock_boot_ms();
+    for (;;) {
+        GSequenceIter *first = g_sequence_get_begin_iter(channels->due);
+        if (g_sequence_iter_is_end(first)) break;
+        struct channel_call *call = g_sequence_get(first);
+        if (call->due_ms > now_ms) break;
+        call_finish(call, CHANNEL_TIMEOUT, NULL);
+    }
+    resume_paused(channels, now_ms);
+    wake_again(channels);
+}
+
+/* ---------------------------------------------------------------- the end of a connection */
+
+static void channels_free(struct channels *channels)
+{
+    g_hash_table_destroy(channels->connections);
+    g_hash_table_destroy(channels->paused);
+    g_sequence_free(channels->due);
+    g_free(channels);
+}
+
+static void release_handle(struct channels *channels)
+{
+    channels->handles -= 1;
+    if (channels->closing && channels->handles == 0) channels_free(channels);
+}
+
+static void on_connection_closed(uv_handle_t *handle)
+{
+    struct connection *connection = handle->data;
+    struct channels *channels = connection->channels;
+    close(connection->fd);
+    channel_reader_close(&connection->reader);
+    g_free(connection->name);
+    g_free(connection);
+    release_handle(channels);
+}
+
+static void connection_close(struct connection *connection)
+{
+    struct channels *channels = connection->channels;
+    if (connection->closing) return;
+    connection->closing = true;
+    uv_poll_stop(&connection->poll);
+    g_hash_table_remove(channels->paused, connection);
+    g_hash_table_remove(channels->connections, connection->name);
+    while (!g_queue_is_empty(&connection->calls))
+        call_finish(g_queue_peek_head(&connection->calls), CHANNEL_ENDED, NULL);
+    while (!g_queue_is_empty(&connection->outgoing))
+        outgoing_drop(connection, g_queue_peek_head(&connection->outgoing));
+    uv_close((uv_handle_t *)&connection->poll, on_connection_closed);
+}
+
+/* ---------------------------------------------------------------- reading */
+
+static bool is_answer(const struct channel_call *call, const struct channel_line *line)
+{
+    if (call->id == 0 || call->outgoing != NULL) return false; /* not asked yet */
+    if (call->answers == NULL) return line->id == call->id && strcmp(line->type, "reply") == 0;
+    return (line->id == 0 || line->id == call->id) && g_strv_contains(call->answers, line->type);
+}
+
+static void complain(struct connection *connection, const char *what)
+{
+    if (connection->complained) return; /* once per process, or it could flood the log */
+    connection->complained = true;
+    log_warning("channel name=%s epoch=%" PRIu64 ": a line is skipped: %s", connection->name,
+                connection->epoch, what);
+}
+
+static bool take_line(const char *text, size_t size, void *data)
+{
+    struct connection *connection = data;
+    struct fault fault = {.code = FAULT_NONE};
+    struct channel_line line;
+    if (!channel_line_parse(text, size, &line, &fault)) {
+        complain(connection, fault.detail);
+        return true;
+    }
+    for (GList *link = connection->calls.head; link != NULL; link = link->next) {
+        if (!is_answer(link->data, &line)) continue;
+        call_finish(link->data, CHANNEL_DONE, &line);
+        break;
+    }
+    return !connection->closing;
+}
+
+enum got { GOT_BYTES, GOT_NOTHING, GOT_END };
+
+static enum got read_once(struct connection *connection)
+{
+    static char buffer[READ_BYTES];
+    ssize_t size = recv(connection->fd, buffer, sizeof buffer, MSG_DONTWAIT);
+    if (size < 0 && (errno == EAGAIN || errno == EINTR)) return GOT_NOTHING;
+    if (size <= 0) return GOT_END;
+    uint64_t skipped = connection->reader.skipped;
+    connection->window_bytes += (size_t)size;
+    channel_reader_feed(&connection->reader, buffer, (size_t)size, take_line, connection);
+    if (connection->reader.skipped > skipped) complain(connection, "it is too long");
+    return GOT_BYTES;
+}
+
+/* Pauses reading from a child that exceeds its rate. */
+static void limit_rate(struct connection *connection)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms >= connection->window_ms + CHANNEL_READ_MS) {
+        connection->window_ms = now_ms;
+        connection->window_bytes = 0;
+    } else if (connection->window_bytes >= CHANNEL_READ_BYTES) {
+        g_hash_table_add(connection->channels->paused, connection);
+        watch(connection);
+        wake_again(connection->channels);
+    }
+}
+
+/* ---------------------------------------------------------------- writing */
+
+/* False: the other end is gone. */
+static bool write_some(struct connection *connection)
+{
+    while (!g_queue_is_empty(&connection->outgoing)) {
+        struct outgoing *outgoing = g_queue_peek_head(&connection->outgoing);
+        size_t size;
+        const char *line = g_bytes_get_data(outgoing->line, &size);
+        ssize_t written = send(connection->fd, line + outgoing->written, size - outgoing->written,
+                               MSG_DONTWAIT | MSG_NOSIGNAL);
+        if (written < 0) return errno == EAGAIN || errno == EINTR || errno == ENOBUFS;
+        outgoing->written += (size_t)written;
+        if (outgoing->written < size) continue;
+        struct channel_call *call = outgoing->call;
+        outgoing_drop(connection, outgoing);
+        if (call == NULL) continue;
+        call->outgoing = NULL;
+        if (call->id == 0) call_finish(call, CHANNEL_DONE, NULL);
+        if (connection->closing) return true;
+    }
+    return true;
+}
+
+static void on_poll(uv_poll_t *poll, int status, int events)
+{
+    struct connection *connection = poll->data;
+    bool open = status == 0;
+    if (open && events & UV_READABLE) open = read_once(connection) != GOT_END;
+    if (open && !connection->closing && events & UV_WRITABLE) open = write_some(connection);
+    if (connection->closing) return;
+    if (!open) {
+        log_info("channel name=%s epoch=%" PRIu64 " closed", connection->name, connection->epoch);
+        connection_close(connection);
+        return;
+    }
+    watch(connection);
+    limit_rate(connection);
+}
+
+static void watch(struct connection *connection)
+{
+    if (connection->closing) return;
+    bool paused = g_hash_table_contains(connection->channels->paused, connection);
+    int events =
+        (paused ? 0 : UV_READABLE) | (g_queue_is_empty(&connection->outgoing) ? 0 : UV_WRITABLE);
+    if (events == 0) uv_poll_stop(&connection->poll);
+    else uv_poll_start(&connection->poll, events, on_poll);
+}
+
+static struct outgoing *enqueue(struct connection *connection, GBytes *line)
+{
+    struct outgoing *outgoing = g_new0(struct outgoing, 1);
+    outgoing->line = line;
+    connection->waiting_bytes += g_bytes_get_size(line);
+    connection->channels->waiting_bytes += g_bytes_get_size(line);
+    g_queue_push_tail(&connection->outgoing, outgoing);
+    watch(connection); /* written in the loop: `done` comes after the caller has the handle */
+    return outgoing;
+}
+
+/* ---------------------------------------------------------------- asking */
+
+static struct connection *find(struct channels *channels, const struct channel_order *order,
+                               enum channel_outcome *refusal)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, order->name);
+    *refusal = CHANNEL_NONE;
+    if (connection == NULL || (order->epoch != 0 && order->epoch != connection->epoch)) return NULL;
+    *refusal = CHANNEL_TOO_LARGE;
+    if (order->key != NULL && order->value.size > LIMIT_MESSAGE_BYTES) return NULL;
+    *refusal = CHANNEL_BUSY;
+    if (connection->calls.length >= CHANNEL_CALLS_MAX ||
+        connection->waiting_bytes + order->value.size > CHANNEL_QUEUE_BYTES ||
+        channels->waiting_bytes + order->value.size > CHANNEL_QUEUES_BYTES) {
+        return NULL;
+    }
+    return connection;
+}
+
+static struct channel_call *begin(struct channels *channels, const struct channel_order *order,
+                                  bool with_id, const char *const *answers,
+                                  enum channel_outcome *refusal)
+{
+    struct connection *connection = find(channels, order, refusal);
+    if (connection == NULL) return NULL;
+    struct channel_call *call = g_new0(struct channel_call, 1);
+    call->connection = connection;
+    call->due_ms = clock_boot_ms() + order->timeout_ms;
+    call->due = g_sequence_insert_sorted(channels->due, call, compare_due, NULL);
+    if (with_id) call->id = ++channels->last_id;
+    call->answers = answers;
+    call->done = order->done;
+    call->data = order->data;
+    g_queue_push_tail(&connection->calls, call);
+    call->outgoing =
+        enqueue(connection, channel_line_make(order->type, call->id, order->key, order->value));
+    call->outgoing->call = call;
+    wake_again(channels);
+    return call;
+}
+
+struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
+                                  enum channel_outcome *refusal)
+{
+    return begin(channels, order, false, NULL, refusal);
+}
+
+struct channel_call *channel_ask(struct channels *channels, const struct channel_order *order,
+                                 const char *const *answers, enum channel_outcome *refusal)
+{
+    g_assert(answers != NULL && order->done != NULL);
+    return begin(channels, order, true, answers, refusal);
+}
+
+struct channel_call *channel_call(struct channels *channels, const struct channel_order *order,
+                                  enum channel_outcome *refusal)
+{
+    return begin(channels, order, true, NULL, refusal);
+}
+
+/* ---------------------------------------------------------------- coming and going */
+
+static struct connection *connection_of(struct channels *channels, const char *name, uint64_t epoch,
+                                        uint32_t incarnation)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    bool same =
+        connection != NULL && connection->epoch == epoch && connection->incarnation == incarnation;
+    return same ? connection : NULL;
+}
+
+enum channel_unread channel_unread(struct channels *channels, const char *name, uint64_t epoch,
+                                   uint32_t incarnation)
+{
+    struct connection *connection = connection_of(channels, name, epoch, incarnation);
+    int waiting = 0;
+    if (connection == NULL) return CHANNEL_UNREAD_GONE;
+    if (ioctl(connection->fd, SIOCOUTQ, &waiting) != 0 || waiting > 0 ||
+        !g_queue_is_empty(&connection->outgoing))
+        return CHANNEL_UNREAD_SOME;
+    return CHANNEL_UNREAD_NONE;
+}
+
+void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
+                     uint32_t incarnation, int fd, bool adopted)
+{
+    if (fd < 0) return;
+    if (connection_of(channels, name, epoch, incarnation) != NULL) {
+        close(fd); /* another copy of the same socket */
+        return;
+    }
+    struct connection *former = g_hash_table_lookup(channels->connections, name);
+    if (former != NULL) connection_close(former);
+    struct connection *connection = g_new0(struct connection, 1);
+    if (uv_poll_init(channels->loop, &connection->poll, fd) != 0) {
+        log_warning("channel name=%s: it cannot be used", name);
+        close(fd);
+        g_free(connection);
+        return;
+    }
+    channels->handles += 1;
+    connection->poll.data = connection;
+    connection->channels = channels;
+    connection->name = g_strdup(name);
+    connection->epoch = epoch;
+    connection->incarnation = incarnation;
+    connection->fd = fd;
+    channel_reader_open(&connection->reader);
+    g_hash_table_insert(channels->connections, connection->name, connection);
+    /* A former agent may have died in the middle of a line. */
+    if (adopted) enqueue(connection, g_bytes_new_static("\n", 1));
+    watch(connection);
+}
+
+void channels_end(struct channels *channels, const char *name, uint64_t epoch, uint32_t incarnation)
+{
+    struct connection *connection = connection_of(channels, name, epoch, incarnation);
+    if (connection == NULL) return;
+    for (unsigned i = 0; i < LAST_WORDS_READS && !connection->closing; i++)
+        if (read_once(connection) != GOT_BYTES) break;
+    connection_close(connection);
+}
+
+struct channels *channels_open(uv_loop_t *loop)
+{
+    struct channels *channels = g_new0(struct channels, 1);
+    channels->loop = loop;
+    channels->connections = g_hash_table_new(g_str_hash, g_str_equal);
+    channels->paused = g_hash_table_new(NULL, NULL);
+    channels->due = g_sequence_new(NULL);
+    channels->last_id = clock_boot_ms() << IDS_PER_MS_BITS;
+    channels->handles = 1;
+    deadline_open(&channels->timer, loop, on_timer, channels);
+    return channels;
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    release_handle(((struct deadline *)handle->data)->data);
+}
+
+void channels_close(struct channels *channels)
+{
+    if (channels == NULL) return;
+    channels->closing = true;
+    g_autoptr(GList) connections = g_hash_table_get_values(channels->connections);
+    for (GList *link = connections; link != NULL; link = link->next)
+        connection_close(link->data);
+    deadline_set(&channels->timer, UINT64_MAX);
+    uv_close((uv_handle_t *)&channels->timer.timer, on_timer_closed);
+}

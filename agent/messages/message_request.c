@@ -1,0 +1,284 @@
+#include "agent/messages/message_request.h"
+#include "base/clock.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
+#include "tls/port.h"
+#include <inttypes.h>
+#include <string.h>
+
+#define BODY_BYTES (512u * 1024) /* LIMIT_CALL_MEMBERS names, and the message */
+#define ENVELOPE_DEPTH 1
+
+struct recipient {
+    struct message_request *request;
+    char *name;
+    uint64_t epoch;
+    struct channel_call *call; /* NULL: it is over */
+    GString *reply;            /* as JSON; NULL: none yet */
+};
+
+struct message_request {
+    struct message_request_hooks hooks;
+    struct MHD_Connection *connection;
+    GString *body;
+    bool begun, suspended;
+    bool is_call;
+    uint64_t timeout_ms, begun_ms;
+    struct recipient *recipients;
+    size_t count, awaited;
+    size_t reply_bytes;
+};
+
+struct message_request *message_request_open(struct MHD_Connection *connection,
+                                             const struct message_request_hooks *hooks)
+{
+    struct message_request *request = g_new0(struct message_request, 1);
+    request->hooks = *hooks;
+    request->connection = connection;
+    request->body = g_string_new(NULL);
+    return request;
+}
+
+void message_request_take(struct message_request *request, const char *bytes, size_t size)
+{
+    size_t room = BODY_BYTES + 1 - request->body->len; /* one more tells that it is too large */
+    g_string_append_len(request->body, bytes, (gssize)MIN(size, room));
+}
+
+/* ---------------------------------------------------------------- what becomes of each */
+
+static void resume(struct message_request *request)
+{
+    if (!request->suspended) return;
+    request->suspended = false;
+    MHD_resume_connection(request->connection);
+    request->hooks.wake(request->hooks.data);
+}
+
+static void reply_open(struct recipient *recipient, const char *status)
+{
+    recipient->reply = g_string_new(NULL);
+    g_string_append_printf(recipient->reply, "{\"name\":\"%s\",\"status\":\"%s\"", recipient->name,
+                           status);
+}
+
+static void reply_close(struct recipient *recipient)
+{
+    struct message_request *request = recipient->request;
+    g_string_append_printf(recipient->reply, ",\"ms\":%" PRIu64 "}",
+                           clock_boot_ms() - request->begun_ms);
+}
+
+static void fail(struct recipient *recipient, const char *status, enum fault_code code,
+                 const char *detail)
+{
+    reply_open(recipient, status);
+    g_string_append_printf(recipient->reply, ",\"code\":\"%s\",\"detail\":\"%s\"",
+                           fault_code_name(code), detail); /* texts of ours: nothing to escape */
+    reply_close(recipient);
+}
+
+static void succeed(struct recipient *recipient, const struct channel_line *line)
+{
+    struct message_request *request = recipient->request;
+    size_t size = line != NULL ? line->body.size : 0;
+    if (request->reply_bytes + size > LIMIT_REPLIES_BYTES) {
+        fail(recipient, "error", FAULT_TOO_LARGE, "all replies together are too large");
+        return;
+    }
+    request->reply_bytes += size;
+    reply_open(recipient, "ok");
+    if (request->is_call) {
+        g_string_append(recipient->reply, ",\"body\":");
+        g_string_append_len(recipient->reply, size > 0 ? line->body.text : "null",
+                            size > 0 ? (gssize)size : 4);
+    }
+    reply_close(recipient);
+}
+
+static void conclude(struct recipient *recipient, enum channel_outcome outcome,
+                     const struct channel_line *line)
+{
+    const struct message_request *request = recipient->request;
+    switch (outcome) {
+    case CHANNEL_DONE: succeed(recipient, line); break;
+    case CHANNEL_TIMEOUT:
+        fail(recipient, "timeout", FAULT_TIMEOUT,
+             request->is_call ? "it has not answered in time" : "it does not read its channel");
+        break;
+    case CHANNEL_ENDED:
+        fail(recipient, "error", FAULT_UNKNOWN_OUTCOME,
+             "its process ended, or closed its channel, before it was done with the message: it "
+             "may or may not have acted on it");
+        break;
+    case CHANNEL_NONE:
+        if (request->hooks.runs(recipient->name, recipient->epoch, request->hooks.data)) {
+            fail(recipient, "error", FAULT_CONFLICT, "it has closed its channel");
+        } else {
+            fail(recipient, "not_running", FAULT_UNAVAILABLE,
+                 "it does not run on this node any more, or not yet");
+        }
+        break;
+    case CHANNEL_BUSY:
+        fail(recipient, "error", FAULT_THROTTLED, "too many messages wait for it already");
+        break;
+    case CHANNEL_TOO_LARGE:
+        fail(recipient, "error", FAULT_TOO_LARGE, "the message is too large");
+        break;
+    }
+}
+
+static void on_done(enum channel_outcome outcome, const struct channel_line *line, void *data)
+{
+    struct recipient *recipient = data;
+    struct message_request *request = recipient->request;
+    recipient->call = NULL;
+    conclude(recipient, outcome, line);
+    request->awaited -= 1;
+    if (request->awaited == 0) resume(request);
+}
+
+static void start(struct recipient *recipient, struct json_text body)
+{
+    struct message_request *request = recipient->request;
+    enum channel_outcome refusal;
+    struct channel_order order = {
+        .name = recipient->name,
+        .epoch = recipient->epoch,
+        .type = "message",
+        .key = "body",
+        .value = body,
+        .timeout_ms = request->timeout_ms,
+        .done = on_done,
+        .data = recipient,
+    };
+    recipient->call = request->is_call ? channel_call(request->hooks.channels, &order, &refusal)
+                                       : channel_send(request->hooks.channels, &order, &refusal);
+    if (recipient->call != NULL) request->awaited += 1;
+    else conclude(recipient, refusal, NULL);
+}
+
+/* ---------------------------------------------------------------- reading the request */
+
+static bool read_recipient(struct recipient *recipient, const cJSON *item, struct fault *fault)
+{
+    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(item, "name"));
+    const cJSON *epoch = cJSON_GetObjectItemCaseSensitive(item, "epoch");
+    if (name == NULL || !name_is_valid(name) || !cJSON_IsNumber(epoch) || epoch->valuedouble < 1)
+        return fault_set(fault, FAULT_INVALID, "/to", "a recipient has a name and an epoch");
+    recipient->name = g_strdup(name);
+    recipient->epoch = (uint64_t)epoch->valuedouble;
+    return true;
+}
+
+static bool read_head(struct message_request *request, const cJSON *tree, struct fault *fault)
+{
+    const cJSON *timeout = cJSON_GetObjectItemCaseSensitive(tree, "timeout_ms");
+    const cJSON *to = cJSON_GetObjectItemCaseSensitive(tree, "to");
+    int count = cJSON_GetArraySize(to);
+    request->is_call = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(tree, "call"));
+    if (!cJSON_IsNumber(timeout) || timeout->valuedouble < 0 ||
+        timeout->valuedouble > LIMIT_CALL_MS)
+        return fault_set(fault, FAULT_INVALID, "/timeout_ms", "must be 0 to %d", LIMIT_CALL_MS);
+    request->timeout_ms = (uint64_t)timeout->valuedouble;
+    if (!cJSON_IsArray(to) || count == 0 || count > LIMIT_CALL_MEMBERS)
+        return fault_set(fault, FAULT_INVALID, "/to", "must be 1 to %d recipients",
+                         LIMIT_CALL_MEMBERS);
+    request->recipients = g_new0(struct recipient, (size_t)count);
+    for (const cJSON *item = to->child; item != NULL; item = item->next) {
+        struct recipient *recipient = &request->recipients[request->count++];
+        recipient->request = request;
+        if (!read_recipient(recipient, item, fault)) return false;
+    }
+    return true;
+}
+
+bool message_request_begin(struct message_request *request, struct fault *fault)
+{
+    g_assert(!request->begun);
+    struct json_text whole = {request->body->str, request->body->len}, body;
+    request->begun = true;
+    if (whole.size > BODY_BYTES)
+        return fault_set(fault, FAULT_TOO_LARGE, "", "the request is too large");
+    cJSON *tree =
+        json_parse_within(whole.text, whole.size, LIMIT_JSON_DEPTH + ENVELOPE_DEPTH, fault);
+    if (tree == NULL) return false;
+    bool good = read_head(request, tree, fault);
+    cJSON_Delete(tree);
+    if (!good) return false;
+    if (!json_text_member(whole, "body", &body))
+        return fault_set(fault, FAULT_INVALID, "/body", "the message is missing");
+    size_t size = 0;
+    g_autofree char *line = json_text_compact(body.text, body.size, &size);
+    request->begun_ms = clock_boot_ms();
+    for (size_t i = 0; i < request->count; i++)
+        start(&request->recipients[i], (struct json_text){line, size});
+    if (request->awaited > 0) {
+        request->suspended = true;
+        MHD_suspend_connection(request->connection);
+    }
+    return true;
+}
+
+bool message_request_has_begun(const struct message_request *request)
+{
+    return request->begun;
+}
+
+bool message_request_is_ready(const struct message_request *request)
+{
+    return request->begun && request->awaited == 0;
+}
+
+/* ---------------------------------------------------------------- the answer */
+
+enum MHD_Result message_request_answer(struct message_request *request)
+{
+    g_assert(message_request_is_ready(request));
+    GString *text = g_string_new("{\"replies\":[");
+    for (size_t i = 0; i < request->count; i++) {
+        if (i > 0) g_string_append_c(text, ',');
+        g_string_append_len(text, request->recipients[i].reply->str,
+                            (gssize)request->recipients[i].reply->len);
+    }
+    g_string_append(text, "]}");
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(text->len, text->str, MHD_RESPMEM_MUST_COPY);
+    g_string_free(text, TRUE);
+    if (response == NULL) return MHD_NO;
+    MHD_add_response_header(response, "Content-Type", "application/json");
+    enum MHD_Result result = MHD_queue_response(request->connection, MHD_HTTP_OK, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
+/* ---------------------------------------------------------------- the end */
+
+void message_request_end(struct message_request *request)
+{
+    for (size_t i = 0; i < request->count; i++) {
+        struct recipient *recipient = &request->recipients[i];
+        if (recipient->call == NULL) continue;
+        channel_cancel(recipient->call);
+        on_done(CHANNEL_ENDED, NULL, recipient);
+    }
+}
+
+void message_request_check(struct message_request *request)
+{
+    if (!request->suspended) return;
+    if (tls_port_client_is_gone(request->connection)) message_request_end(request);
+}
+
+void message_request_close(struct message_request *request)
+{
+    for (size_t i = 0; i < request->count; i++) {
+        struct recipient *recipient = &request->recipients[i];
+        if (recipient->call != NULL) channel_cancel(recipient->call);
+        if (recipient->reply != NULL) g_string_free(recipient->reply, TRUE);
+        g_free(recipient->name);
+    }
+    g_free(request->recipients);
+    g_string_free(request->body, TRUE);
+    g_free(request);
+}

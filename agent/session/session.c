@@ -1,0 +1,580 @@
+#include "agent/session/session.h"
+#include "agent/log.h"
+#include "agent/session/exchange.h"
+#include "agent/session/renewer.h"
+#include "base/clock.h"
+#include "base/message.h"
+#include "model/json/json.h"
+#include <cjson/cJSON.h>
+#include <inttypes.h>
+#include <malloc.h>
+
+#define REGISTER_TIMEOUT_MS 5000
+#define CONFLICT_RETRY_MS 1000
+#define LOG_AGAIN_MS 10000
+#define POLL_WAIT_MAX_MS 30000
+#define SLACK_MIN_MS 1000
+#define WHOLE_MS 10000    /* for all assignments, which may be megabytes */
+#define LARGE_COUNT 100   /* assignments in one answer */
+#define POLL_PAUSE_MS 100 /* after an answer that was of no use */
+#define REPORT_TIMEOUT_MS 2000
+#define REFUSED_RETRY_MS 1000
+#define UNREAD_RETRY_MS 5 /* no event tells when the warden has read everything */
+
+struct session {
+    uv_loop_t *loop;
+    struct client *client;
+    struct endpoints *servers;      /* for requests to the leader */
+    struct endpoints *poll_servers; /* for polls, which any server answers */
+    char *known_servers;            /* as the cluster said last; NULL: it has not */
+    char *node;
+    struct reports *reports;
+    struct session_hooks hooks;
+    struct lease lease;
+    struct renewer *renewer;
+    struct exchange registering, polling, reporting;
+    struct deadline poll_begins; /* by when the answer to a poll must begin */
+    struct deadline renewals_begin, leave_limit;
+    uint64_t id;              /* of the session; 0: not registered */
+    uint64_t index;           /* of the assignments that were taken; 0: none in this session */
+    uint64_t min_index;       /* answers below it are old */
+    uint64_t polled_index;    /* min_index, as the last poll has stated it */
+    uint64_t behind;          /* the newest assignment that we know of and have not got */
+    uint64_t report_due_ms;   /* the earliest asked for during the last report; 0: none */
+    uint64_t report_sequence; /* of the last report in this session */
+    uint64_t polled_ms;       /* when assignments were last asked for */
+    uint64_t conflict_logged_ms, silence_logged_ms;
+    bool holding, leaving;
+    bool report_failed; /* the last one: it waits for another try */
+    bool told;          /* the leader knows of the leave */
+};
+
+/* ---------------------------------------------------------------- exchanges */
+
+static void log_silence(struct session *session, const char *what, const char *server,
+                        const char *why)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (session->silence_logged_ms != 0 && now_ms - session->silence_logged_ms <= LOG_AGAIN_MS)
+        return;
+    session->silence_logged_ms = now_ms;
+    log_warning("%s failed server=%s why=%s", what, server, why);
+}
+
+/* Logs the failure and switches to the next server. Returns how long to wait, in ms. */
+static uint64_t exchange_failed(struct exchange *exchange, const char *what,
+                                const struct client_answer *answer)
+{
+    g_autofree char *why = answer_describe_fault(answer);
+    log_silence(exchange->owner, what, endpoints_current(exchange->endpoints), why);
+    return endpoints_failed(exchange->endpoints);
+}
+
+/* The message in an answer with status 200, or NULL. */
+static void *exchange_decode(const struct client_answer *answer,
+                             const ProtobufCMessageDescriptor *type)
+{
+    struct fault fault;
+    ProtobufCMessage *message = answer_decode(answer, type, &fault);
+    if (fault.code != FAULT_NONE)
+        log_warning("an answer is not understood field=%s why=%s", fault.field, fault.detail);
+    return message;
+}
+
+/* The final report has arrived, or its time is up. */
+static void session_finish_leave(struct session *session)
+{
+    deadline_set(&session->leave_limit, UINT64_MAX);
+    exchange_cancel(&session->registering);
+    renewer_stop(session->renewer); /* a refused renewal would register the node again */
+    exchange_cancel(&session->polling);
+    exchange_cancel(&session->reporting);
+    session->hooks.left(session->told, session->hooks.data);
+}
+
+/* The session is over: register again. */
+static void session_lost(struct session *session, const char *why)
+{
+    if (session->id == 0) return;
+    log_info("the session is over node=%s why=%s", session->node, why);
+    session->id = 0;
+    renewer_stop(session->renewer);
+    exchange_cancel(&session->polling);
+    exchange_cancel(&session->reporting);
+    reports_failed(session->reports);
+    exchange_later(&session->registering, 0);
+}
+
+static void session_take_servers(struct session *session, char **servers, size_t count)
+{
+    endpoints_update(session->servers, (const char *const *)servers, count);
+    endpoints_update(session->poll_servers, (const char *const *)servers, count);
+    g_autoptr(GString) known = g_string_new(NULL);
+    for (size_t i = 0; i < count; i++) {
+        if (i > 0) g_string_append_c(known, ',');
+        g_string_append(known, servers[i]);
+    }
+    if (count == 0 || g_strcmp0(known->str, session->known_servers) == 0) return;
+    g_free(session->known_servers);
+    session->known_servers = g_strdup(known->str);
+    if (session->hooks.servers != NULL) session->hooks.servers(known->str, session->hooks.data);
+}
+
+/* ---------------------------------------------------------------- assignments */
+
+static void take_assignments(struct session *session, const Brood__Assignments *answer, bool whole)
+{
+    session->index = answer->index;
+    if (answer->index > session->min_index) session->min_index = answer->index;
+    session->hooks.assignments(answer, whole, session->hooks.data);
+}
+
+/* The long poll timed out with no change. */
+static bool is_quiet(const struct session *session, const Brood__Assignments *answer)
+{
+    return answer->session == session->id && session->index > 0 &&
+           answer->index == session->index && answer->n_assignments == 0;
+}
+
+/* Is it for this session, and at least as new as what we know? */
+static bool is_usable(const struct session *session, const Brood__Assignments *answer)
+{
+    return answer->session == session->id && answer->index >= session->min_index &&
+           answer->index >= session->index;
+}
+
+static void poll_after_old_answer(struct session *session, uint64_t index)
+{
+    /* It was as new as asked for, and a report has overtaken it: no fault of its server. */
+    if (index >= session->polled_index && index < session->min_index) {
+        exchange_later(&session->polling, 0);
+        return;
+    }
+    log_info("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, index,
+             session->min_index);
+    endpoints_failed(session->poll_servers);
+    exchange_later(&session->polling, POLL_PAUSE_MS);
+}
+
+static void on_assignments(const struct client_answer *answer, void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    if (answer->outcome == CLIENT_CANCELLED) return;
+    exchange->call = NULL;
+    Brood__Assignments *assignments = exchange_decode(answer, &brood__assignments__descriptor);
+    bool whole = session->index == 0;
+    if (assignments == NULL) {
+        exchange_later(exchange, exchange_failed(exchange, "fetching assignments", answer));
+    } else if (assignments->session > session->id) {
+        session_lost(session, "another registration has taken its place");
+    } else if (is_quiet(session, assignments)) {
+        endpoints_answered(exchange->endpoints);
+        /* Do not spin on a server that answers at once. */
+        exchange_later(exchange,
+                       clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
+    } else if (!is_usable(session, assignments)) {
+        poll_after_old_answer(session, assignments->index);
+    } else {
+        endpoints_answered(exchange->endpoints);
+        take_assignments(session, assignments, whole);
+        if (session->id != 0 && !session->holding) exchange_later(exchange, 0);
+    }
+    if (assignments == NULL) return;
+    bool was_large = assignments->n_assignments > LARGE_COUNT;
+    message_free(assignments);
+    if (was_large) malloc_trim(0); /* megabytes of text have passed through */
+}
+
+/* Our server may die together with another node, whose children are reassigned after 0.8 T at the
+ * earliest. To have switched by then, poll for T/2 and give up T/5 later. */
+static uint64_t wait_ms_of(const struct session *session)
+{
+    return MIN(session->lease.lease_ms / 2, POLL_WAIT_MAX_MS);
+}
+
+static uint64_t slack_ms_of(const struct session *session)
+{
+    return MAX(session->lease.lease_ms / 5, SLACK_MIN_MS);
+}
+
+static void session_poll(void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    uint64_t wait_ms = wait_ms_of(session);
+    uint64_t slack_ms = session->index == 0 ? WHOLE_MS : slack_ms_of(session);
+    g_autofree char *path =
+        g_strdup_printf("/assignments?index=%" PRIu64 "&wait_ms=%" PRIu64 "&min_index=%" PRIu64,
+                        session->index, wait_ms, session->min_index);
+    session->polled_ms = clock_boot_ms();
+    session->polled_index = session->min_index;
+    /* A full list may be slow to transfer, but must begin on time. */
+    deadline_set(&session->poll_begins, session->polled_ms + wait_ms + slack_ms_of(session));
+    exchange_send(exchange, "GET", path, NULL, wait_ms + slack_ms, on_assignments);
+}
+
+static void ask_another(struct session *session)
+{
+    exchange_cancel(&session->polling);
+    endpoints_failed(session->poll_servers);
+    session->behind = 0;
+    exchange_later(&session->polling, 0);
+}
+
+static void session_poll_is_late(void *data)
+{
+    struct session *session = data;
+    const struct client_call *call = session->polling.call;
+    if (call == NULL || client_call_status(call) != 0) return;
+    log_info("asking another server for assignments: the last one does not answer");
+    ask_another(session);
+}
+
+/* The leader knows of an assignment that we have not got. That is normal for a moment; when it is
+ * still so at the next renewal, the server that we ask is behind. */
+static void session_note_newest(struct session *session, uint64_t index)
+{
+    if (index <= session->index || session->index == 0 || session->holding) {
+        session->behind = 0;
+        return;
+    }
+    if (session->behind <= session->index) {
+        session->behind = index;
+        return;
+    }
+    log_info("asking another server for assignments known=%" PRIu64 " newest=%" PRIu64,
+             session->index, index);
+    if (index > session->min_index) session->min_index = index;
+    ask_another(session);
+}
+
+/* ---------------------------------------------------------------- reports */
+
+/* The revision at which the reports were applied: older states know less than we have told. */
+static uint64_t index_of(const struct client_answer *answer)
+{
+    cJSON *object = json_parse(answer->body, answer->size, NULL);
+    const cJSON *index = cJSON_GetObjectItemCaseSensitive(object, "index");
+    uint64_t value =
+        cJSON_IsNumber(index) && index->valuedouble > 0 ? (uint64_t)index->valuedouble : 0;
+    cJSON_Delete(object);
+    return value;
+}
+
+static void reported(struct session *session, const struct client_answer *answer)
+{
+    uint64_t index = index_of(answer);
+    endpoints_answered(session->reporting.endpoints);
+    session->report_failed = false;
+    if (index > session->min_index) session->min_index = index;
+    if (session->leaving) session->told = true;
+    reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
+}
+
+static void report_by(struct session *session, uint64_t due_ms)
+{
+    if (session->id == 0) return;
+    if (session->holding && !session->leaving) return;
+    if (!session->leaving && !reports_ready(session->reports)) return;
+    struct deadline *next = &session->reporting.next;
+    /* New statuses do not shorten the back-off after a failure. */
+    if (next->due_ms == UINT64_MAX || (!session->report_failed && due_ms < next->due_ms))
+        deadline_set(next, due_ms);
+}
+
+static void on_reported(const struct client_answer *answer, void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    if (answer->outcome == CLIENT_CANCELLED) return;
+    exchange->call = NULL;
+    if (answer_has_status(answer, 200)) {
+        reported(session, answer);
+        if (session->leaving && reports_idle(session->reports)) session_finish_leave(session);
+        else report_by(session, session->report_due_ms);
+        return;
+    }
+    reports_failed(session->reports);
+    if (answer_has_status(answer, 409)) {
+        if (session->leaving && session->told)
+            session_finish_leave(session); /* the first batch has ended the session */
+        else session_lost(session, "a report was refused");
+        return;
+    }
+    uint64_t wait_ms = exchange_failed(exchange, "a report", answer);
+    session->report_failed = true;
+    bool refused = answer->outcome == CLIENT_ANSWERED && answer->status < 500;
+    exchange_later(exchange, refused ? REFUSED_RETRY_MS : wait_ms);
+}
+
+static void session_send_reports(void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    if (session->id == 0 || exchange->call != NULL) return;
+    Brood__AgentReport report = BROOD__AGENT_REPORT__INIT;
+    if (!session->leaving && !reports_ready(session->reports)) return;
+    session->report_due_ms = 0;
+    report.has_session = TRUE;
+    report.session = session->id;
+    report.has_sequence = TRUE;
+    report.sequence = ++session->report_sequence;
+    report.children =
+        (Brood__ChildStatus **)(uintptr_t)reports_take(session->reports, &report.n_children);
+    report.has_leaving = session->leaving;
+    report.leaving = session->leaving;
+    exchange_send(exchange, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS, on_reported);
+}
+
+void session_report(struct session *session, uint64_t wait_ms)
+{
+    uint64_t due_ms = clock_boot_ms() + wait_ms;
+    if (session->reporting.call == NULL) report_by(session, due_ms);
+    else if (session->report_due_ms == 0 || due_ms < session->report_due_ms)
+        session->report_due_ms = due_ms;
+}
+
+void session_hold(struct session *session)
+{
+    session->holding = true;
+    exchange_cancel(&session->polling);
+}
+
+void session_leave(struct session *session, uint64_t limit_ms)
+{
+    session->holding = session->leaving = true;
+    /* No child needs the lease now. And once the leader has applied the leave it refuses renewals,
+     * which would make us register again. */
+    renewer_stop(session->renewer);
+    deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
+    session_report(session, 0);
+}
+
+/* ---------------------------------------------------------------- the lease */
+
+/* A server is reachable again: retry at once. */
+static void try_again(struct session *session)
+{
+    struct exchange *const exchanges[] = {&session->reporting, &session->polling};
+    for (size_t i = 0; i < G_N_ELEMENTS(exchanges); i++)
+        if (exchanges[i]->call == NULL && exchanges[i]->next.due_ms != UINT64_MAX)
+            exchange_later(exchanges[i], 0);
+}
+
+static void on_granted(const struct lease *lease, const Brood__LeaseGrant *grant,
+                       const char *server, void *data)
+{
+    struct session *session = data;
+    session->lease = *lease;
+    endpoints_select(session->servers, server);
+    if (session->silence_logged_ms != 0) try_again(session);
+    session->silence_logged_ms = 0;
+    session->hooks.lease(lease, session->hooks.data);
+    session_take_servers(session, grant->servers, grant->n_servers);
+    session_note_newest(session, grant->assignments_index);
+}
+
+static void on_refused(void *data)
+{
+    session_lost(data, "a renewal was refused");
+}
+
+static void on_renewal_failed(const char *server, const char *why, void *data)
+{
+    log_silence(data, "renewal", server, why);
+}
+
+/* ---------------------------------------------------------------- registration */
+
+/* Leases have their own socket, so a new one could overtake a start that a paused warden has not
+ * read. If the old lease has ended, that child may run elsewhere: let the warden refuse it first.
+ */
+static void begin_renewals(void *data)
+{
+    struct session *session = data;
+    uint64_t now_ms = clock_boot_ms();
+    if (session->id == 0 || session->leaving) return;
+    bool waits =
+        now_ms >= session->lease.end_ms && !session->hooks.warden_has_read(session->hooks.data);
+    deadline_set(&session->renewals_begin, waits ? now_ms + UNREAD_RETRY_MS : UINT64_MAX);
+    if (!waits) renewer_begin(session->renewer, session->id, &session->lease);
+}
+
+static void take_registration(struct session *session, const Brood__AgentRegistered *answer)
+{
+    session->id = answer->session;
+    session->index = 0;
+    session->min_index = answer->index;
+    session->behind = 0;
+    session->report_sequence = 0;
+    session->silence_logged_ms = 0;
+    log_info("registered node=%s session=%" PRIu64 " adopt=%zu kill=%zu", session->node,
+             answer->session, answer->n_adopt, answer->n_kill);
+    session_take_servers(session, answer->servers, answer->n_servers);
+    lease_configure(&session->lease, clock_boot_ms(), (uint64_t)answer->lease_ms,
+                    (uint64_t)answer->kill_budget_ms);
+    reports_clear(session->reports);
+    session->hooks.registered(answer, session->hooks.data);
+    renewer_set_servers(session->renewer, answer->servers, answer->n_servers);
+    begin_renewals(session);
+    if (!session->holding) exchange_later(&session->polling, 0);
+    session->report_failed = false;
+    session_report(session, 0);
+}
+
+static void log_conflict(struct session *session, const struct client_answer *answer)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (session->conflict_logged_ms != 0 && now_ms - session->conflict_logged_ms < LOG_AGAIN_MS)
+        return;
+    g_autofree char *why = answer_describe_fault(answer);
+    session->conflict_logged_ms = now_ms;
+    log_warning("the name is refused node=%s why=%s", session->node, why);
+}
+
+static void on_registered(const struct client_answer *answer, void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    if (answer->outcome == CLIENT_CANCELLED) return;
+    exchange->call = NULL;
+    Brood__AgentRegistered *registered =
+        exchange_decode(answer, &brood__agent_registered__descriptor);
+    if (registered != NULL && registered->session != 0 && registered->lease_ms > 0) {
+        endpoints_answered(exchange->endpoints);
+        take_registration(session, registered);
+    } else if (answer_has_status(answer, 409) || answer_has_status(answer, 400)) {
+        log_conflict(session, answer);
+        exchange_later(exchange, CONFLICT_RETRY_MS);
+    } else {
+        exchange_later(exchange, exchange_failed(exchange, "registration", answer));
+    }
+    message_free(registered);
+}
+
+static void send_registration(void *data)
+{
+    struct exchange *exchange = data;
+    struct session *session = exchange->owner;
+    Brood__AgentRegistration *registration = session->hooks.describe(session->hooks.data);
+    exchange_send(exchange, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS, on_registered);
+    message_free(registration);
+}
+
+/* ---------------------------------------------------------------- opening and closing */
+
+static void open_exchange(struct session *session, struct exchange *exchange,
+                          struct endpoints *endpoints, void (*send)(void *data))
+{
+    *exchange = (struct exchange){
+        .owner = session, .client = session->client, .node = session->node, .endpoints = endpoints};
+    exchange_open(exchange, session->loop, send);
+}
+
+static void leave_limit_passed(void *data)
+{
+    struct session *session = data;
+    log_warning("the leave could not be reported node=%s", session->node);
+    session_finish_leave(session);
+}
+
+static void session_free(void *data)
+{
+    struct session *session = data;
+    endpoints_free(session->servers);
+    endpoints_free(session->poll_servers);
+    g_free(session->known_servers);
+    g_free(session->node);
+    g_free(session);
+}
+
+struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
+                             const char *token, const char *node, int lease_socket,
+                             struct reports *reports, const struct session_hooks *hooks,
+                             GError **error)
+{
+    struct session *session = g_new0(struct session, 1);
+    const struct renewer_hooks renewer_hooks = {session, on_granted, on_refused, on_renewal_failed};
+    session->loop = loop;
+    session->node = g_strdup(node);
+    session->reports = reports;
+    session->hooks = *hooks;
+    session->servers = endpoints_new(servers);
+    session->poll_servers = endpoints_new(servers);
+    if (session->servers == NULL) {
+        g_set_error(error, G_IO_CHANNEL_ERROR, G_IO_CHANNEL_ERROR_INVAL,
+                    "'%s' is not a list of servers (host:port,host:port)", servers);
+        goto fail;
+    }
+    endpoints_spread(session->servers, node);
+    endpoints_spread(session->poll_servers, node);
+    if ((session->client = client_open(loop, error)) == NULL) goto fail;
+    client_set_tls(session->client, tls);
+    client_set_token(session->client, token);
+    session->renewer =
+        renewer_open(loop, servers, tls, token, node, lease_socket, &renewer_hooks, error);
+    if (session->renewer == NULL) goto close_client;
+    open_exchange(session, &session->registering, session->servers, send_registration);
+    open_exchange(session, &session->polling, session->poll_servers, session_poll);
+    open_exchange(session, &session->reporting, session->servers, session_send_reports);
+    deadline_open(&session->poll_begins, loop, session_poll_is_late, session);
+    deadline_open(&session->renewals_begin, loop, begin_renewals, session);
+    deadline_open(&session->leave_limit, loop, leave_limit_passed, session);
+    return session;
+close_client:
+    client_close(session->client, session_free, session);
+    return NULL;
+fail:
+    session_free(session);
+    return NULL;
+}
+
+void session_start(struct session *session, const struct lease *lease)
+{
+    g_assert(session->id == 0);
+    session->lease = *lease;
+    exchange_later(&session->registering, 0);
+}
+
+uint64_t session_id(const struct session *session)
+{
+    return session->id;
+}
+
+char **session_urls(const struct session *session, const char *path)
+{
+    return endpoints_urls(session->poll_servers, path);
+}
+
+uint64_t session_newest_index(const struct session *session)
+{
+    return session->min_index;
+}
+
+static void last_closed(uv_handle_t *handle)
+{
+    const struct deadline *last = handle->data;
+    session_free(last->data);
+}
+
+/* libuv calls close callbacks in no fixed order, so the handle that frees the session closes
+ * last. */
+static void client_closed(void *data)
+{
+    struct session *session = data;
+    uv_close((uv_handle_t *)&session->leave_limit.timer, last_closed);
+}
+
+void session_close(struct session *session)
+{
+    if (session == NULL) return;
+    renewer_close(session->renewer);
+    exchange_close(&session->registering);
+    exchange_close(&session->polling);
+    exchange_close(&session->reporting);
+    deadline_close(&session->poll_begins);
+    deadline_close(&session->renewals_begin);
+    deadline_set(&session->leave_limit, UINT64_MAX);
+    client_close(session->client, client_closed, session);
+}

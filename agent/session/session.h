@@ -1,0 +1,59 @@
+/* session.h — the agent's session with the servers: registers, polls for assignments, sends
+ * reports. Another thread renews the lease (renewer.h). Loop thread only. */
+#ifndef BROOD_AGENT_SESSION_SESSION_H
+#define BROOD_AGENT_SESSION_SESSION_H
+
+#include "agent/decide/lease.h"
+#include "agent/decide/reports.h"
+#include "model/brood.pb-c.h"
+#include "tls/watch.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+/* Answers are borrowed for the time of the call. */
+struct session_hooks {
+    void *data;
+    /* Builds the registration. The session frees it. */
+    Brood__AgentRegistration *(*describe)(void *data);
+    /* Registered: kill what belongs elsewhere, and put all statuses into the reports again. */
+    void (*registered)(const Brood__AgentRegistered *answer, void *data);
+    void (*lease)(const struct lease *lease, void *data); /* extended; the warden knows */
+    void (*assignments)(const Brood__Assignments *answer, bool whole, void *data);
+    void (*ended_known)(const Brood__ChildStatus *status,
+                        void *data);     /* an end has been reported */
+    void (*left)(bool told, void *data); /* after session_leave */
+    /* The cluster has other servers than before: "host:port,host:port". May be NULL. */
+    void (*servers)(const char *servers, void *data);
+    bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
+};
+
+struct session;
+/* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports`. */
+struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
+                             const char *token, const char *node, int lease_socket,
+                             struct reports *reports, const struct session_hooks *hooks,
+                             GError **error);
+/* 0: not registered. */
+uint64_t session_id(const struct session *session);
+/* The newest revision that any server has told it of; 0: none has yet. */
+uint64_t session_newest_index(const struct session *session);
+/* As endpoints_urls, of the servers; first that which gave the last assignments. */
+char **session_urls(const struct session *session, const char *path);
+/* Freed by the loop's later turns, which must still be run. No hook is called any more. */
+void session_close(struct session *session);
+
+/* Begins; registers until a server takes it, and again whenever the session is over. `lease` is
+ * what is known of an earlier one. */
+void session_start(struct session *session, const struct lease *lease);
+
+/* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
+void session_report(struct session *session, uint64_t wait_ms);
+/* Stops polling, and holds reports back until session_leave, so that the leader does not assign
+ * stopped children here again. Renewals go on. */
+void session_hold(struct session *session);
+/* Sends the final report. Calls `left` when it is acknowledged, or after `limit_ms`. */
+void session_leave(struct session *session, uint64_t limit_ms);
+
+#endif

@@ -1,0 +1,18 @@
+/* waits.h — records the blocking calls in progress (disk, name service), so that the renewer can
+ * report why the agent is stalled. Any thread; never blocks. */
+#ifndef BROOD_AGENT_SESSION_WAITS_H
+#define BROOD_AGENT_SESSION_WAITS_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define WAITS_TEXT_SIZE 128
+
+/* `what` is "VERB-ing …" ("looking up user 'web'"), cut where it is too long. Returns a number for
+ * waits_end; 0 when so much is waited for that this one is not noted. */
+unsigned waits_begin(const char *what, ...) __attribute__((format(printf, 1, 2)));
+void waits_end(unsigned number);
+/* How long the longest one has lasted, and what it is; 0 and "" when nothing is waited for. */
+uint64_t waits_longest(char text[static WAITS_TEXT_SIZE]);
+
+#endif

@@ -1,0 +1,312 @@
+#include "agent/start/launch.h"
+#include "agent/decide/check_policy.h"
+#include "agent/decide/environment.h"
+#include "agent/decide/restart_policy.h"
+#include "agent/start/account.h"
+#include "agent/start/data_directory.h"
+#include "agent/start/port_owner.h"
+#include "base/message.h"
+#include "model/auth/secrets.h"
+#include "model/spec/artifact.h"
+#include "model/spec/signals.h"
+#include "model/spec/spec.h"
+#include <string.h>
+#include <unistd.h>
+
+/* Below the range from which the kernel takes ports for outgoing connections. */
+#define PORT_FIRST 20000u
+#define PORT_COUNT 12000u
+
+struct launch {
+    char *node, *data_dir;
+    bool keeps_users_apart;
+    GHashTable *ports; /* number → the name of the child that has it, a slash, its label */
+    struct port_owners *owners;
+    GMutex mutex;       /* of `own` */
+    struct account own; /* the agent's own user; no name: not looked up yet */
+};
+
+struct launch *launch_new(const char *node, const char *data_dir)
+{
+    struct launch *launch = g_new0(struct launch, 1);
+    launch->node = g_strdup(node);
+    launch->data_dir = g_strdup(data_dir);
+    launch->ports = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    launch->owners = port_owners_new();
+    g_mutex_init(&launch->mutex);
+    return launch;
+}
+
+void launch_keep_users_apart(struct launch *launch)
+{
+    launch->keeps_users_apart = true;
+}
+
+void launch_free(struct launch *launch)
+{
+    if (launch == NULL) return;
+    g_hash_table_destroy(launch->ports);
+    port_owners_free(launch->owners);
+    g_free(launch->node);
+    g_free(launch->data_dir);
+    account_clear(&launch->own);
+    g_mutex_clear(&launch->mutex);
+    g_free(launch);
+}
+
+/* ---------------------------------------------------------------- ports */
+
+/* Starts at a hash of the names, so that agents on one machine rarely collide. After a failed start
+ * the child gets the same port again. */
+static unsigned choose_port(struct launch *launch, const char *name, const char *label)
+{
+    g_autofree char *whole = g_strjoin("/", launch->node, name, label, NULL);
+    const char *own = whole + strlen(launch->node) + 1;
+    unsigned start = (unsigned)(restart_seed(whole, 0, 0) % PORT_COUNT);
+    for (unsigned i = 0; i < PORT_COUNT; i++) {
+        unsigned number = PORT_FIRST + (start + i) % PORT_COUNT;
+        const char *owner = g_hash_table_lookup(launch->ports, GUINT_TO_POINTER(number));
+        if (owner != NULL && strcmp(owner, own) != 0) continue;
+        if (port_is_free(number)) return number;
+    }
+    return 0;
+}
+
+static uint32_t port_in_status(const Brood__ChildStatus *status, const char *label)
+{
+    for (size_t i = 0; i < status->n_ports; i++)
+        if (strcmp(status->ports[i]->key, label) == 0) return status->ports[i]->value;
+    return 0;
+}
+
+void launch_free_ports(Brood__PortEntry **ports, size_t count)
+{
+    for (size_t i = 0; ports != NULL && i < count; i++)
+        message_free(ports[i]);
+    g_free(ports);
+}
+
+static char *describe_taken(struct launch *launch, const char *label, unsigned number)
+{
+    g_autofree char *owner = port_owners_describe(launch->owners, number);
+    return g_strdup_printf("port %u ('%s') is taken by %s", number, label, owner);
+}
+
+char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status)
+{
+    for (size_t i = 0; i < status->n_ports; i++) {
+        unsigned number = status->ports[i]->value;
+        if (!port_is_whole(number) && port_owners_know(launch->owners, number))
+            return describe_taken(launch, status->ports[i]->key, number);
+    }
+    return NULL;
+}
+
+/* The number for one port of a spec, or 0 with `failure`. A dynamic port is kept while it is
+ * free. */
+static uint32_t choose_number(struct launch *launch, const Brood__ChildSpec *spec, size_t i,
+                              const Brood__ChildStatus *status, struct start_failure *failure)
+{
+    const char *label = spec->ports[i]->key;
+    uint32_t number = spec->ports[i]->value;
+    if (number != 0 && port_is_taken(number)) {
+        g_autofree char *taken = describe_taken(launch, label, number);
+        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN, true, "%s", taken);
+        return 0;
+    }
+    if (number != 0) return number;
+    number = port_in_status(status, label);
+    if (number != 0 && !port_is_whole(number)) number = 0;
+    if (number == 0) number = choose_port(launch, spec->name, label);
+    if (number == 0) {
+        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
+                                    "no free port for '%s'", label);
+    }
+    return number;
+}
+
+Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
+                                       const Brood__ChildStatus *status, size_t *count,
+                                       struct start_failure *failure)
+{
+    Brood__PortEntry **ports = g_new0(Brood__PortEntry *, spec->n_ports + 1);
+    for (size_t i = 0; i < spec->n_ports; i++) {
+        uint32_t number = choose_number(launch, spec, i, status, failure);
+        if (number == 0) {
+            launch_free_ports(ports, i);
+            return NULL;
+        }
+        g_hash_table_replace(launch->ports, GUINT_TO_POINTER(number),
+                             g_strjoin("/", spec->name, spec->ports[i]->key, NULL));
+        ports[i] = message_new(&brood__port_entry__descriptor);
+        ports[i]->key = g_strdup(spec->ports[i]->key);
+        ports[i]->value = number;
+    }
+    *count = spec->n_ports;
+    return ports;
+}
+
+static gboolean is_of_name(gpointer number, gpointer owner, gpointer name)
+{
+    (void)number;
+    size_t size = strlen(name);
+    return strncmp(owner, name, size) == 0 && ((const char *)owner)[size] == '/';
+}
+
+void launch_release(struct launch *launch, const char *name)
+{
+    g_hash_table_foreach_remove(launch->ports, is_of_name, (gpointer)(uintptr_t)name);
+}
+
+/* ---------------------------------------------------------------- the order */
+
+/* An abstract socket needs no clean-up. The name is random so that nobody can bind it first. */
+char *launch_name_notify_socket(void)
+{
+    return g_strdup_printf("@brood-notify/%08x%08x%08x%08x", g_random_int(), g_random_int(),
+                           g_random_int(), g_random_int());
+}
+
+static void take_account(struct warden_start *start, const struct account *account)
+{
+    start->set_user = 1;
+    start->uid = account->uid;
+    start->gid = account->gid;
+    start->group_count = account->group_count;
+    memcpy(start->groups, account->groups, account->group_count * sizeof start->groups[0]);
+}
+
+static void take_spec(struct warden_start *start, const Brood__ChildSpec *spec)
+{
+    const Brood__Limits *limits = spec->limits;
+    start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
+    start->umask &= 0777; /* as umask(2) does; the warden refuses more */
+    start->ends_with_lease = spec_ends_with_lease(spec);
+    start->shutdown_ms = spec->shutdown_ms;
+    start->stop_signal = signal_from_name(spec->stop_signal);
+    start->channel = spec->channel;
+    if (limits == NULL) return;
+    start->has_nofile = limits->has_nofile;
+    start->nofile = limits->has_nofile ? limits->nofile : 0;
+    start->limits[WARDEN_MEMORY] = limits->memory_bytes;
+    start->limits[WARDEN_CPU] = limits->cpu_millis;
+    start->limits[WARDEN_PIDS] = limits->pids;
+}
+
+/* Must the process change its user? Not if an unprivileged agent is that user already. */
+static bool is_another(const char *user, const struct account *account)
+{
+    if (user == NULL) return false;
+    return geteuid() == 0 || account->uid != geteuid() ||
+           (strchr(user, ':') != NULL && account->gid != getegid());
+}
+
+/* Looked up lazily: adopting running children must not wait for a name service. */
+static const struct account *own_account(struct launch *launch, struct start_failure *failure)
+{
+    g_mutex_lock(&launch->mutex);
+    bool found = launch->own.name != NULL || account_find(NULL, &launch->own, failure);
+    g_mutex_unlock(&launch->mutex);
+    return found ? &launch->own : NULL;
+}
+
+void launch_look_up_own(struct launch *launch)
+{
+    struct start_failure failure; /* launch_prepare tries again, and reports it */
+    own_account(launch, &failure);
+}
+
+bool launch_knows_own(struct launch *launch)
+{
+    if (!g_mutex_trylock(&launch->mutex)) return false; /* it is being looked up */
+    bool known = launch->own.name != NULL;
+    g_mutex_unlock(&launch->mutex);
+    return known;
+}
+
+/* Another try may help: the next epoch fetches the values again, perhaps from another server. */
+static bool check_secrets(const Brood__ChildSpec *spec, struct start_failure *failure)
+{
+    const Brood__ChildStatus__Failure class = BROOD__CHILD_STATUS__FAILURE__START_FAILED;
+    const Brood__SecretEntry *missing = secrets_find_missing(spec);
+    if (missing == NULL) return true;
+    const char *key = missing->value->sealed_with;
+    if (key == NULL) {
+        *failure =
+            start_failure_of(class, true, "this node lacks its secret '%.64s'", missing->key);
+    } else {
+        *failure = start_failure_of(class, true,
+                                    "its secret '%.64s' cannot be opened: put the key %s back "
+                                    "into --secrets-key-file, or set the secret again",
+                                    missing->key, key);
+    }
+    return false;
+}
+
+static char *directory_of(const struct launch *launch, const char *name)
+{
+    return g_build_filename(launch->data_dir, "data", name, NULL);
+}
+
+void launch_restore_directory(const struct launch *launch, const char *name)
+{
+    struct start_failure failure; /* the next launch_prepare reports it */
+    g_autofree char *path = directory_of(launch, name);
+    data_directory_make(path, &(struct warden_start){.set_user = 0}, &failure);
+}
+
+bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
+                    const Brood__ChildStatus *status, const struct account *account,
+                    struct launch_order *order, struct start_failure *failure)
+{
+    g_assert(account != NULL || assignment->spec->user == NULL);
+    const Brood__ChildSpec *spec = assignment->spec;
+    if (!check_secrets(spec, failure)) return false;
+    if (account == NULL) account = own_account(launch, failure);
+    if (account == NULL) return false;
+    g_autofree char *data_dir = directory_of(launch, spec->name);
+    g_autofree char *notify_socket = spec_uses_notify(spec) ? launch_name_notify_socket() : NULL;
+    g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
+    g_autofree char *artifacts =
+        folder != NULL ? g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, folder, NULL)
+                       : NULL;
+    struct environment_facts facts = {
+        .node = launch->node,
+        .data_dir = data_dir,
+        .artifacts = artifacts,
+        .generation = assignment->generation,
+        .epoch = assignment->epoch,
+        .incarnation = status->incarnation,
+        .ports = status->ports,
+        .port_count = status->n_ports,
+        .user = account->name,
+        .home = account->home,
+        .shell = account->shell,
+        .notify_socket = notify_socket,
+        .watchdog_usec = check_watchdog_usec(spec),
+    };
+    *order = (struct launch_order){.directory = NULL};
+    struct warden_start *start = &order->message;
+    g_strlcpy(start->identity.name, spec->name, sizeof start->identity.name);
+    start->identity.epoch = assignment->epoch;
+    start->identity.incarnation = status->incarnation;
+    start->notify = notify_socket != NULL;
+    take_spec(start, spec);
+    if (is_another(spec->user, account)) take_account(start, account);
+    bool made = (!launch->keeps_users_apart || data_directory_claim(data_dir, start, failure)) &&
+                data_directory_make(data_dir, start, failure);
+    if (made) {
+        order->variables = environment_variables(spec, &facts);
+        order->arguments = environment_arguments(spec, order->variables);
+        order->directory = environment_directory(spec, order->variables);
+    }
+    return made;
+}
+
+void launch_order_clear(struct launch_order *order)
+{
+    g_strfreev(order->arguments);
+    g_strfreev(order->variables);
+    g_free(order->directory);
+    *order = (struct launch_order){.arguments = NULL};
+}

@@ -1,0 +1,47 @@
+/* launch.h — turns a spec into a start message for the warden: arguments, environment, ports, user,
+ * limits. Loop thread only, unless noted. */
+#ifndef BROOD_AGENT_START_LAUNCH_H
+#define BROOD_AGENT_START_LAUNCH_H
+
+#include "agent/decide/start_failure.h"
+#include "agent/start/account.h"
+#include "agent/warden_link.h"
+#include "model/brood.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+
+struct launch;
+/* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. */
+struct launch *launch_new(const char *node, const char *data_dir);
+void launch_free(struct launch *launch);
+/* From now on no user inherits the data directory of another. Before any launch_prepare. */
+void launch_keep_users_apart(struct launch *launch);
+
+/* The numbers for a spec's ports: those of `status` where it has them, else as the spec says, or
+ * free ones that no other child of this agent has. NULL-terminated, newly allocated, for
+ * launch_free_ports; NULL with `failure` when there is none. */
+Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
+                                       const Brood__ChildStatus *status, size_t *count,
+                                       struct start_failure *failure);
+void launch_free_ports(Brood__PortEntry **ports, size_t count);
+/* After a child's end: says which of its ports another program holds. For g_free; NULL if none. */
+char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status);
+/* The child is gone: others may have its ports. */
+void launch_release(struct launch *launch, const char *name);
+
+/* Fills `order`, for launch_order_clear, and makes the child's directory. `status` gives
+ * incarnation and ports; `account` is NULL if the spec names no user. Any thread. */
+bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
+                    const Brood__ChildStatus *status, const struct account *account,
+                    struct launch_order *order, struct start_failure *failure);
+/* Makes the directory of a child without a user again, if it is missing and that is possible. */
+void launch_restore_directory(const struct launch *launch, const char *name);
+/* Looks up the agent's own user, once. May block. Any thread. */
+void launch_look_up_own(struct launch *launch);
+/* Waits for nothing. */
+bool launch_knows_own(struct launch *launch);
+void launch_order_clear(struct launch_order *order);
+/* A new value for NOTIFY_SOCKET, for g_free. Any thread. */
+char *launch_name_notify_socket(void);
+
+#endif

@@ -1,0 +1,194 @@
+#include "agent/start/port_owner.h"
+#include "agent/checks/listener.h"
+#include <arpa/inet.h>
+#include <errno.h>
+#include <glib.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* 127.255.255.254: a loopback address that no program binds by itself. */
+#define UNUSED_ADDRESS 0x7ffffffeu
+#define LINKS_READ_MAX 100000 /* descriptors of all processes that are looked at */
+#define FRESH_TIMES 20        /* a scan is cached for this many times its duration */
+
+static int bind_there(const void *address, socklen_t size, int reuse)
+{
+    int family = ((const struct sockaddr *)address)->sa_family;
+    int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) return errno;
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof reuse);
+    if (family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &(int){1}, sizeof(int));
+    int error = bind(fd, address, size) == 0 ? 0 : errno;
+    close(fd);
+    return error;
+}
+
+/* The errno of a bind, or 0. */
+static int try_ip4(in_addr_t address, unsigned number, int reuse)
+{
+    struct sockaddr_in four = {.sin_family = AF_INET,
+                               .sin_addr.s_addr = htonl(address),
+                               .sin_port = htons((uint16_t)number)};
+    return bind_there(&four, sizeof four, reuse);
+}
+
+/* The machine may have no IPv6. */
+static int try_ip6(unsigned number, int reuse)
+{
+    struct sockaddr_in6 six = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)number)};
+    int error = bind_there(&six, sizeof six, reuse);
+    return error == EAFNOSUPPORT || error == EADDRNOTAVAIL ? 0 : error;
+}
+
+bool port_is_free(unsigned number)
+{
+    return try_ip4(INADDR_ANY, number, 0) == 0 && try_ip6(number, 0) == 0;
+}
+
+bool port_is_whole(unsigned number)
+{
+    return try_ip4(INADDR_ANY, number, 1) != EADDRINUSE && try_ip6(number, 1) != EADDRINUSE;
+}
+
+bool port_is_taken(unsigned number)
+{
+    return try_ip4(UNUSED_ADDRESS, number, 1) == EADDRINUSE;
+}
+
+struct port_owners {
+    GHashTable *sockets; /* port → the inode of a socket that has it */
+    GHashTable *pids;    /* inode → the first process that holds the socket; 0: none is seen */
+    int64_t fresh_until_us;
+};
+
+struct port_owners *port_owners_new(void)
+{
+    struct port_owners *owners = g_new0(struct port_owners, 1);
+    owners->sockets = g_hash_table_new(NULL, NULL);
+    owners->pids = g_hash_table_new(NULL, NULL);
+    return owners;
+}
+
+void port_owners_free(struct port_owners *owners)
+{
+    if (owners == NULL) return;
+    g_hash_table_destroy(owners->sockets);
+    g_hash_table_destroy(owners->pids);
+    g_free(owners);
+}
+
+static void read_sockets(struct port_owners *owners, const char *path)
+{
+    char line[512];
+    FILE *file = fopen(path, "re");
+    while (file != NULL && fgets(line, sizeof line, file) != NULL) {
+        unsigned port;
+        unsigned long inode;
+        if (sscanf(line, "%*s %*[0-9A-Fa-f]:%x %*s %*s %*s %*s %*s %*s %*s %lu", &port, &inode) !=
+                2 ||
+            inode == 0)
+            continue;
+        g_hash_table_insert(owners->sockets, GUINT_TO_POINTER(port), GSIZE_TO_POINTER(inode));
+    }
+    if (file != NULL) fclose(file);
+}
+
+static void read_descriptors(struct port_owners *owners, const char *pid, unsigned *links)
+{
+    g_autofree char *path = g_strdup_printf("/proc/%s/fd", pid);
+    g_autoptr(GDir) descriptors = g_dir_open(path, 0, NULL);
+    const char *descriptor;
+    while (descriptors != NULL && *links < LINKS_READ_MAX &&
+           (descriptor = g_dir_read_name(descriptors)) != NULL) {
+        char target[64];
+        unsigned long inode = 0;
+        g_autofree char *link = g_build_filename(path, descriptor, NULL);
+        ssize_t size = readlink(link, target, sizeof target - 1);
+        *links += 1;
+        if (size <= 0) continue;
+        target[size] = '\0';
+        if (sscanf(target, "socket:[%lu]", &inode) == 1 &&
+            !g_hash_table_contains(owners->pids, GSIZE_TO_POINTER(inode)))
+            g_hash_table_insert(owners->pids, GSIZE_TO_POINTER(inode),
+                                GUINT_TO_POINTER((unsigned)strtoul(pid, NULL, 10)));
+    }
+}
+
+static void look(struct port_owners *owners)
+{
+    unsigned links = 0;
+    int64_t began_us = g_get_monotonic_time();
+    g_hash_table_remove_all(owners->sockets);
+    g_hash_table_remove_all(owners->pids);
+    read_sockets(owners, "/proc/net/tcp");
+    read_sockets(owners, "/proc/net/tcp6");
+    g_autoptr(GDir) processes = g_dir_open("/proc", 0, NULL);
+    const char *pid;
+    while (processes != NULL && (pid = g_dir_read_name(processes)) != NULL)
+        if (g_ascii_isdigit(pid[0])) read_descriptors(owners, pid, &links);
+    int64_t ended_us = g_get_monotonic_time();
+    owners->fresh_until_us = ended_us + FRESH_TIMES * (ended_us - began_us);
+}
+
+/* The name of the child that a process belongs to; NULL: none that can be seen. */
+static char *child_of(unsigned pid)
+{
+    static const char variable[] = "BROOD_NAME=";
+    g_autofree char *path = g_strdup_printf("/proc/%u/environ", pid);
+    g_autofree char *text = NULL;
+    gsize size = 0;
+    if (!g_file_get_contents(path, &text, &size, NULL)) return NULL;
+    for (const char *at = text; at < text + size; at += strlen(at) + 1)
+        if (g_str_has_prefix(at, variable)) return g_strdup(at + strlen(variable));
+    return NULL;
+}
+
+static char *describe(unsigned pid)
+{
+    g_autofree char *path = g_strdup_printf("/proc/%u/comm", pid);
+    g_autofree char *program = NULL;
+    g_autofree char *child = child_of(pid);
+    if (!g_file_get_contents(path, &program, NULL, NULL)) program = g_strdup("?");
+    g_strchomp(program);
+    return child != NULL ? g_strdup_printf("child '%.64s' (pid %u, %s)", child, pid, program)
+                         : g_strdup_printf("pid %u (%s)", pid, program);
+}
+
+/* 0: no visible process. Scans again for a socket that the cache does not have. */
+static unsigned pid_of(struct port_owners *owners, gpointer inode)
+{
+    if (g_get_monotonic_time() >= owners->fresh_until_us ||
+        !g_hash_table_contains(owners->pids, inode))
+        look(owners);
+    if (!g_hash_table_contains(owners->pids, inode)) g_hash_table_insert(owners->pids, inode, NULL);
+    return GPOINTER_TO_UINT(g_hash_table_lookup(owners->pids, inode));
+}
+
+/* Prefers a listening socket. */
+static gpointer socket_of(struct port_owners *owners, unsigned number)
+{
+    unsigned long listening = listener_socket(number);
+    if (listening != 0) return GSIZE_TO_POINTER(listening);
+    if (g_get_monotonic_time() >= owners->fresh_until_us) look(owners);
+    return g_hash_table_lookup(owners->sockets, GUINT_TO_POINTER(number));
+}
+
+bool port_owners_know(struct port_owners *owners, unsigned number)
+{
+    return pid_of(owners, socket_of(owners, number)) != 0;
+}
+
+char *port_owners_describe_socket(struct port_owners *owners, unsigned long inode)
+{
+    unsigned pid = pid_of(owners, GSIZE_TO_POINTER(inode));
+    return pid != 0 ? describe(pid) : g_strdup("a process that cannot be seen from here");
+}
+
+char *port_owners_describe(struct port_owners *owners, unsigned number)
+{
+    return port_owners_describe_socket(owners, GPOINTER_TO_SIZE(socket_of(owners, number)));
+}

@@ -1,0 +1,18 @@
+/* runner_order.h — rewrites a finished launch_order so that it starts a runner (runner/),
+ * which then starts the command. Any thread; nothing blocks. */
+#ifndef BROOD_AGENT_START_RUNNER_ORDER_H
+#define BROOD_AGENT_START_RUNNER_ORDER_H
+
+#include "agent/warden_link.h"
+#include "model/brood.pb-c.h"
+
+/* Call it once, before any other: the runner is installed beside the program `warden`. */
+void runner_order_locate(const char *warden);
+/* `weak`: the node has no cgroups. */
+void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak);
+/* The command of `spec` is a check of the child whose runner has this pid. */
+void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t runner);
+/* How long a runner may outlast the time to stop, in milliseconds. */
+uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec);
+
+#endif

@@ -1,0 +1,131 @@
+#include "agent/store/agent_identity.h"
+#include "agent/store/store.h"
+#include "base/fail_errno.h"
+#include "base/random.h"
+#include "base/small_file.h"
+#include "model/limits.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
+#define MACHINE_ID_FILE "/etc/machine-id"
+#define ID_SIZE 32
+G_STATIC_ASSERT(ID_SIZE == 2 * RANDOM_ID_BYTES);
+
+/* A machine's id is not to be shown to others as it is: see machine-id(5). */
+static char *machine_digest(void)
+{
+    g_autofree char *machine = small_file_read(MACHINE_ID_FILE, NULL);
+    if (machine == NULL || machine[0] == '\0') return g_strdup("none");
+    g_autofree char *salted = g_strconcat("brood agent ", machine, NULL);
+    char *digest = g_compute_checksum_for_string(G_CHECKSUM_SHA256, salted, -1);
+    digest[ID_SIZE] = '\0';
+    return digest;
+}
+
+/* ---------------------------------------------------------------- the id and its place */
+
+struct place {
+    char id[ID_SIZE + 1], machine[ID_SIZE + 1], boot_id[64];
+    uintmax_t inode, device;
+};
+
+/* Device numbers may change at a reboot. */
+static bool is_here(const struct place *place, const struct identity *identity,
+                    const struct stat *status)
+{
+    return strlen(place->id) == ID_SIZE && strcmp(place->machine, identity->machine) == 0 &&
+           place->inode == status->st_ino &&
+           (strcmp(place->boot_id, identity->boot_id) != 0 || place->device == status->st_dev);
+}
+
+/* Replaces the file durably: a reboot must not bring an older one back. Its own inode is in it. */
+static bool write_place(const struct identity *identity, const char *path, GError **error)
+{
+    g_autofree char *new_path = g_strconcat(path, ".new", NULL);
+    int file = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (file < 0) return fail_errno(error, "create", new_path);
+    struct stat status;
+    bool written =
+        fstat(file, &status) == 0 &&
+        dprintf(file, "%s %s %ju %s %ju\n", identity->id, identity->machine,
+                (uintmax_t)status.st_ino, identity->boot_id, (uintmax_t)status.st_dev) > 0 &&
+        fsync(file) == 0;
+    if (!written) fail_errno(error, "write", new_path);
+    close(file);
+    if (!written) return false;
+    return rename(new_path, path) == 0 || fail_errno(error, "rename to", path);
+}
+
+static bool read_place(struct identity *identity, const char *path, struct place *place)
+{
+    struct stat status;
+    g_autofree char *text = small_file_read(path, NULL);
+    if (text == NULL || stat(path, &status) != 0) return false;
+    bool whole = sscanf(text, "%32s %32s %ju %63s %ju", place->id, place->machine, &place->inode,
+                        place->boot_id, &place->device) == 5;
+    identity->was_copied = !whole || !is_here(place, identity, &status);
+    return !identity->was_copied;
+}
+
+static bool open_id(struct identity *identity, const char *directory, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "agent-id", NULL);
+    struct place place;
+    if (read_place(identity, path, &place)) {
+        identity->id = g_strdup(place.id);
+        identity->same_boot = strcmp(place.boot_id, identity->boot_id) == 0;
+        return identity->same_boot || write_place(identity, path, error);
+    }
+    identity->is_new = true;
+    identity->id = random_id_new(error);
+    return identity->id != NULL;
+}
+
+/* ---------------------------------------------------------------- its starts */
+
+static bool open_instance(struct identity *identity, const char *directory, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "instances", NULL);
+    g_autofree char *text = identity->is_new ? NULL : small_file_read(path, NULL);
+    g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", LIMIT_AGENT_STARTS + 1);
+    identity->former = g_ptr_array_new_with_free_func(g_free);
+    identity->instance = random_id_new(error);
+    if (identity->instance == NULL) return false;
+    g_autoptr(GString) kept = g_string_new(identity->instance);
+    for (size_t i = 0; lines[i] != NULL && i < LIMIT_AGENT_STARTS; i++) {
+        if (strlen(lines[i]) != ID_SIZE) continue;
+        g_ptr_array_add(identity->former, g_strdup(lines[i]));
+        g_string_append_printf(kept, "\n%s", lines[i]);
+    }
+    g_string_append_c(kept, '\n');
+    return store_write_file(path, kept->str, kept->len, error);
+}
+
+bool identity_open(struct identity *identity, const char *directory, GError **error)
+{
+    *identity = (struct identity){.machine = machine_digest(),
+                                  .boot_id = small_file_read(BOOT_ID_FILE, NULL)};
+    if (identity->boot_id == NULL) return fail_errno(error, "read", BOOT_ID_FILE);
+    return open_id(identity, directory, error) && open_instance(identity, directory, error);
+}
+
+bool identity_settle(const struct identity *identity, const char *directory, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "agent-id", NULL);
+    return !identity->is_new || write_place(identity, path, error);
+}
+
+void identity_close(struct identity *identity)
+{
+    g_free(identity->id);
+    g_free(identity->boot_id);
+    g_free(identity->machine);
+    g_free(identity->instance);
+    if (identity->former != NULL) g_ptr_array_unref(identity->former);
+}

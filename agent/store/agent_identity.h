@@ -1,0 +1,30 @@
+/* agent_identity.h — the id of a data directory's agent, and of its recent starts.
+ *
+ * The id is stored with the machine's id and the inode of its own file. A copied or restored
+ * directory does not match them: its agent takes a new id and drops the original's records. A clone
+ * of a whole machine does match; the servers detect it by `instance` and `former`
+ * (raft_fsm/commands/nodes.c). */
+#ifndef BROOD_AGENT_STORE_AGENT_IDENTITY_H
+#define BROOD_AGENT_STORE_AGENT_IDENTITY_H
+
+#include <glib.h>
+#include <stdbool.h>
+
+struct identity {
+    char *id;          /* of the agent: 32 hexadecimal digits */
+    char *boot_id;     /* the kernel's, one for each boot */
+    char *machine;     /* a digest of /etc/machine-id; "none" where there is none */
+    char *instance;    /* of this start */
+    GPtrArray *former; /* the starts before it, newest first; at most LIMIT_AGENT_STARTS */
+    bool is_new;       /* the id is new, so other files in the directory are not ours */
+    bool was_copied;   /* … because the one that was there belongs somewhere else */
+    bool same_boot;    /* the last start was on this boot */
+};
+
+/* Reads and makes what is missing, in a directory that exists. */
+bool identity_open(struct identity *identity, const char *directory, GError **error);
+/* Stores a new id. Call it after removing the other agent's records. */
+bool identity_settle(const struct identity *identity, const char *directory, GError **error);
+void identity_close(struct identity *identity);
+
+#endif

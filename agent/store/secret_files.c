@@ -1,0 +1,110 @@
+#include "agent/store/secret_files.h"
+#include "agent/store/store.h"
+#include "base/fail_errno.h"
+#include "base/message.h"
+#include "model/auth/secrets.h"
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Without it, the temporary file of "web" would be the file of "web.new". */
+#define SUFFIX ".secrets"
+
+/* A file is a packed Assignment with only the epoch and the secrets. */
+struct secret_files {
+    char *directory;
+    const struct secret_keys *keys;
+    /* name → uint64_t, the epoch in its file; NULL: an earlier agent wrote it */
+    GHashTable *epochs;
+};
+
+static char *path_of(const struct secret_files *files, const char *name)
+{
+    return g_strconcat(files->directory, "/", name, SUFFIX, NULL);
+}
+
+static void note_file(const struct record *record, void *data)
+{
+    struct secret_files *files = data;
+    g_hash_table_insert(files->epochs, g_strdup(record->name), NULL);
+}
+
+struct secret_files *secret_files_open(const char *data_dir, const struct secret_keys *keys,
+                                       struct record_file *records)
+{
+    struct secret_files *files = g_new0(struct secret_files, 1);
+    files->directory = g_build_filename(data_dir, "secrets", NULL);
+    files->keys = keys;
+    files->epochs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    g_autoptr(GDir) directory = g_dir_open(files->directory, 0, NULL);
+    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+        g_autofree char *path = g_build_filename(files->directory, file, NULL);
+        g_autofree char *name =
+            g_strndup(file, g_str_has_suffix(file, SUFFIX) ? strlen(file) - strlen(SUFFIX) : 0);
+        record_file_find(records, name, note_file, files, NULL);
+        if (!g_hash_table_contains(files->epochs, name)) unlink(path);
+    }
+    return files;
+}
+
+void secret_files_close(struct secret_files *files)
+{
+    if (files == NULL) return;
+    g_hash_table_destroy(files->epochs);
+    g_free(files->directory);
+    g_free(files);
+}
+
+static bool write_file(struct secret_files *files, Brood__ChildSpec *spec, uint64_t epoch,
+                       GError **error)
+{
+    Brood__ChildSpec secrets = BROOD__CHILD_SPEC__INIT;
+    Brood__Assignment content = BROOD__ASSIGNMENT__INIT;
+    secret_keys_seal(files->keys, spec);
+    secrets.secrets = spec->secrets;
+    secrets.n_secrets = spec->n_secrets;
+    content.spec = &secrets;
+    MESSAGE_SET(&content, epoch, epoch);
+    size_t size;
+    g_autofree uint8_t *bytes = message_pack(&content.base, &size);
+    g_autofree char *path = path_of(files, spec->name);
+    if (mkdir(files->directory, 0700) != 0 && errno != EEXIST)
+        return fail_errno(error, "make directory", files->directory);
+    if (!store_write_file(path, bytes, size, error)) return false;
+    g_hash_table_insert(files->epochs, g_strdup(spec->name), g_memdup2(&epoch, sizeof epoch));
+    return true;
+}
+
+bool secret_files_put(struct secret_files *files, Brood__Assignment *assignment, GError **error)
+{
+    Brood__ChildSpec *spec = assignment->spec;
+    const uint64_t *epoch = g_hash_table_lookup(files->epochs, spec->name);
+    /* Secrets do not change within an epoch. */
+    bool kept = (epoch != NULL && *epoch == assignment->epoch) ||
+                secrets_find_missing(spec) != NULL ||
+                write_file(files, spec, assignment->epoch, error);
+    secrets_drop_values(spec);
+    return kept;
+}
+
+void secret_files_get(const struct secret_files *files, Brood__Assignment *assignment)
+{
+    g_autofree char *path = path_of(files, assignment->spec->name), *bytes = NULL;
+    gsize size;
+    if (!g_file_get_contents(path, &bytes, &size, NULL)) return;
+    message_autofree Brood__Assignment *content =
+        brood__assignment__unpack(NULL, size, (const uint8_t *)bytes);
+    if (content == NULL || content->spec == NULL || content->epoch != assignment->epoch) return;
+    secret_keys_open(files->keys, content->spec);
+    secrets_swap(assignment->spec, content->spec);
+}
+
+bool secret_files_remove(struct secret_files *files, const char *name, GError **error)
+{
+    if (!g_hash_table_contains(files->epochs, name)) return true;
+    g_autofree char *path = path_of(files, name);
+    if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
+    g_hash_table_remove(files->epochs, name);
+    return true;
+}

@@ -1,0 +1,330 @@
+#include "agent/store/store.h"
+#include "agent/decide/formats/end_mark.h"
+#include "agent/disk_thread.h"
+#include "agent/session/waits.h"
+#include "agent/store/record_file.h"
+#include "agent/store/secret_files.h"
+#include "base/fail_errno.h"
+#include "base/message.h"
+#include "base/small_file.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <glib/gstdio.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define MANY_US (100 * G_TIME_SPAN_MILLISECOND) /* far below the disk thread's patience */
+
+/* One change on the disk. */
+struct write {
+    enum { WRITE_FILE, WRITE_RECORD, WRITE_RECORDS, WRITE_END, WRITE_GONE } kind;
+    const char *name; /* of the file or the record */
+    const void *bytes;
+    size_t size;
+    uint64_t epoch; /* WRITE_END: which one has ended, and how */
+    uint32_t mark;
+    GPtrArray *records; /* WRITE_RECORDS, and how many of them are done */
+    size_t done;
+};
+
+struct store {
+    char *directory;
+    struct disk_thread *disk; /* all writes */
+    struct record_file *records;
+    struct secret_files *secrets;
+    struct identity identity;
+    pid_t warden;
+    char *pid_file; /* NULL: not claimed yet */
+    /* The disk thread's while it is busy. A write may outlast its caller, so it points to copies.
+     */
+    struct write write;
+    char *name;
+    void *bytes;
+    GError *error;
+};
+
+bool store_write_file(const char *path, const void *bytes, size_t size, GError **error)
+{
+    g_autofree char *new_path = g_strconcat(path, ".new", NULL);
+    int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0) return fail_errno(error, "create", new_path);
+    errno = ENOSPC; /* what a short write means */
+    bool written = write(fd, bytes, size) == (ssize_t)size || fail_errno(error, "write", new_path);
+    if (close(fd) != 0 && written) written = fail_errno(error, "write", new_path);
+    if (written && rename(new_path, path) != 0) written = fail_errno(error, "rename to", path);
+    if (!written) unlink(new_path); /* on a full disk each byte counts */
+    return written;
+}
+
+/* The children and the lease of another agent must not be adopted. */
+static bool remove_foreign(const char *directory, GError **error)
+{
+    static const char *const names[] = {"children.records", "lease"};
+    for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
+        g_autofree char *path = g_build_filename(directory, names[i], NULL);
+        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
+    }
+    return true;
+}
+
+static bool open_identity(struct store *store, GError **error)
+{
+    struct identity *identity = &store->identity;
+    if (!identity_open(identity, store->directory, error)) return false;
+    return !identity->is_new || (remove_foreign(store->directory, error) &&
+                                 identity_settle(identity, store->directory, error));
+}
+
+struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error)
+{
+    if (g_mkdir_with_parents(directory, 0711) != 0) {
+        fail_errno(error, "make directory", directory);
+        return NULL;
+    }
+    struct store *store = g_new0(struct store, 1);
+    store->directory = g_strdup(directory);
+    store->warden = getppid();
+    g_autofree char *records = g_build_filename(directory, "children.records", NULL);
+    if (open_identity(store, error) &&
+        (store->records = record_file_open(records, error)) != NULL) {
+        store->secrets = secret_files_open(directory, keys, store->records);
+        store->disk = disk_thread_new();
+        return store;
+    }
+    store_close(store);
+    return NULL;
+}
+
+static void clear_write(struct store *store)
+{
+    g_clear_pointer(&store->name, g_free);
+    g_clear_pointer(&store->bytes, g_free);
+    g_clear_pointer(&store->write.records, g_ptr_array_unref);
+    g_clear_error(&store->error);
+}
+
+void store_close(struct store *store)
+{
+    if (store == NULL || !disk_thread_close(store->disk)) return;
+    clear_write(store);
+    g_free(store->directory);
+    g_free(store->pid_file);
+    record_file_close(store->records);
+    secret_files_close(store->secrets);
+    identity_close(&store->identity);
+    g_free(store);
+}
+
+const struct identity *store_identity(const struct store *store)
+{
+    return &store->identity;
+}
+
+bool store_claim(struct store *store, const char *pid_file, GError **error)
+{
+    g_autofree char *text = g_strdup_printf("%d\n", (int)getpid());
+    store->pid_file = g_strdup(pid_file);
+    return store_write_file(pid_file, text, strlen(text), error);
+}
+
+static bool check_claim(const struct store *store, GError **error)
+{
+    if (store->pid_file == NULL || getppid() == store->warden) return true;
+    g_autofree char *text = small_file_read(store->pid_file, NULL);
+    if (text != NULL && g_ascii_strtoll(text, NULL, 10) == getpid()) return true;
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_PERM,
+                "write to '%s': another agent has taken over", store->directory);
+    return false;
+}
+
+/* ---------------------------------------------------------------- writing */
+
+static void read_epoch(const struct record *stored, void *epoch)
+{
+    message_autofree Brood__AgentRecord *record =
+        brood__agent_record__unpack(NULL, stored->size, stored->bytes);
+    if (record != NULL && record->status != NULL) *(uint64_t *)epoch = record->status->epoch;
+}
+
+static void write_end(struct record_file *records, const struct write *write, GError **error)
+{
+    uint64_t epoch = 0;
+    if (!record_file_find(records, write->name, read_epoch, &epoch, error)) return;
+    uint32_t mark = epoch == write->epoch ? write->mark : RECORD_GONE;
+    record_file_mark(records, write->name, mark, error);
+}
+
+static bool has_secrets(const Brood__AgentRecord *record)
+{
+    const Brood__Assignment *assignment = record != NULL ? record->assignment : NULL;
+    return assignment != NULL && assignment->spec != NULL && assignment->spec->n_secrets > 0;
+}
+
+static void write_record(struct store *store, const struct write *write, GError **error)
+{
+    message_autofree Brood__AgentRecord *record =
+        brood__agent_record__unpack(NULL, write->size, write->bytes);
+    const char *name = write->name != NULL ? write->name : record->status->name;
+    if (!has_secrets(record)) {
+        if (record_file_append(store->records, name, write->bytes, write->size, error))
+            secret_files_remove(store->secrets, name, error);
+    } else if (secret_files_put(store->secrets, record->assignment, error)) {
+        size_t size;
+        g_autofree uint8_t *rest = message_pack(&record->base, &size);
+        record_file_append(store->records, name, rest, size, error);
+    }
+}
+
+static void write_records(struct store *store, struct write *write, GError **error)
+{
+    gint64 end_us = g_get_monotonic_time() + MANY_US;
+    while (write->done < write->records->len && *error == NULL) {
+        struct write one = {.kind = WRITE_RECORD};
+        one.bytes = g_bytes_get_data(g_ptr_array_index(write->records, write->done++), &one.size);
+        write_record(store, &one, error);
+        if (g_get_monotonic_time() >= end_us) return;
+    }
+}
+
+static void carry_out(struct store *store, struct write *write, GError **error)
+{
+    switch (write->kind) {
+    case WRITE_FILE: store_write_file(write->name, write->bytes, write->size, error); break;
+    case WRITE_RECORD: write_record(store, write, error); break;
+    case WRITE_RECORDS: write_records(store, write, error); break;
+    case WRITE_END: write_end(store->records, write, error); break;
+    case WRITE_GONE:
+        if (record_file_mark(store->records, write->name, RECORD_GONE, error))
+            secret_files_remove(store->secrets, write->name, error);
+        break;
+    }
+}
+
+static void write_in_thread(void *data)
+{
+    struct store *store = data;
+    unsigned wait = waits_begin("writing to '%s'", store->directory);
+    if (check_claim(store, &store->error)) carry_out(store, &store->write, &store->error);
+    waits_end(wait);
+}
+
+/* A write that times out may still happen. Writes never overtake each other, so the caller can
+ * simply try again. */
+static bool submit(struct store *store, struct write write, GError **error)
+{
+    if (!disk_thread_is_busy(store->disk)) {
+        clear_write(store);
+        write.name = store->name = g_strdup(write.name);
+        write.bytes = store->bytes = g_memdup2(write.bytes, write.size);
+        if (write.records != NULL) g_ptr_array_ref(write.records);
+        store->write = write;
+        if (disk_thread_run(store->disk, write_in_thread, store)) {
+            if (store->error == NULL) return true;
+            g_propagate_error(error, g_steal_pointer(&store->error));
+            return false;
+        }
+    }
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN, "write to '%s': it stands still",
+                store->directory);
+    return false;
+}
+
+bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
+                GError **error)
+{
+    return submit(store, (struct write){WRITE_RECORD, name, bytes, .size = size}, error);
+}
+
+size_t store_save_many(struct store *store, GPtrArray *records, GError **error)
+{
+    if (!submit(store, (struct write){WRITE_RECORDS, .records = records}, error)) return 0;
+    return store->write.done;
+}
+
+bool store_forget(struct store *store, const char *name, GError **error)
+{
+    return submit(store, (struct write){WRITE_GONE, .name = name}, error);
+}
+
+bool store_note_end(struct store *store, const Brood__ChildStatus *status, GError **error)
+{
+    struct write end = {WRITE_END, status->name, .epoch = status->epoch,
+                        .mark = end_mark_of(status)};
+    return submit(store, end, error);
+}
+
+static bool save_text(struct store *store, const char *name, const char *text, GError **error)
+{
+    g_autofree char *path = g_build_filename(store->directory, name, NULL);
+    return submit(store, (struct write){WRITE_FILE, path, text, .size = strlen(text)}, error);
+}
+
+bool store_save_lease(struct store *store, const struct store_lease *lease, GError **error)
+{
+    g_autofree char *text =
+        g_strdup_printf("%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", store->identity.boot_id,
+                        lease->end_ms, lease->lease_ms, lease->kill_budget_ms);
+    return save_text(store, "lease", text, error);
+}
+
+bool store_save_servers(struct store *store, const char *given, const char *servers, GError **error)
+{
+    g_autofree char *text = g_strdup_printf("%s\n%s\n", given, servers);
+    return save_text(store, "servers", text, error);
+}
+
+/* ---------------------------------------------------------------- reading */
+
+struct reader {
+    const struct secret_files *secrets;
+    void (*found)(const Brood__AgentRecord *record, void *data);
+    void *data;
+};
+
+static void read_record(const struct record *stored, void *data)
+{
+    const struct reader *reader = data;
+    message_autofree Brood__AgentRecord *record =
+        brood__agent_record__unpack(NULL, stored->size, stored->bytes);
+    if (record == NULL || record->status == NULL ||
+        g_strcmp0(record->status->name, stored->name) != 0)
+        return;
+    end_mark_apply(record->status, stored->mark);
+    if (has_secrets(record)) secret_files_get(reader->secrets, record->assignment);
+    reader->found(record, reader->data);
+}
+
+bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
+                void *data, GError **error)
+{
+    g_assert(!disk_thread_is_busy(store->disk));
+    struct reader reader = {store->secrets, found, data};
+    return record_file_each(store->records, read_record, &reader, error);
+}
+
+char *store_read_servers(const struct store *store, const char *given)
+{
+    g_autofree char *path = g_build_filename(store->directory, "servers", NULL);
+    g_autofree char *text = small_file_read(path, NULL);
+    char *end = text != NULL ? strchr(text, '\n') : NULL;
+    if (end == NULL) return NULL;
+    *end = '\0';
+    return strcmp(text, given) == 0 ? g_strdup(end + 1) : NULL;
+}
+
+bool store_read_lease(struct store *store, struct store_lease *lease)
+{
+    g_autofree char *path = g_build_filename(store->directory, "lease", NULL);
+    g_autofree char *text = small_file_read(path, NULL);
+    char boot_id[64];
+    struct store_lease read;
+    if (text == NULL || sscanf(text, "%63s %" SCNu64 " %" SCNu64 " %" SCNu64, boot_id, &read.end_ms,
+                               &read.lease_ms, &read.kill_budget_ms) != 4)
+        return false;
+    if (strcmp(boot_id, store->identity.boot_id) != 0) return false;
+    *lease = read;
+    return true;
+}

@@ -1,0 +1,66 @@
+/* store.h — what an agent keeps in its data directory: its identity, a record of each child, the
+ * lease and the servers' addresses. Loop thread only.
+ *
+ * A record keeps the next agent from starting an incarnation twice, so it stays until it is
+ * replaced or its epoch is over. Nothing is fsynced: no child survives a crash of the machine, and
+ * the servers then say what is to run.
+ *
+ * No write waits for more than a second: on a stalled disk it fails as on a full one. */
+#ifndef BROOD_AGENT_STORE_STORE_H
+#define BROOD_AGENT_STORE_STORE_H
+
+#include "agent/store/agent_identity.h"
+#include "model/auth/secret_sealing.h"
+#include "model/brood.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct store;
+/* Creates the directory and the agent's identity if needed. Borrows `keys`, which seal the
+ * children's secrets and may be NULL. */
+struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error);
+void store_close(struct store *store);
+/* A copied directory gets a new identity, and loses the records and the lease. */
+const struct identity *store_identity(const struct store *store);
+/* Writes our pid to `pid_file`. The directory's lock is the warden's, so once
+ * that has died, every write fails unless the file still names us: an agent that was paused must
+ * not write over its successor. */
+bool store_claim(struct store *store, const char *pid_file, GError **error);
+
+/* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
+bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
+                GError **error);
+/* The same for the GBytes of several, which must not change afterwards, in one wait. Returns how
+ * many are saved, from the first on: on a slow disk not all. 0 on an error; some may be saved. */
+size_t store_save_many(struct store *store, GPtrArray *records, GError **error);
+/* Deletes the record of `name`. Works on a full disk. */
+bool store_forget(struct store *store, const char *name, GError **error);
+/* Marks the child's record as ended (end_mark.h), or deletes it if it is of another epoch. Works on
+ * a full disk. */
+bool store_note_end(struct store *store, const Brood__ChildStatus *status, GError **error);
+/* Calls `found` with the newest record of each name, sorted by name; not at all on an error. It
+ * reads in the calling thread, so it is for the agent's start. */
+bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
+                void *data, GError **error);
+
+/* The end of the lease, for a successor whose warden does not know it: after a warden's death. */
+struct store_lease {
+    uint64_t end_ms, lease_ms, kill_budget_ms;
+};
+bool store_save_lease(struct store *store, const struct store_lease *lease, GError **error);
+/* False when there is none, or it is of another boot. */
+bool store_read_lease(struct store *store, struct store_lease *lease);
+
+/* The cluster's latest servers, "host:port,host:port", since those on the command line, `given`,
+ * may be gone. Reading returns a string for g_free, or NULL if none were saved with the same
+ * `given`: they might belong to another cluster. */
+bool store_save_servers(struct store *store, const char *given, const char *servers,
+                        GError **error);
+char *store_read_servers(const struct store *store, const char *given);
+
+/* Replaces a file by rename, without the fsync of g_file_set_contents. Blocks; any thread. */
+bool store_write_file(const char *path, const void *bytes, size_t size, GError **error);
+
+#endif

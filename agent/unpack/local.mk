@@ -1,4 +1,0 @@
-# brood-unpack: the only user of libarchive.
-pkglibexec_PROGRAMS += brood-unpack
-brood_unpack_SOURCES = agent/unpack/unpack.c agent/unpack/confine.c agent/unpack/confine.h
-brood_unpack_LDADD = $(ARCHIVE_LIBS)

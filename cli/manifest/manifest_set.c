@@ -1,0 +1,350 @@
+#include "cli/manifest/manifest_set.h"
+#include "cli/command.h"
+#include "cli/manifest/manifest_file.h"
+#include "cli/manifest/manifest_vars.h"
+#include "cli/secret_input.h"
+#include "cli/spec_options.h"
+#include "model/manifest/manifest.h"
+#include <string.h>
+
+static char **option_files, **option_vars, **option_meta;
+static char *option_owner, *option_message, *option_git_sha, *option_by;
+static char *option_rolling, *option_stable, *option_deadline, *option_max_failures;
+static char *option_on_failure;
+static gboolean option_prune, option_adopt, option_allow_empty, option_rollback;
+
+const GOptionEntry manifest_set_options[] = {
+    {"file", 'f', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_files,
+     "JSON or YAML manifest, directory of manifests, or - for standard input", "FILE|DIR"},
+    {"var", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_vars,
+     "Value of a variable that is declared under 'vars' (repeatable)", "NAME=VALUE"},
+    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_meta,
+     "Metadata entry for every child (repeatable)", "KEY=VALUE"},
+    {"owner", 0, 0, G_OPTION_ARG_FILENAME, &option_owner,
+     "Mark the children as belonging to these files, such as git:shop", "OWNER"},
+    {"prune", 0, 0, G_OPTION_ARG_NONE, &option_prune,
+     "Remove the owner's, or else the supervisor's, children that are not listed", NULL},
+    {"allow-empty", 0, 0, G_OPTION_ARG_NONE, &option_allow_empty,
+     "Prune even if a manifest lists no children", NULL},
+    {"adopt", 0, 0, G_OPTION_ARG_NONE, &option_adopt,
+     "Take over children that belong to another supervisor or owner", NULL},
+    {"message", 'm', 0, G_OPTION_ARG_FILENAME, &option_message, "What is deployed, for the history",
+     "TEXT"},
+    {"git-sha", 0, 0, G_OPTION_ARG_FILENAME, &option_git_sha, "Its commit", "SHA"},
+    {"by", 0, 0, G_OPTION_ARG_FILENAME, &option_by, "Who deploys (default: your login name)",
+     "NAME"},
+    {"rolling", 0, 0, G_OPTION_ARG_FILENAME, &option_rolling,
+     "Replace N children at a time (update.max_parallel)", "N"},
+    {"stable", 0, 0, G_OPTION_ARG_FILENAME, &option_stable,
+     "How long a new process must stay ready (update.stable_ms)", "DURATION"},
+    {"deadline", 0, 0, G_OPTION_ARG_FILENAME, &option_deadline,
+     "Fail after this long without progress (update.deadline_ms)", "DURATION"},
+    {"max-failures", 0, 0, G_OPTION_ARG_FILENAME, &option_max_failures,
+     "Fail when a new child has failed N times (update.max_failures)", "N"},
+    {"on-failure", 0, 0, G_OPTION_ARG_FILENAME, &option_on_failure,
+     "Then: rollback, pause or continue (update.on_failure)", "ACTION"},
+    {"rollback", 0, 0, G_OPTION_ARG_NONE, &option_rollback, "The same as --on-failure rollback",
+     NULL},
+    {NULL, 0, 0, 0, NULL, NULL, NULL},
+};
+
+bool manifest_set_is_given(void)
+{
+    return option_files != NULL;
+}
+
+void manifest_set_clear(struct manifest_set *set)
+{
+    g_clear_pointer(&set->manifests, cJSON_Delete);
+    g_clear_pointer(&set->files, g_hash_table_unref);
+}
+
+/* ---------------------------------------------------------------- errors */
+
+/* Says what is wrong, and in which file, unless it is not the manifest's fault. */
+static int refuse(const struct manifest_set *set, const cJSON *manifest, const struct reply *reply)
+{
+    bool blamed = reply->status == 400 || reply->status == 404 || reply->status == 409 ||
+                  reply->status == 413;
+    if (!blamed) return reply_fail(reply);
+    const char *field = json_text(reply->json, "field");
+    g_autofree char *place = manifest_place(manifest, set->files, &field);
+    g_autofree char *sentence = problem_sentence(reply, field);
+    cJSON_AddStringToObject(reply->json, "place", place);
+    command_note_problem(reply->json);
+    return command_fail(reply->exit_code, "%s: %s", place, sentence);
+}
+
+/* In the same words as if a server had found it. */
+static int refuse_here(const struct manifest_set *set, const cJSON *manifest,
+                       const struct fault *fault)
+{
+    const char *code = fault_code_name(fault->code);
+    reply_autoclear struct reply reply = {
+        .status = 400, .exit_code = exit_code_of_problem(code, 400), .json = cJSON_CreateObject()};
+    cJSON_AddStringToObject(reply.json, "detail", fault->detail);
+    cJSON_AddStringToObject(reply.json, "code", code);
+    cJSON_AddStringToObject(reply.json, "field", fault->field);
+    return refuse(set, manifest, &reply);
+}
+
+/* ---------------------------------------------------------------- reading */
+
+/* A variable that one file declares holds for all. */
+static int fill_in(const struct manifest_set *set)
+{
+    g_autoptr(cJSON) vars = cJSON_CreateObject();
+    struct fault fault;
+    cJSON *manifest = NULL;
+    cJSON_ArrayForEach(manifest, set->manifests)
+    {
+        if (!manifest_vars_declare(vars, manifest, &fault))
+            return refuse_here(set, manifest, &fault);
+    }
+    if (!manifest_vars_set(vars, option_vars, &fault))
+        return command_fail(EXIT_USAGE, "%s", fault.detail);
+    cJSON_ArrayForEach(manifest, set->manifests)
+    {
+        if (!manifest_vars_fill(vars, manifest, &fault)) return refuse_here(set, manifest, &fault);
+    }
+    return EXIT_DONE;
+}
+
+/* After the variables: a value from outside the manifest is taken as it is. */
+static bool read_secrets(const struct manifest_set *set, bool offline, GError **error)
+{
+    cJSON *manifest = NULL, *child = NULL;
+    cJSON_ArrayForEach(manifest, set->manifests)
+    {
+        cJSON_ArrayForEach(child, json_member(manifest, "children"))
+        {
+            const char *file = g_hash_table_lookup(set->files, child);
+            if (file == NULL) file = g_hash_table_lookup(set->files, manifest);
+            if (spec_read_secrets(child, offline ? NULL : file, error)) continue;
+            g_prefix_error(error, "%s: ", file);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Copies the members of `from` into `to`. Objects are merged, and other values replaced. */
+static void overlay(cJSON *to, const cJSON *from)
+{
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, from)
+    {
+        cJSON *there = json_member(to, item->string);
+        if (cJSON_IsObject(there) && cJSON_IsObject(item)) {
+            overlay(there, item);
+        } else if (!cJSON_IsObject(item) || item->child != NULL) {
+            cJSON_DeleteItemFromObjectCaseSensitive(to, item->string);
+            cJSON_AddItemToObject(to, item->string, cJSON_Duplicate(item, true));
+        }
+    }
+}
+
+static void add_text(cJSON *object, const char *key, const char *text)
+{
+    if (text != NULL) cJSON_AddStringToObject(object, key, text);
+}
+
+static bool read_update_options(cJSON *update)
+{
+    uint64_t rolling = 0, failures = 0;
+    int64_t deadline_ms = 0;
+    if (!option_number("rolling", option_rolling, &rolling) ||
+        !option_number("max-failures", option_max_failures, &failures) ||
+        !option_duration("deadline", option_deadline, &deadline_ms))
+        return false;
+    if (option_rolling != NULL) cJSON_AddNumberToObject(update, "max_parallel", (double)rolling);
+    if (option_max_failures != NULL)
+        cJSON_AddNumberToObject(update, "max_failures", (double)failures);
+    if (option_deadline != NULL)
+        cJSON_AddNumberToObject(update, "deadline_ms", (double)deadline_ms);
+    add_text(update, "on_failure", option_rollback ? "rollback" : option_on_failure);
+    return true;
+}
+
+static int add_options(struct manifest_set *set)
+{
+    g_autoptr(cJSON) settings = cJSON_CreateObject(), of_child = cJSON_CreateObject();
+    cJSON *meta = cJSON_AddObjectToObject(of_child, "meta"), *manifest = NULL, *child = NULL;
+    if (option_rollback && option_on_failure != NULL)
+        return command_fail(EXIT_USAGE, "give --rollback or --on-failure");
+    if (!read_update_options(cJSON_AddObjectToObject(settings, "update")) ||
+        !option_duration("stable", option_stable, &set->stable_ms))
+        return EXIT_USAGE;
+    for (char **pair = option_meta; pair != NULL && *pair != NULL; pair++)
+        if (!spec_add_pair(meta, *pair)) return command_fail(EXIT_USAGE, "--meta takes KEY=VALUE");
+    if (option_prune) cJSON_AddTrueToObject(settings, "prune");
+    if (option_adopt) cJSON_AddTrueToObject(settings, "adopt");
+    if (option_allow_empty) cJSON_AddTrueToObject(settings, "allow_empty");
+    add_text(settings, "owner", option_owner);
+    add_text(settings, "message", option_message);
+    add_text(settings, "git_sha", option_git_sha);
+    add_text(settings, "by", option_by);
+    cJSON_ArrayForEach(manifest, set->manifests)
+    {
+        overlay(manifest, settings);
+        if (json_member(manifest, "by") == NULL) add_text(manifest, "by", g_get_user_name());
+        cJSON_ArrayForEach(child, json_member(manifest, "children")) overlay(child, of_child);
+    }
+    return EXIT_DONE;
+}
+
+/* Validates each, and that no two name the same child. Notes in `supervisors` those they use. */
+static int check_all(const struct manifest_set *set, GHashTable *supervisors)
+{
+    g_autoptr(GHashTable) names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    const cJSON *json = NULL;
+    cJSON_ArrayForEach(json, set->manifests)
+    {
+        struct manifest manifest;
+        struct fault fault = {.code = FAULT_NONE};
+        if (!manifest_from_json(json, &manifest, &fault)) return refuse_here(set, json, &fault);
+        if (manifest.supervisor != NULL)
+            g_hash_table_add(supervisors, g_strdup(manifest.supervisor));
+        for (size_t i = 0; i < manifest.count; i++) {
+            const Brood__ChildSpec *spec = manifest.children[i];
+            g_hash_table_add(supervisors, g_strdup(spec->supervisor));
+            if (!g_hash_table_add(names, g_strdup(spec->name)))
+                fault_set(&fault, FAULT_INVALID, "", "another manifest has '%s' too", spec->name);
+        }
+        manifest_clear(&manifest);
+        if (fault.code != FAULT_NONE) return refuse_here(set, json, &fault);
+    }
+    return EXIT_DONE;
+}
+
+/* Each manifest prunes its own supervisor. The first of an owner also prunes the supervisors that
+ * no file names any more: if two did, one deployment would supersede the other. */
+static void keep_supervisors(cJSON *manifests, GHashTable *supervisors)
+{
+    g_autoptr(GList) names = g_list_sort(g_hash_table_get_keys(supervisors), (GCompareFunc)strcmp);
+    g_autoptr(GHashTable) owners = g_hash_table_new(g_str_hash, g_str_equal);
+    cJSON *manifest = NULL;
+    cJSON_ArrayForEach(manifest, manifests)
+    {
+        const char *owner = json_text(manifest, "owner");
+        if (owner == NULL) continue;
+        cJSON *kept = json_member(manifest, "keep_supervisors");
+        if (kept == NULL) kept = cJSON_AddArrayToObject(manifest, "keep_supervisors");
+        bool first = g_hash_table_add(owners, (char *)owner);
+        if (!first) cJSON_AddItemToArray(kept, cJSON_CreateString("*"));
+        for (const GList *name = names; first && name != NULL; name = name->next)
+            cJSON_AddItemToArray(kept, cJSON_CreateString(name->data));
+    }
+}
+
+int manifest_set_read(struct manifest_set *set, bool offline)
+{
+    *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
+                                 .files = g_hash_table_new_full(NULL, NULL, NULL, g_free),
+                                 .stable_ms = -1};
+    g_autoptr(GHashTable) supervisors =
+        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_autoptr(GError) error = NULL;
+    if (option_files == NULL) return command_fail(EXIT_USAGE, "no manifest given: -f FILE|DIR");
+    for (char **file = option_files; *file != NULL; file++)
+        if (!manifests_read(set->manifests, set->files, *file, &error))
+            return command_fail(EXIT_USAGE, "%s", error->message);
+    int exit_code = fill_in(set);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (!read_secrets(set, offline, &error) || !manifests_join(set->manifests, set->files, &error))
+        return command_fail(EXIT_USAGE, "%s", error->message);
+    if (set->manifests->child == NULL)
+        return command_fail(EXIT_USAGE, "there is nothing in the manifest");
+    exit_code = add_options(set);
+    if (exit_code == EXIT_DONE) exit_code = check_all(set, supervisors);
+    if (exit_code == EXIT_DONE && cJSON_GetArraySize(set->manifests) > 1)
+        keep_supervisors(set->manifests, supervisors);
+    return exit_code;
+}
+
+/* ---------------------------------------------------------------- posting */
+
+static void move_list(cJSON *report, cJSON *answer, const char *key)
+{
+    g_autoptr(cJSON) list = cJSON_DetachItemFromObjectCaseSensitive(answer, key);
+    for (cJSON *item; (item = cJSON_DetachItemFromArray(list, 0)) != NULL;)
+        cJSON_AddItemToArray(json_member(report, key), item);
+}
+
+/* Takes `answer` over. */
+static void add_answer(cJSON *report, cJSON *answer, const cJSON *manifest, GHashTable *files)
+{
+    const char *field = NULL, *supervisor = json_text(manifest, "supervisor");
+    g_autofree char *file = manifest_place(manifest, files, &field);
+    g_autoptr(cJSON) origin = cJSON_CreateObject(), sum = cJSON_CreateObject();
+    add_text(origin, "supervisor", supervisor);
+    add_text(origin, "file", file);
+    cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(answer, "plan"))
+    {
+        if (!json_is(step, "action", "delete")) overlay(step, origin);
+    }
+    overlay(answer, origin);
+    move_list(report, answer, "plan");
+    move_list(report, answer, "left_over");
+    const char *before = json_text(report, "plan_id");
+    g_autofree char *ids =
+        g_strconcat(before, *before == '\0' ? "" : ",", json_text(answer, "plan_id"), NULL);
+    add_text(sum, "plan_id", ids);
+    if (json_true(answer, "changed")) cJSON_AddTrueToObject(sum, "changed");
+    if (json_text(report, "deployment") == NULL)
+        add_text(sum, "deployment", json_text(answer, "deployment"));
+    overlay(report, sum);
+    cJSON_AddItemToArray(json_member(report, "manifests"), answer);
+}
+
+static char *apply_path(const struct manifest_set *set, bool dry_run, const char *plan_id)
+{
+    GString *path = g_string_new(NULL);
+    g_string_printf(path, "/v1/apply?dry_run=%s", dry_run ? "true" : "false");
+    if (set->stable_ms >= 0)
+        g_string_append_printf(path, "&stable_ms=%" G_GINT64_FORMAT, set->stable_ms);
+    if (plan_id != NULL)
+        g_string_append_uri_escaped(g_string_append(path, "&if_plan="), plan_id, NULL, FALSE);
+    return g_string_free(path, FALSE);
+}
+
+/* A child that went to another file's supervisor would be removed by one manifest and updated by
+ * the other. */
+static int check_no_overlap(const cJSON *report)
+{
+    g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
+    const cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(report, "plan"))
+    {
+        const char *name = json_text_or_empty(step, "name");
+        if (g_hash_table_add(names, (char *)name)) continue;
+        return command_fail(EXIT_CONFLICT,
+                            "'%s' goes to another supervisor: apply once without pruning", name);
+    }
+    return EXIT_DONE;
+}
+
+int manifest_set_post(const struct manifest_set *set, struct api *api, enum manifest_post how,
+                      const char *plan_ids, cJSON **report)
+{
+    *report = cJSON_Parse("{\"deployment\":null,\"changed\":false,\"plan_id\":\"\",\"plan\":[],"
+                          "\"left_over\":[],\"manifests\":[]}");
+    g_auto(GStrv) ids = plan_ids == NULL ? NULL : g_strsplit(plan_ids, ",", -1);
+    if (ids != NULL && (int)g_strv_length(ids) != cJSON_GetArraySize(set->manifests))
+        return command_fail(EXIT_CONFLICT, "--if-plan: that is the plan of other manifests");
+    size_t position = 0;
+    const cJSON *manifest = NULL;
+    cJSON_ArrayForEach(manifest, set->manifests)
+    {
+        g_autofree char *path =
+            apply_path(set, how != POST_APPLY, ids == NULL ? NULL : ids[position++]);
+        g_autofree char *body = cJSON_PrintUnformatted(manifest);
+        struct question question = {
+            .method = "POST", .path = path, .body = body, .awaits_room = how != POST_PLAN};
+        reply_autoclear struct reply reply = {0};
+        if (!api_ask(api, &question, &reply)) return refuse(set, manifest, &reply);
+        add_answer(*report, g_steal_pointer(&reply.json), manifest, set->files);
+    }
+    return how == POST_APPLY ? EXIT_DONE : check_no_overlap(*report);
+}

@@ -1,0 +1,271 @@
+#include "cli/manifest/manifest_vars.h"
+#include "cli/api.h"
+#include "model/json/json_path.h"
+#include "model/limits.h"
+#include "model/nearest.h"
+#include <string.h>
+
+#define NAME_LETTERS G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_"
+
+/* ---------------------------------------------------------------- names and values */
+
+/* 1.10 would become "1.1", so a number with a fraction must be quoted. NULL: it is no default. */
+static cJSON *default_of(const cJSON *value)
+{
+    if (value == NULL || cJSON_IsNull(value)) return cJSON_CreateNull();
+    if (cJSON_IsString(value)) return cJSON_CreateString(value->valuestring);
+    g_autofree char *text = cJSON_PrintUnformatted(value);
+    bool whole = strspn(text, "-" G_CSET_DIGITS) == strlen(text);
+    return whole || cJSON_IsBool(value) ? cJSON_CreateString(text) : NULL;
+}
+
+static bool declare_one(cJSON *vars, const char *name, const cJSON *value,
+                        const struct json_path *at, struct fault *fault)
+{
+    if (name == NULL || *name == '\0' || name[strspn(name, NAME_LETTERS)] != '\0' ||
+        g_str_has_prefix(name, "BROOD_")) {
+        return json_path_refuse(at, fault,
+                                "a variable's name has letters, digits and '_', and does not begin "
+                                "with BROOD_");
+    }
+    g_autoptr(cJSON) initial = default_of(value);
+    const cJSON *known = json_member(vars, name);
+    if (initial == NULL)
+        return json_path_refuse(at, fault, "put the default of '%s' in quotes", name);
+    if (known == NULL) return cJSON_AddItemToObject(vars, name, g_steal_pointer(&initial));
+    return cJSON_Compare(known, initial, true) ||
+           json_path_refuse(at, fault, "'%s' is declared elsewhere with another default", name);
+}
+
+static bool declare_all(cJSON *vars, cJSON *object, const struct json_path *parent,
+                        struct fault *fault)
+{
+    g_autoptr(cJSON) declared = cJSON_DetachItemFromObjectCaseSensitive(object, "vars");
+    struct json_path at = json_path_key(parent, "vars");
+    bool has_defaults = cJSON_IsObject(declared);
+    if (declared != NULL && !has_defaults && !cJSON_IsArray(declared))
+        return json_path_refuse(&at, fault, "a list of names, or names with defaults, is expected");
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, declared)
+    {
+        const char *name = has_defaults ? item->string : cJSON_GetStringValue(item);
+        if (!declare_one(vars, name, has_defaults ? item : NULL, &at, fault)) return false;
+    }
+    return true;
+}
+
+bool manifest_vars_declare(cJSON *vars, cJSON *manifest, struct fault *fault)
+{
+    struct json_path root = json_path_start(""), children = json_path_start("/children");
+    size_t position = 0;
+    cJSON *child = NULL;
+    cJSON_ArrayForEach(child, json_member(manifest, "children"))
+    {
+        struct json_path at = json_path_index(&children, position++);
+        if (!declare_all(vars, child, &at, fault)) return false;
+    }
+    return declare_all(vars, manifest, &root, fault);
+}
+
+/* "; did you mean 'release'?", or "". For g_free. */
+static char *suggestion(const cJSON *vars, const char *name)
+{
+    struct nearest nearest = {.word = name};
+    const cJSON *known = NULL;
+    cJSON_ArrayForEach(known, vars) nearest_consider(&nearest, known->string);
+    return nearest.known == NULL ? g_strdup("")
+                                 : g_strdup_printf("; did you mean '%s'?", nearest.known);
+}
+
+static bool set_one(cJSON *vars, const char *assignment, struct fault *fault)
+{
+    g_autofree char *name = g_strndup(assignment, strcspn(assignment, "="));
+    const char *equals = assignment + strlen(name);
+    if (*equals != '=') return fault_set(fault, FAULT_INVALID, "", "--var takes NAME=VALUE");
+    if (json_member(vars, name) == NULL) {
+        g_autofree char *hint = suggestion(vars, name);
+        return fault_set(fault, FAULT_INVALID, "", "no manifest declares '%s' under 'vars'%s", name,
+                         hint);
+    }
+    /* --var release=$UNSET must not pass for a value. */
+    if (equals[1] == '\0' && json_text(vars, name) == NULL) return true;
+    return cJSON_ReplaceItemInObjectCaseSensitive(vars, name, cJSON_CreateString(equals + 1));
+}
+
+bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *fault)
+{
+    for (; assignments != NULL && *assignments != NULL; assignments++)
+        if (!set_one(vars, *assignments, fault)) return false;
+    const cJSON *variable = NULL;
+    cJSON_ArrayForEach(variable, vars)
+    {
+        if (!cJSON_IsNull(variable)) continue;
+        return fault_set(fault, FAULT_INVALID, "",
+                         "the variable '%s' has no value: give --var %s=VALUE", variable->string,
+                         variable->string);
+    }
+    return true;
+}
+
+/* ---------------------------------------------------------------- what the agent fills in */
+
+/* `spec` may be NULL. */
+static bool agent_sets(const cJSON *spec, const char *name)
+{
+    static const char *const always[] = {
+        "BROOD_NAME", "BROOD_FENCE",      "BROOD_EPOCH",    "BROOD_INCARNATION", "BROOD_GENERATION",
+        "BROOD_NODE", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "MAINPID",           NULL};
+    if (strcmp(name, "BROOD_CHANNEL_FD") == 0) return json_true(spec, "channel");
+    if (strcmp(name, "BROOD_ARTIFACTS") == 0)
+        return cJSON_GetArraySize(json_member(spec, "artifacts")) > 0;
+    const cJSON *port = NULL;
+    cJSON_ArrayForEach(port, json_member(spec, "ports"))
+    {
+        g_autofree char *label = g_strconcat("BROOD_PORT_", port->string, NULL);
+        g_autofree char *variable = g_ascii_strup(g_strdelimit(label, "-", '_'), -1);
+        if (strcmp(variable, name) == 0) return true;
+    }
+    return spec != NULL && g_strv_contains(always, name);
+}
+
+/* The spec whose variables the agent fills into `value`, given that of the value around it. */
+static const cJSON *spec_for(const cJSON *value, const cJSON *outer)
+{
+    if (outer == NULL) return cJSON_IsArray(json_member(value, "command")) ? value : NULL;
+    bool describes =
+        value == json_member(outer, "meta") || value == json_member(outer, "description");
+    return describes ? NULL : outer;
+}
+
+/* The name after the "${" at `open`, for g_free; "" if the brace is never closed. */
+static char *name_at(const char *open)
+{
+    const char *close = strchr(open, '}');
+    return g_strndup(open + 2, close == NULL ? 0 : (gsize)(close - open - 2));
+}
+
+/* ---------------------------------------------------------------- filling in */
+
+struct filling {
+    const cJSON *vars;
+    size_t added_bytes;
+    struct fault *fault;
+};
+
+static bool refuse_unfilled(const struct filling *filling, const char *name,
+                            const struct json_path *at)
+{
+    if (g_strcmp0(at->parent->key, "secrets") == 0) name = "..."; /* it may be part of a password */
+    g_autofree char *hint = suggestion(filling->vars, name);
+    const char *why = g_str_has_prefix(name, "BROOD_")
+                          ? "brood sets no such variable here"
+                          : "declare it under 'vars', or write $${ if it is meant for a shell";
+    return json_path_refuse(at, filling->fault, "nothing fills in ${%.64s}: %s%s", name, why, hint);
+}
+
+static bool fill_string(struct filling *filling, cJSON *string, const cJSON *spec,
+                        const struct json_path *at)
+{
+    g_autoptr(GString) filled = g_string_new(NULL);
+    const char *rest = string->valuestring;
+    for (const char *open; (open = strstr(rest, "${")) != NULL;) {
+        bool escaped = open > rest && open[-1] == '$';
+        g_string_append_len(filled, rest, open - rest - escaped);
+        g_autofree char *name = escaped ? NULL : name_at(open);
+        rest = open + 2;
+        if (escaped || agent_sets(spec, name)) {
+            g_string_append(filled, "${");
+            continue;
+        }
+        const char *value = json_text(filling->vars, name);
+        if (value == NULL) return refuse_unfilled(filling, name, at);
+        filling->added_bytes += strlen(value);
+        if (filling->added_bytes > LIMIT_MANIFEST_BYTES)
+            return json_path_refuse(at, filling->fault,
+                                    "the variables make the manifest too large");
+        g_string_append(filled, value);
+        rest += strlen(name) + 1;
+    }
+    g_string_append(filled, rest);
+    cJSON_SetValuestring(string, filled->str);
+    return true;
+}
+
+/* The schema's field for the member `key` of an object of `type`; NULL: there is none. */
+static const ProtobufCFieldDescriptor *field_of(const ProtobufCMessageDescriptor *type,
+                                                const char *key)
+{
+    if (type == NULL) return NULL;
+    const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(
+        type, g_str_has_suffix(type->short_name, "Entry") ? "value" : key);
+    if (field != NULL || type != &brood__apply_manifest__descriptor) return field;
+    field = field_of(&brood__release__descriptor, key);
+    return field != NULL ? field : field_of(&brood__supervisor_spec__descriptor, key);
+}
+
+/* What is neither a number nor a boolean stays a string, for the schema to refuse. */
+static void unquote(cJSON *string)
+{
+    g_autoptr(cJSON) parsed = cJSON_ParseWithOpts(string->valuestring, NULL, true);
+    if (!cJSON_IsNumber(parsed) && !cJSON_IsBool(parsed)) return;
+    string->type = parsed->type;
+    cJSON_SetNumberHelper(string, parsed->valuedouble);
+}
+
+/* `type`: of the object, or of the list's objects; may be NULL. `textual`: it is to stay a string.
+ */
+static bool fill_value(struct filling *filling, cJSON *value,
+                       const ProtobufCMessageDescriptor *type, bool textual, const cJSON *spec,
+                       const struct json_path *at)
+{
+    spec = spec_for(value, spec);
+    if (cJSON_IsString(value) && strstr(value->valuestring, "${") != NULL) {
+        if (!fill_string(filling, value, spec, at)) return false;
+        if (!textual) unquote(value);
+    }
+    size_t position = 0;
+    for (cJSON *item = value->child; item != NULL; item = item->next) {
+        struct json_path inner = json_path_index(at, position++);
+        const ProtobufCMessageDescriptor *inner_type = type;
+        if (cJSON_IsObject(value)) {
+            const ProtobufCFieldDescriptor *field = field_of(type, item->string);
+            inner = json_path_key(at, item->string);
+            inner_type =
+                field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE ? field->descriptor : NULL;
+            textual = field != NULL ? field->type == PROTOBUF_C_TYPE_STRING
+                                    : strcmp(item->string, "count") != 0;
+        }
+        if (!fill_value(filling, item, inner_type, textual, spec, &inner)) return false;
+    }
+    return true;
+}
+
+bool manifest_vars_fill(const cJSON *vars, cJSON *manifest, struct fault *fault)
+{
+    struct filling filling = {.vars = vars, .fault = fault};
+    struct json_path root = json_path_start("");
+    return fill_value(&filling, manifest, &brood__apply_manifest__descriptor, true, NULL, &root);
+}
+
+static void escape_value(cJSON *value, const cJSON *spec)
+{
+    spec = spec_for(value, spec);
+    for (cJSON *item = value->child; item != NULL; item = item->next)
+        escape_value(item, spec);
+    if (!cJSON_IsString(value)) return;
+    g_autoptr(GString) escaped = g_string_new(NULL);
+    const char *rest = value->valuestring;
+    for (const char *open; (open = strstr(rest, "${")) != NULL; rest = open + 2) {
+        g_autofree char *name = name_at(open);
+        bool stays = agent_sets(spec, name) && (open == rest || open[-1] != '$');
+        g_string_append_len(escaped, rest, open - rest);
+        g_string_append(escaped, stays ? "${" : "$${");
+    }
+    g_string_append(escaped, rest);
+    cJSON_SetValuestring(value, escaped->str);
+}
+
+void manifest_vars_escape(cJSON *document)
+{
+    escape_value(document, NULL);
+}

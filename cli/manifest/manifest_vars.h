@@ -1,0 +1,26 @@
+/* manifest_vars.h — fills in the ${NAME}s of manifests. Pure.
+ *
+ * It works on parsed values and not on text, so a value needs no quoting and cannot change a
+ * manifest's structure. "$${" stands for "${". */
+#ifndef BROOD_CLI_MANIFEST_MANIFEST_VARS_H
+#define BROOD_CLI_MANIFEST_MANIFEST_VARS_H
+
+#include "model/fault.h"
+#include <cjson/cJSON.h>
+
+/* Moves the declarations ("vars") of a manifest and of its children into the object `vars`: name →
+ * its default as a string, or null. */
+bool manifest_vars_declare(cJSON *vars, cJSON *manifest, struct fault *fault);
+
+/* Takes "NAME=VALUE"s (NULL: none). Refuses a name that is not declared, and a variable that has no
+ * value afterwards. */
+bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *fault);
+
+/* Fills in all strings of a manifest. Where the schema has a number or a boolean, the result is
+ * one. Refuses a ${…} that neither `vars` nor the agent fills in. */
+bool manifest_vars_fill(const cJSON *vars, cJSON *manifest, struct fault *fault);
+
+/* Changes a spec, a manifest or a list of them so that manifest_vars_fill gives it back. */
+void manifest_vars_escape(cJSON *document);
+
+#endif

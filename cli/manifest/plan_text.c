@@ -1,0 +1,113 @@
+#include "cli/manifest/plan_text.h"
+#include "cli/api.h"
+#include "cli/output/show.h"
+#include <string.h>
+
+unsigned plan_count(const cJSON *report, const char *action)
+{
+    unsigned count = 0;
+    const cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(report, "plan")) count += json_is(step, "action", action);
+    return count;
+}
+
+char *plan_left_over(const cJSON *report)
+{
+    int count = cJSON_GetArraySize(json_member(report, "left_over"));
+    if (count == 0) return g_strdup("");
+    g_autofree char *names = words_text(json_member(report, "left_over"));
+    return g_strdup_printf("%d not in the manifest go%s on: %s ('--prune' removes what a manifest "
+                           "leaves out, 'brood rm' one)\n",
+                           count, count == 1 ? "es" : "", names);
+}
+
+/* One line that begins with its mark, so no value can end Markdown's code block. */
+static void add_line(GString *text, enum plan_style style, char mark, const char *line)
+{
+    g_autofree char *safe = text_for_terminal(line);
+    unsigned colour = mark == '+' ? 32 : mark == '-' ? 31 : 33;
+    if (style == PLAN_COLOURED)
+        g_string_append_printf(text, "\033[%um%c %s\033[0m\n", colour, mark, safe);
+    else g_string_append_printf(text, "%c %s\n", mark, safe);
+}
+
+static void add_value(GString *text, enum plan_style style, char mark, const cJSON *change)
+{
+    const cJSON *value = json_member(change, mark == '-' ? "from" : "to");
+    if (value == NULL || cJSON_IsNull(value)) return;
+    const char *field = json_text_or_empty(change, "field");
+    g_autofree char *json = cJSON_PrintUnformatted(value);
+    g_autofree char *line = g_strdup_printf("    %s: %s", field + (*field == '/'), json);
+    add_line(text, style, mark, line);
+}
+
+static void add_diff(GString *text, enum plan_style style, const cJSON *diff)
+{
+    const cJSON *change = NULL;
+    cJSON_ArrayForEach(change, diff)
+    {
+        add_value(text, style, '-', change);
+        add_value(text, style, '+', change);
+    }
+}
+
+static bool is_alike(const cJSON *step, const cJSON *other)
+{
+    static const char *const fields[] = {"action", "restarts", "reloads", "moves", "diff"};
+    for (size_t i = 0; i < G_N_ELEMENTS(fields); i++) {
+        const cJSON *a = json_member(step, fields[i]), *b = json_member(other, fields[i]);
+        if (a != b && !cJSON_Compare(a, b, true)) return false;
+    }
+    return other != NULL;
+}
+
+/* Adds `step` and the steps like it that follow; returns the one after them. */
+static const cJSON *add_steps(GString *text, enum plan_style style, const cJSON *step)
+{
+    g_autoptr(GString) head = g_string_new(json_text(step, "name"));
+    const cJSON *next = step->next;
+    for (; is_alike(step, next); next = next->next)
+        g_string_append_printf(head, ", %s", json_text_or_empty(next, "name"));
+    if (json_is(step, "action", "none")) return next;
+    g_string_append_printf(head, ": %s%s%s%s", json_text_or_empty(step, "action"),
+                           json_true(step, "restarts") ? ", restart" : "",
+                           json_true(step, "reloads") ? ", reload" : "",
+                           json_true(step, "moves") ? ", move" : "");
+    bool creates = json_is(step, "action", "create"), deletes = json_is(step, "action", "delete");
+    add_line(text, style, creates ? '+' : deletes ? '-' : '!', head->str);
+    add_diff(text, style, json_member(step, "diff"));
+    return next;
+}
+
+static void add_supervisors(GString *text, enum plan_style style, const cJSON *manifests)
+{
+    const cJSON *manifest = NULL;
+    cJSON_ArrayForEach(manifest, manifests)
+    {
+        const char *action = json_text_or_empty(manifest, "supervisor_action");
+        if (strcmp(action, "none") == 0) continue;
+        g_autofree char *line = g_strdup_printf("supervisor %s: %s",
+                                                json_text_or_empty(manifest, "supervisor"), action);
+        add_line(text, style, strcmp(action, "create") == 0 ? '+' : '!', line);
+        add_diff(text, style, json_member(manifest, "supervisor_diff"));
+    }
+}
+
+char *plan_text(const cJSON *report, enum plan_style style)
+{
+    GString *text = g_string_new(NULL);
+    const char *bold = style == PLAN_MARKDOWN ? "**" : "";
+    add_supervisors(text, style, json_member(report, "manifests"));
+    for (const cJSON *step = cJSON_GetArrayItem(json_member(report, "plan"), 0); step != NULL;)
+        step = add_steps(text, style, step);
+    if (style == PLAN_MARKDOWN && text->len > 0)
+        g_string_append(g_string_prepend(text, "```diff\n"), "```\n\n");
+    if (json_member(report, "manifests") != NULL) {
+        g_autofree char *left_over = plan_left_over(report);
+        g_string_append_printf(
+            text, "%s%u to create, %u to update, %u to delete, %u unchanged%s\n%s", bold,
+            plan_count(report, "create"), plan_count(report, "update"),
+            plan_count(report, "delete"), plan_count(report, "none"), bold, left_over);
+    }
+    return g_string_free(text, FALSE);
+}

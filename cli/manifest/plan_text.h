@@ -1,0 +1,19 @@
+/* plan_text.h — a plan with old and new values, for a terminal or a pull request. Pure.
+ * `report` is that of manifest_set_post, or an object with only a "plan". Results are for g_free.
+ */
+#ifndef BROOD_CLI_MANIFEST_PLAN_TEXT_H
+#define BROOD_CLI_MANIFEST_PLAN_TEXT_H
+
+#include <cjson/cJSON.h>
+
+enum plan_style { PLAN_PLAIN, PLAN_COLOURED, PLAN_MARKDOWN };
+
+/* Neighbours with the same changes, such as replicas, are shown together. */
+char *plan_text(const cJSON *report, enum plan_style style);
+
+/* How many steps have this action. */
+unsigned plan_count(const cJSON *report, const char *action);
+/* A line on the children that keep running although the manifests leave them out, or "". */
+char *plan_left_over(const cJSON *report);
+
+#endif

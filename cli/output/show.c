@@ -1,0 +1,358 @@
+#include "cli/output/show.h"
+#include "base/clock.h"
+#include "cli/api.h"
+#include "cli/command.h"
+#include "cli/output/human.h"
+#include "cli/output/table.h"
+#include "cli/pages.h"
+#include <glib.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+static const struct {
+    const char *state;
+    unsigned colour;
+} states[] = {
+    /* Problems first: this is the order of lists, too. */
+    {"failed", 31},  {"backoff", 31},  {"lost", 31},     {"unknown", 35},   {"silent", 35},
+    {"pending", 33}, {"stopping", 33}, {"starting", 33}, {"draining", 33},  {"drained", 36},
+    {"left", 36},    {"running", 32},  {"ready", 32},    {"completed", 36}, {"stopped", 36},
+};
+
+unsigned state_rank(const char *state)
+{
+    for (unsigned i = 0; state != NULL && i < G_N_ELEMENTS(states); i++)
+        if (strcmp(states[i].state, state) == 0) return i;
+    return 0;
+}
+
+unsigned state_colour(const char *state)
+{
+    for (unsigned i = 0; state != NULL && i < G_N_ELEMENTS(states); i++)
+        if (strcmp(states[i].state, state) == 0) return states[i].colour;
+    return 0;
+}
+
+const char *name_of(const cJSON *object)
+{
+    const cJSON *spec = json_member(object, "spec");
+    const char *name = json_text(spec != NULL ? spec : object, "name");
+    if (name == NULL) name = json_text(object, "sha256");
+    return name != NULL ? name : json_text(object, "id");
+}
+
+static int compare_items(const void *a, const void *b)
+{
+    const cJSON *left = *(const cJSON *const *)a, *right = *(const cJSON *const *)b;
+    unsigned left_rank = state_rank(json_text(left, "state"));
+    unsigned right_rank = state_rank(json_text(right, "state"));
+    if (left_rank != right_rank) return left_rank < right_rank ? -1 : 1;
+    return g_strcmp0(name_of(left), name_of(right));
+}
+
+GPtrArray *problems_first(const cJSON *items)
+{
+    GPtrArray *sorted = g_ptr_array_new();
+    cJSON *item = NULL;
+    cJSON_ArrayForEach(item, items) g_ptr_array_add(sorted, item);
+    g_ptr_array_sort(sorted, compare_items);
+    return sorted;
+}
+
+void show_table(struct table *table)
+{
+    g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
+    fputs(text, stdout);
+    table_free(table);
+}
+
+void show_json(const cJSON *json)
+{
+    g_autofree char *text = cJSON_PrintUnformatted(json);
+    puts(text);
+}
+
+void show_add_origin(struct table *table, const cJSON *deployment)
+{
+    /* `by` is only what the client claims, so the token is shown beside it. */
+    const char *by = json_text(deployment, "by"), *caller = json_text(deployment, "caller");
+    const char *message = json_text_or_empty(deployment, "message");
+    if (by != NULL && caller != NULL) table_add_format(table, "%s (%s)", by, caller);
+    else table_add(table, by != NULL ? by : caller);
+    table_add_format(table, "%.8s", json_text_or_empty(deployment, "git_sha"));
+    table_add_format(table, "%.*s", (int)strcspn(message, "\n"), message);
+}
+
+int show_list(const char *path, const char *key, void (*print)(const cJSON *items))
+{
+    int exit_code = EXIT_DONE;
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    reply_autoclear struct reply reply = {0};
+    if (!pages_get_under(api, path, key, &reply)) return reply_fail(&reply);
+    const cJSON *items = json_member(reply.json, key), *item = NULL;
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
+    else if (global_options.output != OUTPUT_NAME) print(items);
+    else cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item));
+    return EXIT_DONE;
+}
+
+char *pairs_text(const cJSON *object)
+{
+    GString *text = g_string_new(NULL);
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, object)
+    {
+        const char *gap = text->len > 0 ? " " : "";
+        if (cJSON_IsNumber(item))
+            g_string_append_printf(text, "%s%s=%.0f", gap, item->string, item->valuedouble);
+        else if (cJSON_IsString(item))
+            g_string_append_printf(text, "%s%s=%s", gap, item->string, item->valuestring);
+    }
+    return g_string_free(text, FALSE);
+}
+
+char *words_text(const cJSON *array)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+                                "-_./:=@%+,";
+    GString *text = g_string_new(NULL);
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, array)
+    {
+        const char *word = cJSON_GetStringValue(item);
+        if (word == NULL) continue;
+        if (text->len > 0) g_string_append_c(text, ' ');
+        if (*word != '\0' && strspn(word, plain) == strlen(word)) {
+            g_string_append(text, word);
+        } else {
+            g_autofree char *quoted = g_shell_quote(word);
+            g_string_append(text, quoted);
+        }
+    }
+    return g_string_free(text, FALSE);
+}
+
+char *age_text(const char *time, int64_t now_ms)
+{
+    int64_t at_ms = 0;
+    if (time == NULL || !human_parse_time(time, &at_ms)) return g_strdup("");
+    return human_format_duration(now_ms - at_ms);
+}
+
+char *running_text(const cJSON *child, int64_t now_ms)
+{
+    /* A child keeps the time of its last start, whatever has become of it since. */
+    bool runs = json_is(child, "state", "running");
+    return age_text(runs ? json_text(child, "started_at") : NULL, now_ms);
+}
+
+/* ---------------------------------------------------------------- a child */
+
+static const char *text_or(const cJSON *json, const char *field, const char *otherwise)
+{
+    const char *text = json_text(json, field);
+    return text == NULL || *text == '\0' ? otherwise : text;
+}
+
+static char *state_sentence(const cJSON *child)
+{
+    GString *text = g_string_new(text_or(child, "state", "unknown"));
+    const char *node = json_text(child, "node"), *reason = text_or(child, "reason", NULL);
+    if (node != NULL) g_string_append_printf(text, " on %s", node);
+    if (json_number(child, "pid") > 0)
+        g_string_append_printf(text, ", pid %.0f", json_number(child, "pid"));
+    if (reason != NULL) g_string_append_printf(text, ": %s", reason);
+    g_autofree char *raw = g_string_free(text, FALSE);
+    return text_for_terminal(raw);
+}
+
+void show_state_line(const char *name, const cJSON *child)
+{
+    g_autofree char *sentence = state_sentence(child);
+    printf("%s: %s\n", name, sentence);
+}
+
+static void field(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void field(const char *label, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *raw = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    if (*raw == '\0') return;
+    g_autofree char *text = text_for_terminal(raw);
+    printf("%-14s%s\n", label, text);
+}
+
+static void pairs_field(const char *label, const cJSON *object)
+{
+    g_autofree char *text = pairs_text(object);
+    field(label, "%s", text);
+}
+
+static void words_field(const char *label, const cJSON *array)
+{
+    g_autofree char *text = words_text(array);
+    field(label, "%s", text);
+}
+
+static void show_last_exit(const cJSON *last)
+{
+    if (!cJSON_IsObject(last)) return;
+    g_autofree char *age = age_text(json_text(last, "at"), (int64_t)clock_wall_ms());
+    const char *signal = json_text(last, "signal");
+    g_autofree char *how = signal != NULL
+                               ? g_strdup_printf("killed by %s", signal)
+                               : g_strdup_printf("exit code %.0f", json_number(last, "code"));
+    const char *oom = cJSON_IsTrue(json_member(last, "oom")) ? ", out of memory" : "";
+    field("last exit", "%s%s%s%s%s", how, oom, *age == '\0' ? "" : ", ", age,
+          *age == '\0' ? "" : " ago");
+}
+
+/* "http, port http, path /healthz": how it is checked. */
+static void check_field(const char *label, const cJSON *check)
+{
+    if (!cJSON_IsObject(check)) return;
+    const char *type = text_or(check, "type", "");
+    const char *port = text_or(check, "port", NULL);
+    bool http = strcmp(type, "http") == 0;
+    g_autofree char *command = words_text(json_member(check, "command"));
+    field(label, "%s%s%s%s%s%s%s", type, port != NULL ? ", port " : "", port != NULL ? port : "",
+          http ? ", path " : "", http ? text_or(check, "path", "/") : "",
+          *command != '\0' ? ", " : "", command);
+}
+
+static void hooks_field(const char *label, const cJSON *hooks)
+{
+    const cJSON *hook = NULL;
+    cJSON_ArrayForEach(hook, hooks)
+    {
+        words_field(label, json_member(hook, "command"));
+    }
+}
+
+static void show_hooks(const cJSON *hooks, const cJSON *reload)
+{
+    hooks_field("before start", json_member(hooks, "before_start"));
+    hooks_field("after start", json_member(hooks, "after_start"));
+    hooks_field("reloads by", json_member(reload, "commands"));
+    field("reloads by", "%s", text_or(reload, "signal", ""));
+    hooks_field("stops by", json_member(hooks, "stop"));
+    hooks_field("after stop", json_member(hooks, "after_stop"));
+}
+
+static void show_spec(const cJSON *spec)
+{
+    words_field("command", json_member(spec, "command"));
+    show_hooks(json_member(spec, "hooks"), json_member(spec, "reload"));
+    words_field("env files", json_member(spec, "env_files"));
+    pairs_field("env", json_member(spec, "env"));
+    const cJSON *secret = NULL;
+    cJSON_ArrayForEach(secret, json_member(spec, "secrets"))
+    {
+        field("secret", "%s, set at %s", secret->string, text_or(secret, "set_at", "?"));
+    }
+    field("cwd", "%s", text_or(spec, "cwd", ""));
+    field("user", "%s", text_or(spec, "user", ""));
+    field("description", "%s", text_or(spec, "description", ""));
+    field("supervisor", "%s", text_or(spec, "supervisor", ""));
+    field("owner", "%s", text_or(spec, "owner", ""));
+    words_field("groups", json_member(spec, "groups"));
+    pairs_field("meta", json_member(spec, "meta"));
+    pairs_field("limited to", json_member(spec, "limits"));
+    words_field("require", json_member(json_member(spec, "placement"), "require"));
+    field("restart", "%s", text_or(spec, "restart", ""));
+    check_field("readiness", json_member(spec, "ready"));
+    check_field("health", json_member(spec, "health"));
+    field("partition", "%s", text_or(spec, "partition", ""));
+    if (json_true(spec, "channel")) field("channel", "yes");
+}
+
+void show_child(const cJSON *child)
+{
+    const cJSON *spec = json_member(child, "spec");
+    g_autofree char *sentence = state_sentence(child);
+    g_autofree char *age = age_text(json_text(child, "started_at"), (int64_t)clock_wall_ms());
+    field("name", "%s", text_or(spec, "name", ""));
+    field("state", "%s", sentence);
+    field("says", "%s", text_or(child, "status_text", ""));
+    const cJSON *reload = json_member(child, "reload");
+    field("last reload", "%s",
+          text_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
+    field("desired", "%s", text_or(child, "desired", ""));
+    if (*age != '\0') field("started", "%s ago", age);
+    field("address", "%s", text_or(child, "address", ""));
+    pairs_field("ports", json_member(child, "ports"));
+    field("generation", "%.0f", json_number(child, "generation"));
+    if (json_number(child, "epoch") > 0) {
+        field("epoch", "%.0f, incarnation %.0f, fence %.0f", json_number(child, "epoch"),
+              json_number(child, "incarnation"), json_number(child, "fence"));
+    }
+    field("restarts", "%.0f", json_number(child, "restarts"));
+    show_last_exit(json_member(child, "last_exit"));
+    field("failure", "%s", text_or(child, "failure", ""));
+    words_field("tried nodes", json_member(child, "tried_nodes"));
+    field("restart at", "%s", text_or(child, "restart_at", ""));
+    field("containment", "%s", text_or(child, "containment", ""));
+    words_field("limits", json_member(child, "limits_in_force"));
+    show_spec(spec);
+}
+
+void show_place(const cJSON *place)
+{
+    field("name", "%s", text_or(place, "name", ""));
+    bool external = json_true(place, "external");
+    if (!external) field("node", "%s", text_or(place, "node", "-"));
+    field("address", "%s", text_or(place, "address", "-"));
+    pairs_field("ports", json_member(place, "ports"));
+    if (external) {
+        pairs_field("meta", json_member(place, "meta"));
+        field("registered", "gone when not refreshed for %.0f ms", json_number(place, "ttl_ms"));
+        return;
+    }
+    field("state", "%s", text_or(place, "state", ""));
+    if (json_number(place, "pid") > 0) field("pid", "%.0f", json_number(place, "pid"));
+    if (json_number(place, "epoch") > 0) {
+        field("epoch", "%.0f", json_number(place, "epoch"));
+        field("fence", "%.0f", json_number(place, "fence"));
+    }
+}
+
+/* ---------------------------------------------------------------- events */
+
+/* "12:00:00.000" of an API time, or the whole of it when it is not of that form. */
+static char *clock_part(const char *time)
+{
+    const char *start = time == NULL ? NULL : strchr(time, 'T');
+    if (start == NULL) return g_strdup(time == NULL ? "-" : time);
+    size_t length = strcspn(start + 1, "Z");
+    return g_strndup(start + 1, length);
+}
+
+char *event_line(const cJSON *event)
+{
+    g_autofree char *clock = clock_part(json_text(event, "at"));
+    GString *text = g_string_new(NULL);
+    g_string_append_printf(text, "%s %8.0f  %-10s %-20s %s", clock, json_number(event, "index"),
+                           text_or(event, "topic", "-"), text_or(event, "name", "-"),
+                           text_or(event, "type", "-"));
+    const char *state = text_or(event, "state", NULL),
+               *before = text_or(event, "previous_state", NULL);
+    if (state != NULL && before != NULL && strcmp(state, before) != 0)
+        g_string_append_printf(text, "  %s -> %s", before, state);
+    else if (state != NULL) g_string_append_printf(text, "  %s", state);
+    const char *node = text_or(event, "node", NULL), *reason = text_or(event, "reason", NULL);
+    if (node != NULL) g_string_append_printf(text, " on %s", node);
+    if (json_number(event, "pid") > 0)
+        g_string_append_printf(text, ", pid %.0f", json_number(event, "pid"));
+    if (reason != NULL) g_string_append_printf(text, ": %s", reason);
+    /* What a node reports of itself or its children names the node already. */
+    const char *by = text_or(event, "by", NULL);
+    if (by != NULL && !g_str_has_prefix(by, "node:"))
+        g_string_append_printf(text, "  [%s from %s, request %s]", by, text_or(event, "from", "-"),
+                               text_or(event, "request_id", "-"));
+    g_autofree char *raw = g_string_free(text, FALSE);
+    return text_for_terminal(raw);
+}

@@ -1,0 +1,49 @@
+/* show.h — how children, places and events are printed for people. */
+#ifndef BROOD_CLI_OUTPUT_SHOW_H
+#define BROOD_CLI_OUTPUT_SHOW_H
+
+#include "cli/output/table.h"
+#include <cjson/cJSON.h>
+#include <glib.h>
+#include <stdint.h>
+
+/* Prints the table as wide and as coloured as the terminal allows, and frees it. */
+void show_table(struct table *table);
+/* Prints it on one line. */
+void show_json(const cJSON *json);
+/* Adds three cells: who has made a deployment (which may be NULL), its commit and its message. */
+void show_add_origin(struct table *table, const cJSON *deployment);
+/* A whole command: gets all pages of the list under `key` at `path`, and prints it as -o says, a
+ * table by `print`. Returns the exit code. */
+int show_list(const char *path, const char *key, void (*print)(const cJSON *items));
+/* Pure. The children or nodes of a list, borrowed: problems first, then by name. */
+GPtrArray *problems_first(const cJSON *items);
+/* Pure. The name of any object of the API; a child has it in its spec, a deployment an id. */
+const char *name_of(const cJSON *object);
+
+/* "web: running on n2, pid 4711". */
+void show_state_line(const char *name, const cJSON *child);
+/* What GET /v1/names/{name} says. */
+void show_place(const cJSON *place);
+/* All of a child. */
+void show_child(const cJSON *child);
+/* One event on one line; pure: newly allocated, without the line's end. */
+char *event_line(const cJSON *event);
+
+/* Pure. "http=31001 admin=31002"; of any object with numbers or texts as values. Newly allocated,
+ * "" when it is empty. */
+char *pairs_text(const cJSON *object);
+/* Pure. The words of an array of texts, with quotes where a shell would need them. Newly allocated.
+ */
+char *words_text(const cJSON *array);
+/* Pure. "5m10s" since a time of the API at `now_ms`; "" where there is none. Newly allocated. */
+char *age_text(const char *time, int64_t now_ms);
+/* Pure. How long a child has been running; "" in any other state, for which no time is recorded.
+ * Newly allocated. */
+char *running_text(const cJSON *child, int64_t now_ms);
+/* Pure. For a child's or node's state: its colour as an SGR number, and its sort rank, problems
+ * first. */
+unsigned state_colour(const char *state);
+unsigned state_rank(const char *state);
+
+#endif

@@ -1,0 +1,113 @@
+#include "cli/secret_input.h"
+#include "base/fail_errno.h"
+#include "base/small_file.h"
+#include "cli/api.h"
+#include "cli/command.h"
+#include "model/limits.h"
+#include <stdio.h>
+#include <string.h>
+
+/* An empty one is nearly always a pipeline's variable that nobody has set. */
+static char *checked_copy(const char *text, size_t size, const char *source, GError **error)
+{
+    const char *why = size == 0                                    ? "is empty or not set"
+                      : size > LIMIT_EXEC_BYTES                    ? "is too large"
+                      : !g_utf8_validate(text, (gssize)size, NULL) ? "is not UTF-8: use base64"
+                                                                   : NULL;
+    if (why == NULL) return g_strndup(text, size);
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "%s %s", source, why);
+    return NULL;
+}
+
+char *secret_read_file(const char *path, GError **error)
+{
+    bool is_input = strcmp(path, "-") == 0;
+    FILE *file = is_input ? stdin : fopen(path, "re");
+    g_autofree char *text = g_malloc(LIMIT_EXEC_BYTES + 2);
+    size_t size = file != NULL ? fread(text, 1, LIMIT_EXEC_BYTES + 2, file) : 0;
+    bool read = (file != NULL && !ferror(file)) || fail_errno(error, "read", path);
+    if (file != NULL && !is_input) fclose(file);
+    if (!read) return NULL;
+    if (size > 0 && memchr(text, '\n', size) == text + size - 1)
+        size -= size > 1 && text[size - 2] == '\r' ? 2 : 1;
+    return checked_copy(text, size, is_input ? "standard input" : path, error);
+}
+
+static char *read_variable(const char *name, GError **error)
+{
+    const char *text = g_getenv(name);
+    g_autofree char *source = g_strconcat("the environment variable ", name, NULL);
+    return checked_copy(text, text != NULL ? strlen(text) : 0, source, error);
+}
+
+bool option_secret_keys(const char *path, struct secret_keys **keys)
+{
+    if (path == NULL) return true;
+    g_autoptr(GError) error = NULL;
+    struct fault fault = {.code = FAULT_NONE};
+    g_autofree char *text = secret_read_file(path, &error);
+    if (text == NULL) command_fail(EXIT_USAGE, "--secrets-key-file: %s", error->message);
+    else if (small_file_is_public(path))
+        command_fail(EXIT_USAGE, "--secrets-key-file: '%s' is open to all users: chmod o= it",
+                     path);
+    else if ((*keys = secret_keys_new(text, &fault)) == NULL)
+        command_fail(EXIT_USAGE, "--secrets-key-file: '%s': %s", path, fault.detail);
+    else return true;
+    return false;
+}
+
+bool spec_add_secrets(cJSON *spec, char **given)
+{
+    cJSON *secrets = given != NULL ? cJSON_AddObjectToObject(spec, "secrets") : NULL;
+    for (; given != NULL && *given != NULL; given++) {
+        g_autoptr(GError) error = NULL;
+        g_autofree char *name = g_strndup(*given, strcspn(*given, "="));
+        const char *rest = *given + strlen(name);
+        if (*rest != '\0' && rest[1] != '@') {
+            command_fail(EXIT_USAGE,
+                         "--secret %s: every user can read a command line; export the variable "
+                         "and give only its name, or write %s=@FILE",
+                         name, name);
+            return false;
+        }
+        g_autofree char *value =
+            *rest == '\0' ? read_variable(name, &error) : secret_read_file(rest + 2, &error);
+        if (value == NULL) {
+            command_fail(EXIT_USAGE, "--secret %s: %s", name, error->message);
+            return false;
+        }
+        cJSON_AddStringToObject(secrets, name, value);
+    }
+    return true;
+}
+
+static char *read_beside(const char *file, const char *path, GError **error)
+{
+    g_autofree char *folder = g_path_get_dirname(file);
+    g_autofree char *beside = g_build_filename(folder, path, NULL);
+    return secret_read_file(g_path_is_absolute(path) ? path : beside, error);
+}
+
+bool spec_read_secrets(cJSON *spec, const char *file, GError **error)
+{
+    cJSON *secrets = json_member(spec, "secrets");
+    if (!cJSON_IsObject(secrets)) return true;
+    for (cJSON *item = secrets->child, *next; item != NULL; item = next) {
+        const char *variable = json_text(item, "from_env"), *path = json_text(item, "from_file");
+        next = item->next;
+        if (cJSON_GetArraySize(item) != 1 || (variable == NULL && path == NULL)) continue;
+        if (file == NULL) {
+            cJSON_ReplaceItemInObjectCaseSensitive(secrets, item->string,
+                                                   cJSON_Parse("{\"set\":true}"));
+            continue;
+        }
+        g_autofree char *value =
+            variable != NULL ? read_variable(variable, error) : read_beside(file, path, error);
+        if (value == NULL) {
+            g_prefix_error(error, "secret '%s': ", item->string);
+            return false;
+        }
+        cJSON_ReplaceItemInObjectCaseSensitive(secrets, item->string, cJSON_CreateString(value));
+    }
+    return true;
+}

@@ -1,0 +1,66 @@
+#include "cli/token_lookup.h"
+
+#include "base/new_file.h"
+#include "base/random.h"
+#include "cli/command.h"
+#include "model/auth/token_rules.h"
+#include "model/json/json.h"
+#include <string.h>
+
+bool token_take(const char *text, const char *source, char **secret)
+{
+    g_autofree char *bare = g_strstrip(g_strdup(text));
+    char hash[TOKEN_HASH_SIZE];
+    struct fault fault;
+    if (!token_hash(bare, hash, &fault)) {
+        command_fail(EXIT_DENIED, "%s: %s", source, fault.detail);
+        return false;
+    }
+    *secret = g_steal_pointer(&bare);
+    return true;
+}
+
+bool token_read_file(const char *path, bool required, char **secret)
+{
+    g_autofree char *text = NULL;
+    g_autoptr(GError) error = NULL;
+    if (!required && !g_file_test(path, G_FILE_TEST_EXISTS)) return true;
+    if (g_file_get_contents(path, &text, NULL, &error)) return token_take(text, path, secret);
+    command_fail(EXIT_DENIED, "read a token: %s", error->message);
+    return false;
+}
+
+bool token_find(char **secret)
+{
+    const char *text = g_getenv("BROOD_TOKEN"), *file = g_getenv("BROOD_TOKEN_FILE");
+    if (global_options.token != NULL) return token_take(global_options.token, "--token", secret);
+    if (global_options.token_file != NULL)
+        return token_read_file(global_options.token_file, true, secret);
+    if (text != NULL && *text != '\0') return token_take(text, "BROOD_TOKEN", secret);
+    if (file != NULL && *file != '\0') return token_read_file(file, true, secret);
+    if (g_getenv("HOME") == NULL && g_getenv("XDG_CONFIG_HOME") == NULL) return true;
+    g_autofree char *usual = g_build_filename(g_get_user_config_dir(), "brood", "token", NULL);
+    return token_read_file(usual, false, secret);
+}
+
+char *token_generate(const char *path)
+{
+    g_autoptr(GError) error = NULL;
+    g_autofree char *secret = random_secret_new(&error);
+    g_autofree char *line = secret != NULL ? g_strconcat(secret, "\n", NULL) : NULL;
+    if (line != NULL && (path == NULL || new_file_replace(path, line, strlen(line), &error)))
+        return g_steal_pointer(&secret);
+    command_fail(EXIT_FAILED, "make a token: %s", error->message);
+    return NULL;
+}
+
+bool token_submit(struct api *api, const char *path, Brood__TokenRequest request,
+                  const char *secret, struct reply *reply)
+{
+    char hash[TOKEN_HASH_SIZE] = "";
+    token_hash(secret, hash, NULL);
+    request.sha256 = hash;
+    size_t size = 0;
+    g_autofree char *body = json_encode_text(&request.base, &size);
+    return api_ask(api, &(struct question){.method = "POST", .path = path, .body = body}, reply);
+}

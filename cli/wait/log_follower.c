@@ -1,0 +1,63 @@
+#include "cli/wait/log_follower.h"
+#include <glib.h>
+#include <string.h>
+
+bool log_follower_has_begun(const struct log_follower *follower)
+{
+    return follower->position[0] != '\0';
+}
+
+char *log_follower_path(const struct log_follower *follower, const char *path)
+{
+    bool resumes = log_follower_has_begun(follower);
+    return g_strconcat(path, "&follow&positions", resumes ? "&from=" : NULL, follower->position,
+                       NULL);
+}
+
+/* A line begins. Is it to be shown? */
+static void take_position(struct log_follower *follower)
+{
+    follower->mark[follower->mark_size] = '\0';
+    follower->mark_size = 0;
+    follower->in_line = true;
+    bool same = strcmp(follower->mark, follower->position) == 0;
+    follower->hidden = same && follower->again > 0;
+    if (follower->hidden) {
+        follower->again -= 1;
+        return;
+    }
+    follower->again = 0;
+    follower->lines = same ? follower->lines + 1 : 1;
+    g_strlcpy(follower->position, follower->mark, sizeof follower->position);
+}
+
+void log_follower_take(const char *bytes, size_t size, void *data)
+{
+    struct log_follower *follower = data;
+    for (const char *at = bytes, *end = bytes + size; at < end;) {
+        if (!follower->in_line) {
+            if (*at == ' ') take_position(follower);
+            else if (follower->mark_size + 1 < LOG_POSITION_SIZE)
+                follower->mark[follower->mark_size++] = *at;
+            at += 1;
+            continue;
+        }
+        const char *newline = memchr(at, '\n', (size_t)(end - at));
+        const char *next = newline != NULL ? newline + 1 : end;
+        if (!follower->hidden) fwrite(at, 1, (size_t)(next - at), follower->out);
+        follower->in_line = newline == NULL;
+        at = next;
+    }
+    fflush(follower->out);
+}
+
+void log_follower_begin_again(struct log_follower *follower)
+{
+    if (follower->in_line && !follower->hidden) {
+        fputc('\n', follower->out);
+        follower->lines -= 1;
+    }
+    follower->again = follower->lines;
+    follower->mark_size = 0;
+    follower->in_line = false;
+}

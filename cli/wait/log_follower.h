@@ -1,0 +1,32 @@
+/* log_follower.h — prints each line of a log once, even across the loss of a server.
+ * Lines arrive with their position, and a broken stream resumes at the last one. Several lines may
+ * share a position, so those already printed are counted and skipped. */
+#ifndef BROOD_CLI_WAIT_LOG_FOLLOWER_H
+#define BROOD_CLI_WAIT_LOG_FOLLOWER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#define LOG_POSITION_SIZE 48 /* "EPOCH.MS" */
+
+struct log_follower {
+    FILE *out;
+    char position[LOG_POSITION_SIZE]; /* of the last line that was begun; "": of none */
+    unsigned lines;                   /* with that position, that were shown … */
+    unsigned again;                   /* … and that come once more */
+    char mark[LOG_POSITION_SIZE];     /* the part of a position that has come */
+    size_t mark_size;
+    bool in_line, hidden;
+};
+
+/* Has it shown anything? */
+bool log_follower_has_begun(const struct log_follower *follower);
+/* What to ask for next: `path`, which has a query, and from where on. Newly allocated. */
+char *log_follower_path(const struct log_follower *follower, const char *path);
+/* For api_stream; `data` is the follower. */
+void log_follower_take(const char *bytes, size_t size, void *data);
+/* The answer was cut, perhaps within a line: it comes again as a whole. */
+void log_follower_begin_again(struct log_follower *follower);
+
+#endif

@@ -1,0 +1,34 @@
+/* rollout_wait.h — follows a deployment to its end, and says what that end means. */
+#ifndef BROOD_CLI_WAIT_ROLLOUT_WAIT_H
+#define BROOD_CLI_WAIT_ROLLOUT_WAIT_H
+
+#include "cli/api.h"
+
+#define ROLLOUT_GOES_ON (-1)
+
+/* Pure. The exit code for a deployment as the API shows it, or ROLLOUT_GOES_ON. `returns`: a
+ * rollback is what the user has asked for, and so no failure. */
+int rollout_exit_code(const cJSON *deployment, bool returns);
+/* Pure. The exit code of two rollouts: one that stays broken matters most, a clean return least. */
+int rollout_worse(int first, int second);
+/* Pure. Its state for people: also "rolling back" and "superseded". Borrowed. */
+const char *rollout_state(const cJSON *deployment);
+/* Pure. Each failing child with its reason and its last lines, fit for a terminal. For g_free. */
+char *rollout_failures(const cJSON *deployment);
+
+/* Prints a child's last lines on stderr, and returns them for g_free; "" if there are none. */
+char *rollout_show_output(struct api *api, const char *name);
+
+/* From now on SIGINT and SIGTERM say how to go on watching `ids` before they end the program. */
+void rollout_catch_interrupts(const char *ids);
+
+/* Shows progress, if the output is for people, until the rollout ends or `deadline_ms` passes (of
+ * monotonic_ms; INT64_MAX: none). Returns the exit code, explained on stderr unless it is 0.
+ * `*deployment` is its last state, for cJSON_Delete; NULL if no server told it. */
+int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool returns,
+                  cJSON **deployment);
+
+/* Reads --timeout as a deadline for rollout_await; on failure says what is wrong. */
+bool rollout_deadline(const char *timeout, int64_t *deadline_ms);
+
+#endif

@@ -1,0 +1,83 @@
+/* wait.h — waits until a child, or a node, is as it was asked to be. */
+#ifndef BROOD_CLI_WAIT_WAIT_H
+#define BROOD_CLI_WAIT_WAIT_H
+
+#include "cli/api.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+enum wait_goal {
+    WAIT_RUNNING, /* or completed, which a child reaches that has done its work */
+    WAIT_MOVED,   /* the same after a move, which may wait out a back-off */
+    WAIT_STOPPED,
+    WAIT_REMOVED,
+};
+
+enum wait_verdict {
+    WAIT_ON,
+    WAIT_REACHED,
+    WAIT_NEVER, /* it will not get there by itself */
+};
+/* Pure: what a child's JSON (NULL: there is none) says about the goal. */
+enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal);
+
+/* Pure. Has somebody stopped it, so that it stays down until it is started? */
+bool wait_stays_down(const cJSON *child);
+
+/* Pure. Has no node been found for it, for a reason? */
+bool wait_is_unplaced(const cJSON *child);
+
+/* Pure. "web is pending: no node fits", with the reason where there is one. Newly allocated. */
+char *wait_describe(const char *name, const cJSON *child);
+
+/* Phases that the child's spec bounds; the default timeout does not expire during them. */
+enum wait_own {
+    WAIT_OWN_NONE,
+    WAIT_OWN_STOP,  /* of what ran before, up to its shutdown_ms */
+    WAIT_OWN_START, /* of the new process, until it is ready, or not in time */
+};
+/* Pure. `*first_fencing_token`, initially 0, is the fencing token of the one process that is given
+ * time to get ready. Later attempts count against the timeout. */
+enum wait_own wait_own_time(const cJSON *child, uint64_t *first_fencing_token);
+
+/* How long a child that no node can take is waited for: nodes that join take a moment. */
+#define WAIT_PLACE_MS 5000
+
+/* Pure. Does its spec have a readiness check? */
+bool wait_has_readiness(const cJSON *child);
+
+/* How long a child without a readiness check must run to count as started. */
+#define WAIT_STABLE_MS 1000
+
+/* The process that was seen running, and since when (monotonic_ms). */
+struct wait_seen {
+    uint64_t fencing_token;
+    int64_t since_ms;
+};
+
+struct wait {
+    enum wait_goal goal;
+    int64_t deadline_ms;       /* of monotonic_ms; extended for the next child in turn */
+    int64_t place_deadline_ms; /* applies while no node fits; INT64_MAX: none */
+    int64_t patience_ms;       /* the timeout after a wait_own phase; 0: the deadline is strict */
+    int64_t stable_ms;         /* RUNNING: it has run for so long by then */
+    struct wait_seen seen;     /* by a wait before this one */
+    uint64_t first_fencing_token; /* see wait_own_time */
+    uint64_t index;               /* of our write, or 0 … */
+    uint64_t generation;          /* … and the generation that it made, to detect other writers */
+};
+struct wait wait_for(enum wait_goal goal, int64_t timeout_ms);
+
+/* A blocking query: returns when `path` has changed after `index` (0: at once), at the time
+ * `limit_ms`, or after some seconds. True for success and for 404. */
+bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t limit_ms,
+                     struct reply *reply);
+
+/* Waits by blocking queries. Then `reply` holds the child's last JSON, and the exit code with a
+ * sentence when it is not EXIT_DONE; `wait->seen` is what it has seen. */
+bool wait_child(struct api *api, const char *name, struct wait *wait, struct reply *reply);
+/* Until a node has the state. */
+bool wait_node(struct api *api, const char *name, const char *state, int64_t timeout_ms,
+               struct reply *reply);
+
+#endif

@@ -1,0 +1,194 @@
+#include "controlplane/backups.h"
+#include "base/clock.h"
+#include "controlplane/backup_files.h"
+#include "controlplane/controlplane.h"
+
+#define LOOK_MS 500
+#define RETRY_MS 60000 /* after one could not be stored */
+#define SLOW_MS 60000  /* a disk that takes longer is trouble itself */
+
+/* The work of one thread, which may outlive its snapshot_copies. */
+struct job {
+    gint references, over, ends; /* atomic */
+    struct snapshot_copies_options options;
+    char *folder;
+    bool copies;                /* else it only looks for the newest one */
+    struct snapshot_file *copy; /* the thread frees it: as many records as there are children */
+    uint64_t at_ms;
+    /* Once it is over: */
+    uint64_t newest_ms;
+    GError *error;
+};
+
+struct snapshot_copies {
+    struct controlplane *plane;
+    uint64_t server_id;
+    struct snapshot_copies_options options;
+    uv_timer_t timer;
+    struct job *job;               /* that is under way; or NULL */
+    uint64_t job_since_ms;         /* by the loop's clock */
+    bool looked;                   /* since it leads: newest_ms is known */
+    uint64_t newest_ms, failed_ms; /* since 1970; 0: none, it has not */
+    struct copies_state published;
+};
+
+/* ------------------------------------------------------------------ the thread */
+
+static void job_unref(struct job *job)
+{
+    if (job == NULL || !g_atomic_int_dec_and_test(&job->references)) return;
+    snapshot_file_free(job->copy);
+    g_clear_error(&job->error);
+    g_free(job->folder);
+    g_free(job);
+}
+
+static void *job_run(void *data)
+{
+    struct job *job = data;
+    bool good = copy_folder_newest(job->folder, &job->newest_ms, &job->error);
+    if (good && job->copies) {
+        good = copy_folder_add(job->folder, job->at_ms, job->copy, job->options.disk_reserve,
+                               &job->ends, &job->error);
+        if (good) job->newest_ms = job->at_ms;
+        /* Only now: the older ones are all there is until a new one is whole. */
+        good = good && copy_folder_tidy(job->folder, job->at_ms, job->options.keep, &job->error);
+    }
+    g_clear_pointer(&job->copy, snapshot_file_free);
+    g_atomic_int_set(&job->over, 1);
+    job_unref(job);
+    return NULL;
+}
+
+static void job_start(struct snapshot_copies *copies, struct snapshot_file *copy)
+{
+    struct job *job = g_new0(struct job, 1);
+    job->references = 2;
+    job->options = copies->options;
+    job->folder = g_strdup(copies->options.folder);
+    job->copy = copy;
+    job->copies = copy != NULL;
+    job->at_ms = clock_wall_ms();
+    copies->job = job;
+    copies->job_since_ms = uv_now(copies->timer.loop);
+    GThread *thread = g_thread_try_new("copies", job_run, job, &job->error);
+    if (thread != NULL) {
+        g_thread_unref(thread);
+    } else {
+        job->over = 1;
+        job_unref(job);
+    }
+}
+
+/* ------------------------------------------------------------------ the loop */
+
+static void publish(struct snapshot_copies *copies, const char *trouble)
+{
+    struct copies_state *published = &copies->published;
+    if (trouble[0] != '\0' && g_strcmp0(published->trouble, trouble) != 0)
+        g_warning("no copy of the state could be kept, which is tried again: %s", trouble);
+    else if (trouble[0] == '\0' && published->trouble[0] != '\0')
+        g_message("copies of the state are kept again in '%s'", copies->options.folder);
+    g_strlcpy(published->trouble, trouble, sizeof published->trouble);
+    published->newest_ms = copies->looked ? copies->newest_ms : 0;
+    server_status_set_copies(copies->plane->status, published);
+}
+
+static void job_finish(struct snapshot_copies *copies)
+{
+    struct job *job = copies->job;
+    copies->job = NULL;
+    if (job->error == NULL) {
+        copies->looked = true;
+        copies->failed_ms = 0;
+    } else {
+        copies->failed_ms = clock_wall_ms();
+    }
+    copies->newest_ms = job->newest_ms;
+    /* Listing the folder does not clear a failure: only a stored copy does. */
+    if (job->error != NULL || job->copies || copies->published.trouble[0] == '\0')
+        publish(copies, job->error != NULL ? job->error->message : "");
+    job_unref(job);
+}
+
+/* Also when the clock has been put back before that moment. */
+static bool is_over(uint64_t since_ms, uint64_t wait_ms)
+{
+    return clock_wall_ms() - since_ms >= wait_ms;
+}
+
+/* The job goes on: nothing can end a thread that waits for a disk. */
+static void publish_if_slow(struct snapshot_copies *copies)
+{
+    uint64_t limit_ms = MIN(SLOW_MS, copies->options.every_ms);
+    char trouble[sizeof copies->published.trouble];
+    if (uv_now(copies->timer.loop) - copies->job_since_ms < limit_ms) return;
+    g_snprintf(trouble, sizeof trouble, "the disk of '%s' hangs, or takes longer than %g s",
+               copies->options.folder, (double)limit_ms / 1000);
+    publish(copies, trouble);
+}
+
+static struct snapshot_file *take(const struct snapshot_copies *copies)
+{
+    struct snapshot_origin origin = {.version = copies->options.version,
+                                     .server_id = copies->server_id,
+                                     .at_ms = clock_wall_ms()};
+    return snapshot_file_new(snapshot_take(shared_state_peek(copies->plane->state)), &origin);
+}
+
+static void on_look(uv_timer_t *timer)
+{
+    struct snapshot_copies *copies = timer->data;
+    struct server_status status;
+    if (copies->job != NULL && g_atomic_int_get(&copies->job->over)) job_finish(copies);
+    server_status_get(copies->plane->status, &status);
+    if (!status.leads) { /* another server may add copies to this folder */
+        copies->looked = false;
+        copies->failed_ms = 0;
+        if (copies->published.trouble[0] != '\0' || copies->published.newest_ms != 0)
+            publish(copies, "");
+        return;
+    }
+    if (copies->job != NULL) {
+        publish_if_slow(copies);
+        return;
+    }
+    uint64_t retry_ms = MIN(RETRY_MS, copies->options.every_ms);
+    if (copies->failed_ms != 0 && !is_over(copies->failed_ms, retry_ms)) return;
+    if (!copies->looked) {
+        job_start(copies, NULL);
+    } else if (copies->published.trouble[0] != '\0' ||
+               is_over(copies->newest_ms, copies->options.every_ms)) {
+        job_start(copies, take(copies));
+    }
+}
+
+struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplane *plane,
+                                             uint64_t server_id,
+                                             const struct snapshot_copies_options *options)
+{
+    if (options->folder == NULL) return NULL;
+    g_assert(options->keep > 0 && options->every_ms > 0);
+    struct snapshot_copies *copies = g_new0(struct snapshot_copies, 1);
+    copies->plane = plane;
+    copies->server_id = server_id;
+    copies->options = *options;
+    uv_timer_init(loop, &copies->timer);
+    copies->timer.data = copies;
+    uv_timer_start(&copies->timer, on_look, LOOK_MS, LOOK_MS);
+    return copies;
+}
+
+void snapshot_copies_close(struct snapshot_copies *copies)
+{
+    if (copies == NULL) return;
+    if (copies->job != NULL) g_atomic_int_set(&copies->job->ends, 1);
+    uv_close((uv_handle_t *)&copies->timer, NULL);
+}
+
+void snapshot_copies_free(struct snapshot_copies *copies)
+{
+    if (copies == NULL) return;
+    job_unref(copies->job);
+    g_free(copies);
+}

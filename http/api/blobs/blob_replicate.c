@@ -1,0 +1,225 @@
+/* blob_replicate.c — the leader's part of a push: it has every server copy the file from the one
+ * that received it, and only then enters the blob into the state. */
+#include "base/message.h"
+#include "http/api/blobs/blob_transfer.h"
+#include "http/api/handlers.h"
+#include "http/forward.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "model/json/json.h"
+#include "model/limits.h"
+#include "raft_fsm/blobs.h"
+
+#define LOOK_MS 500
+/* After so many in a row at which Raft does not hear a server, its answer is given up. */
+#define SILENT_LOOKS 10
+
+struct peer {
+    struct request *request;
+    uint64_t id;
+    struct client_call *call; /* NULL: it has answered, or was given up */
+    unsigned silent_looks;
+};
+
+struct replication {
+    struct transfer transfer;
+    struct blob_copy copy;
+    struct peer peers[2 * LIMIT_SERVERS]; /* with those that are being replaced */
+    size_t peer_count;
+    bool has_body; /* so "not found", which asks for one, is no answer */
+    bool majority; /* of the servers is enough */
+    size_t copies, failures;
+    struct fault failure; /* the first */
+};
+
+/* ------------------------------------------------------------------ on each server */
+
+static void obtain(void *data)
+{
+    struct replication *replication = data;
+    replication->copy.sum = replication->transfer.sum;
+    blob_store_obtain(replication->transfer.store, &replication->copy,
+                      &replication->transfer.fault);
+}
+
+/* NULL after answering with a problem. */
+static struct replication *replication_begin(struct request *request)
+{
+    struct fault fault;
+    struct replication *replication =
+        transfer_begin(request, BLOB_COPY, request->arguments[0], sizeof *replication, &fault);
+    if (replication == NULL) response_fault(request, &fault);
+    return replication;
+}
+
+static void answer_leader(struct request *request, struct operation *operation)
+{
+    const struct transfer *transfer = request->data;
+    (void)operation;
+    if (transfer->fault.code == FAULT_NONE) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else response_fault(request, &transfer->fault);
+}
+
+void blobs_copy(struct request *request)
+{
+    struct replication *replication = replication_begin(request);
+    if (replication != NULL && request_check_empty(request) &&
+        request_number(request, "size_bytes", 0, LIMIT_ARTIFACT_BYTES, &replication->copy.size) &&
+        request_number(request, "from", 0, INT64_MAX, &replication->copy.from) &&
+        request_number(request, "asked_index", 0, LIMIT_REVISION, &replication->copy.asked_index))
+        transfer_step(request, obtain, answer_leader);
+}
+
+/* ------------------------------------------------------------------ on the leader */
+
+static void on_entered(struct request *request, struct apply_result *result)
+{
+    if (request->dry_run)
+        response_action(request, MHD_HTTP_OK, result->created ? "create" : "none");
+    else blobs_answer(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK);
+}
+
+static void enter(struct request *request)
+{
+    struct replication *replication = request->data;
+    Brood__PutBlob put = BROOD__PUT_BLOB__INIT;
+    put.sha256 = replication->transfer.sum;
+    put.size_bytes = replication->copy.size;
+    put.asked_index = replication->copy.asked_index;
+    request_write(request, COMMAND(PUT_BLOB, .put_blob = &put), on_entered);
+}
+
+static void cancel_calls(struct request *request)
+{
+    struct replication *replication = request->data;
+    for (size_t i = 0; i < replication->peer_count; i++)
+        g_clear_pointer(&replication->peers[i].call, client_cancel);
+}
+
+/* Takes one server's outcome, and ends the round once that decides it. */
+static void count_outcome(struct request *request, const struct fault *fault)
+{
+    struct replication *replication = request->data;
+    size_t servers = replication->peer_count + 1;
+    size_t needed = replication->majority ? servers / 2 + 1 : servers;
+    if (fault->code == FAULT_NONE) replication->copies += 1;
+    else if (replication->failures++ == 0) replication->failure = *fault;
+    if (replication->copies < needed && replication->failures <= servers - needed) return;
+    request_stop_waiting(request);
+    if (replication->has_body && replication->failure.code == FAULT_NOT_FOUND)
+        replication->failure.code = FAULT_UNAVAILABLE;
+    if (replication->copies == needed) enter(request);
+    else response_fault(request, &replication->failure);
+}
+
+static void on_own_copy(struct request *request, struct operation *operation)
+{
+    (void)operation;
+    count_outcome(request, &((struct transfer *)request->data)->fault);
+}
+
+static void on_peer_copy(const struct client_answer *answer, void *data)
+{
+    struct peer *peer = data;
+    struct fault fault = {.code = FAULT_NONE};
+    if (g_steal_pointer(&peer->call) == NULL) return; /* the round is over */
+    if (answer->outcome != CLIENT_ANSWERED) {
+        fault_set(&fault, FAULT_UNAVAILABLE, "",
+                  "server %" G_GUINT64_FORMAT " does not answer, so it has no copy of the blob; "
+                  "'brood push --majority' or ?majority does without it",
+                  peer->id);
+    } else if (answer->status != MHD_HTTP_NO_CONTENT) {
+        message_autofree Brood__Problem *problem = (Brood__Problem *)json_decode_tolerant(
+            &brood__problem__descriptor, answer->body, answer->size, NULL);
+        enum fault_code code = answer->status == MHD_HTTP_NOT_FOUND  ? FAULT_NOT_FOUND
+                               : answer->status == MHD_HTTP_CONFLICT ? FAULT_LIMIT
+                                                                     : FAULT_UNAVAILABLE;
+        fault_set(&fault, code, "", "copy to server %" G_GUINT64_FORMAT ": %s", peer->id,
+                  problem != NULL ? problem->detail : "its answer is not understood");
+    }
+    count_outcome(peer->request, &fault);
+}
+
+/* A copy may rightly take minutes, so a time limit cannot tell a frozen server. Raft can. */
+static void watch_peers(struct request *request, enum wake_reason reason)
+{
+    struct replication *replication = request->data;
+    (void)reason;
+    request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + LOOK_MS;
+    request_wait(request, watch_peers);
+    for (size_t i = 0; i < replication->peer_count; i++) {
+        struct peer *peer = &replication->peers[i];
+        peer->silent_looks = server_status_reaches(request->thread->plane->status, peer->id)
+                                 ? 0
+                                 : peer->silent_looks + 1;
+        if (peer->call != NULL && peer->silent_looks > SILENT_LOOKS) client_cancel(peer->call);
+    }
+}
+
+static void ask_peer(struct request *request, const Brood__ServerRecord *server)
+{
+    struct replication *replication = request->data;
+    const struct blob_copy *copy = &replication->copy;
+    g_autofree char *url =
+        g_strdup_printf("%s://%s/v1/blobs/%s/copy?size_bytes=%" G_GUINT64_FORMAT
+                        "&from=%" G_GUINT64_FORMAT "&asked_index=%" G_GUINT64_FORMAT,
+                        client_scheme(request->thread->client), server->http,
+                        replication->transfer.sum, copy->size, copy->from, copy->asked_index);
+    g_assert(replication->peer_count < G_N_ELEMENTS(replication->peers));
+    struct peer *peer = &replication->peers[replication->peer_count++];
+    *peer = (struct peer){.request = request, .id = server->id};
+    peer->call =
+        client_send(request->thread->client, &(struct client_request){.method = "PUT",
+                                                                      .url = url,
+                                                                      .timeout_ms = LIMIT_FETCH_MS,
+                                                                      .data = peer,
+                                                                      .done = on_peer_copy});
+}
+
+static void ask_servers(struct request *request)
+{
+    const struct state *state = request_read_lock(request);
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (server->id != request->thread->server->options.server_id && !server->awaited &&
+            !server->leaving)
+            ask_peer(request, server); /* only queued: it is sent after the lock is released */
+    }
+    request_read_unlock(request);
+    request->cancel = cancel_calls;
+    transfer_step(request, obtain, on_own_copy);
+    watch_peers(request, WAKE_TIME);
+}
+
+static uint64_t number_header(const struct request *request, const char *name, uint64_t max,
+                              uint64_t otherwise)
+{
+    const char *text = request->forwarded ? request_header(request, name) : NULL;
+    return text != NULL ? MIN(g_ascii_strtoull(text, NULL, 10), max) : otherwise;
+}
+
+void blobs_put(struct request *request)
+{
+    struct replication *replication = replication_begin(request);
+    if (replication == NULL || !request_flag(request, "majority", &replication->majority)) return;
+    struct blob_copy *copy = &replication->copy;
+    /* Mere hints: each server checks the file that it gets. */
+    copy->size =
+        number_header(request, FORWARD_STORED_HEADER, LIMIT_ARTIFACT_BYTES, request->stored_bytes);
+    copy->from = number_header(request, "X-Brood-Forwarded", INT64_MAX,
+                               request->thread->server->options.server_id);
+    replication->has_body = copy->size > 0;
+    const Brood__Blob *known = state_blob(request_read_lock(request), request->arguments[0]);
+    if (known != NULL) {
+        copy->size = known->size_bytes;
+        replication->majority = true; /* the state tells the others what they lack */
+    }
+    request_read_unlock(request);
+    copy->asked_index = request->shown_index;
+    if (copy->size == 0)
+        response_problem(request, FAULT_NOT_FOUND, "", "there is no blob %s yet: send its bytes",
+                         request->arguments[0]);
+    else if (request->dry_run) enter(request);
+    else ask_servers(request);
+}

@@ -1,0 +1,14 @@
+/* server_removal.h — a server must not leave the cluster with blobs that the others have yet to
+ * copy. */
+#ifndef BROOD_HTTP_API_BLOBS_SERVER_REMOVAL_H
+#define BROOD_HTTP_API_BLOBS_SERVER_REMOVAL_H
+
+#include "http/request.h"
+
+/* On the leader. Calls `go_on` if a majority of the other servers have every blob that server `id`
+ * has, or if that one answers neither HTTP nor Raft. Otherwise answers 409, retryable.
+ * Uses request->data. */
+void blobs_check_server_removal(struct request *request, uint64_t id,
+                                void (*go_on)(struct request *request));
+
+#endif

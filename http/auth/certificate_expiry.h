@@ -1,0 +1,20 @@
+/* certificate_expiry.h — when the agents' certificates expire, as the leader sees them with each
+ * renewal of a lease. Not replicated: a new leader knows all within a lease. Any thread. */
+#ifndef BROOD_HTTP_AUTH_CERTIFICATE_EXPIRY_H
+#define BROOD_HTTP_AUTH_CERTIFICATE_EXPIRY_H
+
+#include "raft_fsm/state.h"
+#include "tls/identity.h"
+
+struct agent_certificates;
+struct agent_certificates *agent_certificates_new(void);
+void agent_certificates_free(struct agent_certificates *certificates);
+
+/* The agent of `node` has shown this certificate, or none. */
+void agent_certificates_note(struct agent_certificates *certificates, const char *node,
+                             const struct tls_identity *shown);
+/* The one that expires first among the nodes of `state`; nobody's if there is none. */
+struct tls_identity agent_certificates_first(struct agent_certificates *certificates,
+                                             const struct state *state);
+
+#endif

@@ -1,0 +1,421 @@
+#include "http/auth/gate.h"
+
+#include "base/clock.h"
+#include "base/message.h"
+#include "http/auth/audit.h"
+#include "http/connections.h"
+#include "http/forward.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/deployments/deployments.h"
+
+#include <string.h>
+
+#define LEARN_MS 3000 /* for an election, and for a new token to reach this server */
+#define LOOK_MS 10
+
+static const struct http_options *options_of(const struct request *request)
+{
+    return &request->thread->server->options;
+}
+
+static void wait_ms(struct request *request, uint64_t ms,
+                    void (*then)(struct request *request, enum wake_reason reason))
+{
+    request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + ms;
+    request_wait(request, then);
+}
+
+/* ------------------------------------------------------------------ who asks */
+
+static void name_caller(struct caller *caller, Brood__Token__Kind kind, const char *prefix,
+                        const char *name)
+{
+    caller->kind = kind;
+    g_strlcpy(caller->name, prefix, sizeof caller->name);
+    g_strlcat(caller->name, name, sizeof caller->name);
+}
+
+static void take_address(struct request *request)
+{
+    const char *from = request->forwarded ? request_header(request, GATE_FROM_HEADER) : NULL;
+    if (from == NULL || *from == '\0' || from[strspn(from, "0123456789abcdef.:")] != '\0')
+        from = connections_address(request->connection);
+    g_strlcpy(request->caller.from, from, sizeof request->caller.from);
+}
+
+/* As who it counts, unless it has a token. */
+static void take_connection(struct request *request)
+{
+    struct caller *caller = &request->caller;
+    const char *name = request->certificate.name;
+    take_address(request);
+    bool local = g_str_has_prefix(caller->from, "127.") || strcmp(caller->from, "::1") == 0;
+    switch (request->certificate.role) {
+    case TLS_SERVER: name_caller(caller, BROOD__TOKEN__KIND__SERVER, "server:", name); break;
+    case TLS_AGENT: name_caller(caller, BROOD__TOKEN__KIND__NODE, "node:", name); break;
+    case TLS_CLIENT: name_caller(caller, BROOD__TOKEN__KIND__ANONYMOUS, "client:", name); break;
+    case TLS_NOBODY:
+        name_caller(caller, BROOD__TOKEN__KIND__ANONYMOUS, "", local ? "local" : "anonymous");
+        break;
+    }
+}
+
+static enum MHD_Result count_authorizations(void *count, enum MHD_ValueKind kind, const char *name,
+                                            const char *value)
+{
+    (void)kind, (void)value;
+    *(unsigned *)count += g_ascii_strcasecmp(name, MHD_HTTP_HEADER_AUTHORIZATION) == 0;
+    return MHD_YES;
+}
+
+static bool take_header(struct request *request, struct fault *fault)
+{
+    struct caller *caller = &request->caller;
+    const char *header = request_header(request, MHD_HTTP_HEADER_AUTHORIZATION);
+    if (header == NULL) return true;
+    unsigned count = 0;
+    MHD_get_connection_values(request->connection, MHD_HEADER_KIND, count_authorizations, &count);
+    if (count > 1)
+        return fault_set(fault, FAULT_UNAUTHORIZED, "",
+                         "a request has one Authorization header, not %u", count);
+    if (!token_hash_header(header, caller->hash, fault)) return false;
+    if (g_strcmp0(caller->hash, options_of(request)->local_token_hash) != 0 ||
+        !connections_is_local(request->connection))
+        return true;
+    /* Whoever can read this server's data directory is as good as the server. */
+    caller->by_local_token = true;
+    caller->hash[0] = '\0';
+    request->certificate.role = TLS_SERVER;
+    g_snprintf(request->certificate.name, sizeof request->certificate.name, "%" G_GUINT64_FORMAT,
+               options_of(request)->server_id);
+    take_connection(request);
+    return true;
+}
+
+static void take_token(struct caller *caller, const struct token_record *record)
+{
+    static const char *const prefixes[] = {[BROOD__TOKEN__KIND__USER] = "token:",
+                                           [BROOD__TOKEN__KIND__JOIN] = "join:",
+                                           [BROOD__TOKEN__KIND__NODE] = "node:"};
+    const Brood__Token *token = record->token;
+    caller->record = token_ref(record);
+    caller->rules = token->kind == BROOD__TOKEN__KIND__USER ? token : NULL;
+    name_caller(caller, token->kind, prefixes[token->kind], token->name);
+}
+
+static uint64_t certified_ms(const struct request *request)
+{
+    return (uint64_t)MAX(request->certificate.issued_s, 0) * 1000;
+}
+
+static bool check_credentials(const struct request *request, const struct state *state,
+                              struct fault *fault)
+{
+    const struct caller *caller = &request->caller;
+    if (caller->record == NULL) {
+        return caller->kind != BROOD__TOKEN__KIND__NODE ||
+               state_check_certificate(state, request->certificate.name, certified_ms(request),
+                                       fault);
+    }
+    const struct token_record *now = state_token_by_hash(state, caller->hash);
+    if (now == NULL || strcmp(now->token->id, caller->record->token->id) != 0)
+        return fault_set(fault, FAULT_UNAUTHORIZED, "", "the token has been revoked");
+    return token_check_time(now->token, clock_wall_ms(), fault);
+}
+
+/* ------------------------------------------------------------------ may they */
+
+static bool check_scope(const struct request *request, const struct state *state,
+                        struct fault *fault)
+{
+    const Brood__Token *token = request->caller.rules;
+    Brood__Rule__Right right = (Brood__Rule__Right)request->route->right;
+    const char *name = request->arguments[0];
+    if (token_allows_all(token, right)) return true;
+    switch (request->route->scope) {
+    case SCOPE_NONE:
+    case SCOPE_ALL: return token_lacks(token, right, "all", NULL, fault);
+    case SCOPE_SUPERVISOR: return access_supervisor(token, right, name, fault);
+    case SCOPE_GROUP:
+        if (!access_group(state, token, right, name, fault)) return false;
+        break;
+    case SCOPE_DEPLOYMENT:
+        if (!access_deployment(state, token, right, deployment_number(name), fault)) return false;
+        break;
+    case SCOPE_CHILD:
+        if (!access_name(state, token, right, name, fault)) return false;
+        break;
+    case SCOPE_EACH: /* a body may have named a child */
+        if (request->owned_name != NULL && request->waited &&
+            !access_name(state, token, right, name, fault))
+            return false;
+        break;
+    case SCOPE_ANY: break;
+    }
+    return token_allows_anywhere(token, right) || token_lacks(token, right, "this", NULL, fault);
+}
+
+static bool is_for_path(const struct request *request, Brood__Token__Kind kind)
+{
+    return request->caller.kind == kind &&
+           strcmp(strchr(request->caller.name, ':') + 1, request->arguments[0]) == 0;
+}
+
+static bool need(const struct request *request, const char *what, struct fault *fault)
+{
+    if (request->caller.kind == BROOD__TOKEN__KIND__ANONYMOUS)
+        return fault_set(fault, FAULT_UNAUTHORIZED, "",
+                         "this needs %s, and the request has no token", what);
+    return fault_set(fault, FAULT_FORBIDDEN, "", "this needs %s, and the request is by %s", what,
+                     request->caller.name);
+}
+
+static bool check_route(const struct request *request, const struct state *state,
+                        struct fault *fault)
+{
+    const struct route *route = request->route;
+    Brood__Token__Kind kind = request->caller.kind;
+    bool anonymous = kind == BROOD__TOKEN__KIND__ANONYMOUS;
+    if (anonymous && !options_of(request)->tokens && route->right != RIGHT_JOIN) return true;
+    if (kind == BROOD__TOKEN__KIND__SERVER && route->servers_too) return true;
+    switch (route->right) {
+    case RIGHT_PUBLIC: return true;
+    case RIGHT_KNOWN: return !anonymous || need(request, "a token", fault);
+    case RIGHT_AGENT:
+        return is_for_path(request, BROOD__TOKEN__KIND__NODE) ||
+               need(request, "that node's own token or certificate", fault);
+    case RIGHT_JOIN:
+        return is_for_path(request, BROOD__TOKEN__KIND__JOIN) ||
+               need(request, "a join token for that node", fault);
+    case RIGHT_SERVER:
+        return kind == BROOD__TOKEN__KIND__SERVER || need(request, "a server's certificate", fault);
+    case RIGHT_BOOTSTRAP: /* a server that forwards it has checked the same */
+        return request->from_server || request->certificate.role == TLS_CLIENT ||
+               connections_is_local(request->connection) ||
+               fault_set(fault, FAULT_FORBIDDEN, "",
+                         "the first token needs a request from the server's own machine, or a "
+                         "client certificate");
+    case RIGHT_READ:
+    case RIGHT_OPERATE:
+    case RIGHT_DEPLOY:
+    case RIGHT_ADMIN: break;
+    }
+    if (kind == BROOD__TOKEN__KIND__USER) return check_scope(request, state, fault);
+    g_autofree char *what =
+        g_strdup_printf("a token with the right '%s'", route_right_name(route->right));
+    return need(request, what, fault);
+}
+
+static bool is_allowed(struct request *request, struct fault *fault)
+{
+    /* Nothing of the state bears on a caller without credentials. */
+    if (request->caller.kind == BROOD__TOKEN__KIND__ANONYMOUS ||
+        request->route->right == RIGHT_PUBLIC)
+        return check_route(request, NULL, fault);
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    bool allowed = check_credentials(request, state, fault) && check_route(request, state, fault);
+    shared_state_done(request->thread->plane->state);
+    return allowed;
+}
+
+/* ------------------------------------------------------------------ the audit */
+
+Brood__Caller gate_caller(struct request *request)
+{
+    struct caller *caller = &request->caller;
+    Brood__Caller message = BROOD__CALLER__INIT;
+    if (caller->name[0] == '\0') take_connection(request); /* it was refused before the gate */
+    /* On an open server too, what an agent says is its node's. */
+    if (caller->admitted && request->route->right == RIGHT_AGENT &&
+        name_is_valid(request->arguments[0]))
+        name_caller(caller, caller->kind, "node:", request->arguments[0]);
+    message.name = caller->name;
+    message.from = caller->from;
+    message.request_id = request->id;
+    if (caller->record != NULL) message.token = caller->record->token->id;
+    else if (caller->kind == BROOD__TOKEN__KIND__NODE)
+        MESSAGE_SET(&message, certified_at, certified_ms(request));
+    return message;
+}
+
+/* Whatever changes something or reaches a child, and a copy of the whole state. Not the agents'
+ * renewals and reports: what those change is in the events. */
+static bool is_audited(const struct request *request)
+{
+    const struct route *route = request->route;
+    if (request->method == HTTP_GET)
+        return route->where == HERE_CAUGHT_UP && route->right == RIGHT_ADMIN;
+    return !request->dry_run && route->right != RIGHT_READ &&
+           (route->right != RIGHT_AGENT || request->method == HTTP_PUT);
+}
+
+void gate_audit(struct request *request, const char *outcome, uint64_t index)
+{
+    if (request->caller.audited || !is_audited(request)) return;
+    request->caller.audited = true;
+    Brood__Caller caller = gate_caller(request);
+    audit_action(request->thread->server->audit,
+                 &(struct audit_entry){&caller, http_method_name(request->method), request->raw},
+                 outcome, index);
+}
+
+void gate_leave(struct request *request)
+{
+    unsigned status = request->status;
+    /* These did nothing and come again: without a leader, from every agent again and again. */
+    bool sent_away =
+        status == MHD_HTTP_SERVICE_UNAVAILABLE || status == MHD_HTTP_TEMPORARY_REDIRECT;
+    if (request->caller.admitted && request->begun && !sent_away) {
+        bool unknown = status == 0 || status == MHD_HTTP_GATEWAY_TIMEOUT;
+        gate_audit(request, unknown ? "unknown_outcome" : status < 300 ? "done" : "failed", 0);
+    }
+    token_unref(request->caller.record);
+    g_free(request->caller.denial);
+}
+
+/* ------------------------------------------------------------------ refusing */
+
+static void deny(struct request *request, const struct fault *fault)
+{
+    g_free(request->caller.denial);
+    request->caller.denial = g_memdup2(fault, sizeof *fault);
+}
+
+static void answer_denial(struct request *request, enum wake_reason reason)
+{
+    (void)reason;
+    g_autofree struct fault *fault = g_steal_pointer(&request->caller.denial);
+    response_fault(request, fault);
+}
+
+bool gate_refuse(struct request *request, const struct fault *fault)
+{
+    if (fault->code != FAULT_UNAUTHORIZED && fault->code != FAULT_FORBIDDEN)
+        return response_fault(request, fault);
+    Brood__Caller caller = gate_caller(request);
+    uint64_t delay_ms = audit_refusal(
+        request->thread->server->audit,
+        &(struct audit_entry){&caller, http_method_name(request->method), request->raw}, fault,
+        clock_boot_ms());
+    request->caller.admitted = false;
+    request->etag = 0;
+    deny(request, fault);
+    if (delay_ms > 0 && !request->thread->closing) wait_ms(request, delay_ms, answer_denial);
+    else answer_denial(request, WAKE_TIME);
+    return false;
+}
+
+bool gate_check_again(struct request *request)
+{
+    struct fault fault;
+    return is_allowed(request, &fault) || gate_refuse(request, &fault);
+}
+
+void gate_watch(struct request *request, const struct state *state)
+{
+    struct fault fault;
+    if (!request->caller.admitted || request->route->right == RIGHT_PUBLIC) return;
+    bool scoped = request->caller.rules != NULL && request->route->scope != SCOPE_NONE;
+    if ((request->method == HTTP_GET && !check_credentials(request, state, &fault)) ||
+        (scoped && !check_scope(request, state, &fault)))
+        deny(request, &fault);
+}
+
+void gate_review(struct http_thread *thread)
+{
+    for (struct request *request = thread->requests; request != NULL; request = request->next) {
+        struct fault fault;
+        /* A write that has begun is told its outcome: a refusal would say that nothing happened. */
+        bool reads = request->caller.admitted && request->begun && request->method == HTTP_GET &&
+                     (request->status == 0 || request->answered_with_stream);
+        if (!reads || is_allowed(request, &fault)) continue;
+        request_stop_waiting(request);
+        if (request->answered_with_stream) {
+            request->caller.admitted = false;
+            request->client_gone = true;
+            request_resume(request);
+        } else {
+            gate_refuse(request, &fault);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------ entering */
+
+static void look_up(struct request *request, enum wake_reason reason);
+
+static void refuse_unknown(struct request *request, bool bootstrapped)
+{
+    struct fault fault;
+    fault_set(&fault, FAULT_UNAUTHORIZED, "", "the token is not known: %s",
+              bootstrapped ? "it was revoked or used up, is incomplete, or is another cluster's"
+                           : "this cluster has none yet; see 'brood token bootstrap'");
+    gate_refuse(request, &fault);
+}
+
+static void on_leader_answer(const struct client_answer *answer, void *data)
+{
+    struct request *request = data;
+    if (request->call == NULL) return; /* the request has ended */
+    request->call = NULL;
+    unsigned status = answer->outcome == CLIENT_ANSWERED ? answer->status : 0;
+    request->caller.confirmed = status == MHD_HTTP_OK;
+    if (status == MHD_HTTP_UNAUTHORIZED) refuse_unknown(request, true);
+    else wait_ms(request, request->caller.confirmed ? LOOK_MS : 10 * LOOK_MS, look_up);
+}
+
+/* Only the leader can say that a token does not exist: this server may be behind. And the one of
+ * --admin-token-file may be just about to be stored. */
+static void learn_token(struct request *request, bool leads, bool bootstrapped)
+{
+    bool comes = !bootstrapped &&
+                 g_strcmp0(request->caller.hash, options_of(request)->admin_token_hash) == 0;
+    uint64_t age_ms = request_age_ms(request);
+    if (leads && !comes) {
+        refuse_unknown(request, bootstrapped);
+    } else if (age_ms >= LEARN_MS || request->thread->closing || (request->forwarded && !comes)) {
+        response_problem(request, FAULT_NO_LEADER, "",
+                         "this server does not know the token, and no leader has told it of one");
+    } else if (comes || request->caller.confirmed ||
+               !forward_ask_about_token(request, LEARN_MS - age_ms, on_leader_answer)) {
+        wait_ms(request, LOOK_MS, look_up);
+    }
+}
+
+static void look_up(struct request *request, enum wake_reason reason)
+{
+    struct caller *caller = &request->caller;
+    (void)reason;
+    if (caller->hash[0] != '\0') {
+        bool leads =
+            http_thread_status(request->thread)->leads; /* first: then the state is complete */
+        const struct state *state = shared_state_read(request->thread->plane->state);
+        const struct token_record *record = state_token_by_hash(state, caller->hash);
+        bool bootstrapped = state_tokens_bootstrapped(state);
+        if (record != NULL) take_token(caller, record);
+        shared_state_done(request->thread->plane->state);
+        if (record == NULL &&
+            (options_of(request)->tokens || request->route->right == RIGHT_JOIN)) {
+            learn_token(request, leads, bootstrapped);
+            return;
+        }
+    }
+    if (!gate_check_again(request)) return;
+    caller->admitted = true;
+    request_resume(request);
+}
+
+void gate_enter(struct request *request)
+{
+    struct fault fault;
+    take_connection(request);
+    /* A token left over from another cluster must not stand in the way of these. */
+    bool needs_none =
+        request->route->right == RIGHT_PUBLIC || request->route->right == RIGHT_BOOTSTRAP;
+    if (needs_none || take_header(request, &fault) || !options_of(request)->tokens)
+        look_up(request, WAKE_EVENT);
+    else gate_refuse(request, &fault);
+}

@@ -1,0 +1,52 @@
+/* gate.h — who asks, and may they? Every request passes here before its body is read, and is looked
+ * at again while it waits. See docs/tokens.md. HTTP thread only. */
+#ifndef BROOD_HTTP_AUTH_GATE_H
+#define BROOD_HTTP_AUTH_GATE_H
+
+#include "model/limits.h"
+#include "raft_fsm/access.h"
+#include <netinet/in.h>
+
+struct request;
+struct http_thread;
+
+/* The client's address, as the forwarding server saw it. */
+#define GATE_FROM_HEADER "X-Brood-From"
+
+struct caller {
+    Brood__Token__Kind kind;
+    char name[LIMIT_NAME_SIZE + 8]; /* as in Brood__Caller */
+    char from[INET6_ADDRSTRLEN];
+    char hash[TOKEN_HASH_SIZE];  /* of its token; "": it has given none */
+    struct token_record *record; /* NULL: it has no valid token */
+    const Brood__Token *rules;   /* for raft_fsm/access.h: the token, if it is a user's */
+    bool by_local_token;         /* which no other server knows */
+
+    bool admitted;
+    bool confirmed;       /* the leader knows its token */
+    bool audited;         /* its line is written, or is another server's to write */
+    struct fault *denial; /* replaces any answer; NULL: none */
+};
+
+/* Once the route is known. Sets caller.admitted or answers, at once or after a wait. */
+void gate_enter(struct request *request);
+/* Answers with the fault. A 401 or 403 is also counted, logged and perhaps held back. Returns
+ * false. */
+bool gate_refuse(struct request *request, const struct fault *fault);
+/* Is an admitted request still allowed? False after refusing it. */
+bool gate_check_again(struct request *request);
+/* With the read lock held: sets caller.denial if what the path names is out of the token's scope in
+ * this state, or a reader's token is revoked. So no handler shows what has been forbidden since the
+ * request came. */
+void gate_watch(struct request *request, const struct state *state);
+/* Ends the thread's waiting reads and streams that are no longer allowed. */
+void gate_review(struct http_thread *thread);
+
+/* Its strings belong to the request. */
+Brood__Caller gate_caller(struct request *request);
+/* Writes the request's audit line, if it is to have one and has none yet. See audit_action. */
+void gate_audit(struct request *request, const char *outcome, uint64_t index);
+/* At the request's end. */
+void gate_leave(struct request *request);
+
+#endif

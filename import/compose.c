@@ -1,0 +1,401 @@
+/* compose.c — what each key of a compose service becomes: a program on the node, or with --docker
+ * a `docker run`. The keys are taken out of the service; those that remain are the losses. */
+#include "import/compose.h"
+
+static const struct loss_rule rules[] = {
+    {"x-* extends container_name expose init pull_policy deploy.mode", LOSS_NONE, NULL},
+    {"ports", LOSS_LOST, "nothing is mapped: it listens on the node's own ports; see --docker"},
+    {"volumes tmpfs devices", LOSS_LOST,
+     "nothing is mounted: it sees the node's files; see --docker"},
+    {"networks links", LOSS_LOST, "services do not find each other by these names; see brood dns"},
+    {"secrets configs", LOSS_LOST, "these files are not made; see secrets and artifacts"},
+    {"read_only cap_drop security_opt", LOSS_UNCONFINED,
+     "it runs without; see sandbox, or --docker"},
+    {"logging", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
+    {"*", LOSS_LOST, "brood has no such setting; check whether the program needs it"},
+};
+
+/* Keys whose values `docker run` takes as they are. */
+static const char *const docker_options[][2] = {
+    {"user", "user"},
+    {"working_dir", "workdir"},
+    {"ports", "publish"},
+    {"volumes", "volume"},
+    {"tmpfs", "tmpfs"},
+    {"devices", "device"},
+    {"network_mode", "network"},
+    {"hostname", "hostname"},
+    {"dns", "dns"},
+    {"extra_hosts", "add-host"},
+    {"privileged", "privileged"},
+    {"read_only", "read-only"},
+    {"cap_add", "cap-add"},
+    {"cap_drop", "cap-drop"},
+    {"security_opt", "security-opt"},
+    {"group_add", "group-add"},
+    {"init", "init"},
+    {"shm_size", "shm-size"},
+    {"cpus", "cpus"},
+    {"mem_limit", "memory"},
+    {"pids_limit", "pids-limit"},
+    {"labels", "label"},
+    {"sysctls", "sysctl"},
+    {"ulimits", "ulimit"},
+};
+
+/* What `deploy` has under another name. */
+static const char *const aliases[][2] = {{"deploy.replicas", "scale"},
+                                         {"deploy.resources.limits.cpus", "cpus"},
+                                         {"deploy.resources.limits.memory", "mem_limit"},
+                                         {"deploy.resources.limits.pids", "pids_limit"},
+                                         {"deploy.restart_policy.condition", "restart"}};
+
+static const struct scale milliseconds[] = {{"ns", 1e-6},   {"us µs", 1e-3}, {"ms", 1},
+                                            {"s", 1e3},     {"m", 60e3},     {"h", 3600e3},
+                                            {"d", 86400e3}, {NULL, NAN}};
+static const struct scale bytes[] = {{"b", 1},
+                                     {"k kb kib", 0x1p10},
+                                     {"m mb mib", 0x1p20},
+                                     {"g gb gib", 0x1p30},
+                                     {"t tb tib", 0x1p40},
+                                     {NULL, 1}};
+static const struct scale ones[] = {{NULL, 1}}, thousandths[] = {{NULL, 1000}};
+
+struct service {
+    struct compose *compose;
+    struct import *import;
+    struct draft *child;
+    cJSON *keys;
+};
+
+static cJSON *take(struct service *service, const char *key)
+{
+    cJSON *value = cJSON_DetachItemViaPointer(service->keys, map_get(service->keys, key));
+    return cJSON_IsNull(tree_keep(service->import, value)) ? NULL : value;
+}
+
+static const char *take_text(struct service *service, const char *key)
+{
+    const cJSON *value = take(service, key);
+    if (value != NULL && !cJSON_IsString(value))
+        import_fail(service->import, "%s: %s is no single value", service->child->original, key);
+    return cJSON_GetStringValue(value);
+}
+
+static void refuse(const struct service *service, const char *key)
+{
+    import_fail(service->import, "%s: compose refuses this value of %s", service->child->original,
+                key);
+}
+
+/* -1 is no limit. */
+static double number_of(const struct service *service, const cJSON *value,
+                        const struct scale *units, double otherwise)
+{
+    if (value == NULL) return otherwise;
+    g_autofree char *text = g_ascii_strdown(value->valuestring ?: "", -1);
+    if (strcmp(text, "0") == 0) return 0; /* needs no unit */
+    double number = strcmp(text, "-1") == 0 ? INFINITY : text_sum(text, units);
+    if (isnan(number)) refuse(service, value->string);
+    return units == bytes ? trunc(number) : round(number);
+}
+
+/* {"a": {"b": 1}} → "a.b": 1 */
+static void flatten(struct service *service, const cJSON *value, const char *key)
+{
+    if (value == NULL || service->import->error != NULL) return;
+    if (cJSON_IsObject(value)) {
+        for (const cJSON *item = value->child; item != NULL; item = item->next)
+            flatten(service, item, text_format(service->import, "%s.%s", key, item->string));
+        return;
+    }
+    for (size_t i = 0; i < G_N_ELEMENTS(aliases); i++)
+        if (strcmp(key, aliases[i][0]) == 0) key = aliases[i][1];
+    map_put(service->keys, key, cJSON_Duplicate(value, true));
+}
+
+static cJSON *take_words(struct service *service, const char *key)
+{
+    cJSON *value = take(service, key);
+    if (cJSON_IsObject(value)) refuse(service, key);
+    if (!cJSON_IsString(value)) return cJSON_IsArray(value) ? value : NULL;
+    const char *text = value->valuestring;
+    cJSON *words = words_split(service->import, &text, QUOTING_COMPOSE);
+    if (text == NULL) refuse(service, key);
+    if (text != NULL && *text != '\0') {
+        draft_lose(service->child, LOSS_NOTE, key,
+                   "compose drops all from the unquoted %c on, and so does the import", *text);
+    }
+    return words;
+}
+
+static cJSON *take_environment(struct service *service)
+{
+    struct import *import = service->import;
+    cJSON *env = map_new(import);
+    for (const cJSON *file = tree_first(take(service, "env_file")); file; file = file->next) {
+        const char *path = map_text(file, "path");
+        bool optional = text_among(map_text(file, "required"), "false");
+        if (optional && !file_exists(import, "/", path)) continue;
+        if (map_get(file, "format") != NULL)
+            draft_lose(service->child, LOSS_LOST, "env_file", "format is ignored; check env");
+        compose_read_variables(service->compose, file_text(import, path), env);
+    }
+    for (const cJSON *item = tree_first(take(service, "environment")); item; item = item->next) {
+        const char *value =
+            item->valuestring ?: map_text(service->compose->variables, item->string);
+        if (item->child != NULL) refuse(service, "environment");
+        if (value != NULL) map_set(env, item->string, value);
+        else cJSON_DeleteItemFromObjectCaseSensitive(env, item->string);
+    }
+    return env;
+}
+
+/* --------------------------------------------------- a program on the node */
+
+static void take_limit(struct service *service, const char *key, const char *field,
+                       const struct scale *units)
+{
+    double number = number_of(service, take(service, key), units, 0);
+    if (number > 0) draft_set_number(service->child, field, number, key);
+}
+
+static void take_program(struct service *service)
+{
+    struct draft *child = service->child;
+    cJSON *words = list_new(service->import), *entrypoint = take_words(service, "entrypoint");
+    list_extend(words, entrypoint);
+    list_extend(words, take_words(service, "command"));
+    const cJSON *build = take(service, "build"), *image = take(service, "image") ?: build;
+    if (*(list_text(words, 0) ?: "-") == '-') {
+        draft_lose(child, LOSS_REFUSED, "image",
+                   "only the image knows its program; --docker wraps it in docker run");
+    } else if (image != NULL) {
+        draft_lose(child, LOSS_LOST, image->string,
+                   "brood runs no images; install the program on the nodes%s, or use --docker",
+                   entrypoint == NULL ? ", mind the image's ENTRYPOINT" : "");
+    }
+    draft_set(child, "command", words, "entrypoint and command");
+    draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
+    draft_set_text(child, "user", take_text(service, "user"), "user");
+    draft_set(child, "process.supplementary_groups", take(service, "group_add"), "group_add");
+    if (text_among(map_text(service->keys, "network_mode"), "host")) take(service, "network_mode");
+    take_limit(service, "cpus", "limits.cpu_millis", thousandths);
+    take_limit(service, "mem_limit", "limits.memory_bytes", bytes);
+    take_limit(service, "pids_limit", "limits.pids", ones);
+    for (const cJSON *item = tree_first(take(service, "ulimits")); item; item = item->next) {
+        if (!text_among(item->string, RLIMIT_NAMES)) {
+            refuse(service, "ulimits");
+            return;
+        }
+        draft_set_rlimit(child, item->string,
+                         number_of(service, map_get(item, "soft") ?: item, ones, 0),
+                         number_of(service, map_get(item, "hard") ?: item, ones, 0), "ulimits");
+    }
+}
+
+/* ------------------------------------------------------------- a container */
+
+static const char container[] = "brood-${BROOD_NAME}";
+
+/* A relative path starts at the compose file. */
+static const char *resolve_volume(struct service *service, const char *volume)
+{
+    const char **parts = text_match(service->import, volume, "^([^/:][^:]*)(:.*)");
+    if (parts == NULL) return volume;
+    if (*volume == '.') {
+        return text_format(service->import, "%s%s",
+                           path_from(service->import, service->compose->directory, parts[1]),
+                           parts[2]);
+    }
+    draft_lose(service->child, LOSS_LOST, "volumes",
+               "compose knows '%s' by another name or path; take that from docker inspect",
+               parts[1]);
+    return volume;
+}
+
+static void add_option(struct service *service, cJSON *words, const char *key, const char *option)
+{
+    struct import *import = service->import;
+    const cJSON *value = take(service, key);
+    if (cJSON_IsString(value))
+        list_append(words, text_format(import, "--%s=%s", option, value->valuestring));
+    for (const cJSON *item = tree_first(value); item != NULL; item = item->next) {
+        const char *text = item->valuestring;
+        if (text == NULL) {
+            draft_lose(service->child, LOSS_LOST, key, "write its long form as --%s", option);
+            continue;
+        }
+        if (cJSON_IsObject(value)) text = text_format(import, "%s=%s", item->string, text);
+        if (strcmp(key, "volumes") == 0) text = resolve_volume(service, text);
+        list_append(words, text_format(import, "--%s=%s", option, text));
+    }
+}
+
+static cJSON *docker_words(struct import *import, const char *command)
+{
+    return text_split(import, text_format(import, "docker %s %s", command, container), " ");
+}
+
+static void take_container(struct service *service, const cJSON *env)
+{
+    struct import *import = service->import;
+    struct draft *child = service->child;
+    const char *image = take_text(service, "image");
+    if (image == NULL || *image == '-') {
+        draft_lose(child, LOSS_REFUSED, "image",
+                   "brood builds none; build it, and name it in image");
+        return;
+    }
+    cJSON *words = docker_words(import, "run --rm --name"),
+          *entrypoint = take_words(service, "entrypoint");
+    for (size_t i = 0; i < G_N_ELEMENTS(docker_options); i++)
+        add_option(service, words, docker_options[i][0], docker_options[i][1]);
+    /* By name, which keeps the values out of the process list. */
+    for (const cJSON *item = env->child; item != NULL; item = item->next)
+        list_append(words, text_format(import, "--env=%s", item->string));
+    if (entrypoint != NULL) {
+        list_append(words, text_format(import, "--entrypoint=%s", list_text(entrypoint, 0) ?: ""));
+        cJSON_DeleteItemFromArray(entrypoint, 0);
+    }
+    list_append(words, image);
+    list_extend(words, entrypoint);
+    list_extend(words, take_words(service, "command"));
+    draft_set(child, "command", words, "--docker");
+    cJSON *hooks = list_new(import), *remove = cJSON_CreateObject();
+    map_put(remove, "command", cJSON_Duplicate(docker_words(import, "rm --force"), true));
+    cJSON_AddTrueToObject(remove, "ignore_failure");
+    cJSON_AddItemToArray(hooks, remove);
+    draft_set(child, "hooks.before_start", hooks, "a container outlives a killed docker run");
+    draft_set(child, "hooks.after_stop", hooks, "likewise");
+    draft_set_text(child, "partition", "hold", "the fence cannot end a container");
+    draft_lose(
+        child, LOSS_LOST, "image",
+        "the container is outside brood's cgroup and compose's network; keep it on one node, "
+        "and add --network if it calls other services by name");
+}
+
+/* -------------------------------------------------------------------- life */
+
+static void take_health(struct service *service)
+{
+    struct import *import = service->import;
+    struct draft *child = service->child;
+    const cJSON *check = take(service, "healthcheck");
+    cJSON *test = map_get(check, "test");
+    if (test == NULL || text_among(map_text(check, "disable"), "true") ||
+        text_among(list_text(test, 0), "NONE"))
+        return;
+    if (!import->options->healthchecks) {
+        draft_lose(
+            child, LOSS_NOTE, "healthcheck",
+            "left out: docker only marks a failure, brood would restart; see --healthchecks");
+        return;
+    }
+    const char *script =
+        text_among(list_text(test, 0), "CMD-SHELL") ? list_text(test, 1) : test->valuestring;
+    cJSON *words = import->options->docker ? docker_words(import, "exec") : list_new(import);
+    if (script == NULL) cJSON_DeleteItemFromArray(test, 0); /* CMD */
+    list_extend(words, script == NULL ? test : words_of_script(import, "/bin/sh", script));
+    draft_set_text(child, "health.type", "exec", "healthcheck");
+    draft_set(child, "health.command", words, "test");
+    static const struct {
+        const char *key, *field;
+        const struct scale *units;
+        double usual;
+    } numbers[] = {{"interval", "health.interval_ms", milliseconds, 30000},
+                   {"timeout", "health.timeout_ms", milliseconds, 30000},
+                   {"retries", "health.failures", ones, NAN},
+                   {"start_period", "health.start_period_ms", milliseconds, NAN}};
+    for (size_t i = 0; i < G_N_ELEMENTS(numbers); i++) {
+        const cJSON *value = map_get(check, numbers[i].key);
+        draft_set_number(child, numbers[i].field,
+                         number_of(service, value, numbers[i].units, numbers[i].usual),
+                         value != NULL ? numbers[i].key : "docker's default");
+    }
+}
+
+static void take_life(struct service *service)
+{
+    struct draft *child = service->child;
+    const char *restart = take_text(service, "restart"),
+               *signal = take_text(service, "stop_signal");
+    const char *policy = text_among(restart ?: "no", "no none") ? "temporary"
+                         : text_among(restart, "always unless-stopped any") ? "permanent"
+                         : text_among(restart, "on-failure on-failure:*")   ? "transient"
+                                                                            : NULL;
+    if (policy == NULL) refuse(service, "restart");
+    draft_set_text(child, "restart", policy, restart ?: "compose's default");
+    if (text_among(restart, "on-failure:*")) {
+        draft_lose(child, LOSS_LOST, "restart",
+                   "brood goes on trying; to give up, set max_restarts of a supervisor");
+    }
+    if (signal != NULL) {
+        double number = text_signal(text_keep(service->import, g_ascii_strup(signal, -1)));
+        if (isnan(number)) refuse(service, "stop_signal");
+        draft_set_stop_signal(child, number, "stop_signal");
+    }
+    const cJSON *grace = take(service, "stop_grace_period");
+    draft_set_number(child, "shutdown_ms", number_of(service, grace, milliseconds, 10000),
+                     grace != NULL ? "stop_grace_period" : "compose's default");
+    for (const cJSON *item = tree_first(take(service, "depends_on")); item; item = item->next) {
+        list_append(child->after, item->string);
+        if (text_among(map_text(item, "condition"), "service_healthy"))
+            draft_lose(child, LOSS_LOST, "depends_on", "to wait for its health, set ready of %s",
+                       item->string);
+    }
+}
+
+static bool is_in_chosen_profile(struct service *service)
+{
+    struct import *import = service->import;
+    const cJSON *profiles = take(service, "profiles");
+    cJSON *chosen =
+        text_split(import, map_text(service->compose->variables, "COMPOSE_PROFILES"), ", ");
+    for (char **name = import->options->profile; name != NULL && *name != NULL; name++)
+        list_append(chosen, *name);
+    for (const cJSON *name = chosen->child; name != NULL; name = name->next)
+        if (list_has(profiles, name->valuestring)) return true;
+    return tree_first(profiles) == NULL || list_has(chosen, "*");
+}
+
+static bool is_awaited_as_job(const cJSON *services, const char *name)
+{
+    for (const cJSON *other = services->child; other != NULL; other = other->next) {
+        const char *condition = map_text(map_get(map_get(other, "depends_on"), name), "condition");
+        if (text_among(condition, "service_completed_successfully")) return true;
+    }
+    return false;
+}
+
+static void read_service(struct compose *compose, const cJSON *keys)
+{
+    struct import *import = compose->import;
+    struct draft *child = draft_new(import, keys->string);
+    struct service service = {compose, import, child, tree_copy(import, keys)};
+    flatten(&service, take(&service, "deploy"), "deploy");
+    double count = number_of(&service, take(&service, "scale"), ones, 1);
+    if (!is_in_chosen_profile(&service)) draft_leave_out(child, "profiles");
+    if (count == 0) draft_leave_out(child, "scale");
+    if (child->left_out) return;
+    if (count > 1) draft_set_number(child, "count", count, "scale or deploy.replicas");
+    child->is_job = is_awaited_as_job(compose->services, keys->string);
+    const cJSON *env = take_environment(&service);
+    if (import->options->docker) take_container(&service, env);
+    else take_program(&service);
+    draft_set(child, "env", env, "env_file and environment, as compose reads them");
+    take_life(&service);
+    take_health(&service);
+    for (const cJSON *item = service.keys->child; item != NULL; item = item->next)
+        if (!text_among(item->valuestring, "false")) draft_lose_by_rule(child, rules, item->string);
+    for (const cJSON *name = compose->unset->child; name != NULL; name = name->next)
+        draft_lose(child, LOSS_NOTE, name->valuestring,
+                   "not set, so empty in this file; see --env");
+}
+
+void compose_read(struct import *import, const char *text)
+{
+    struct compose compose = compose_load(import, text);
+    for (const cJSON *keys = compose.services->child; keys && !import->error; keys = keys->next)
+        read_service(&compose, keys);
+}

@@ -1,0 +1,170 @@
+/* draft.c — a child while it is imported: its fields, their reasons, and its losses. */
+#include "import/reader.h"
+#include "model/spec/signals.h"
+
+/* A start fails if limits.nofile is more than the node allows, whereas process.rlimits is lowered.
+ * Only large values run that risk. */
+#define NOFILE_LARGE 32768
+
+const char *import_name(struct import *import, const char *original)
+{
+    char *name = text_keep(import, g_ascii_strdown(original, -1));
+    g_strcanon(name, NAME_LETTERS ".-", '-');
+    name += strspn(name, "._-");
+    size_t size = MIN(strlen(name), LIMIT_NAME_SIZE);
+    while (size > 0 && !g_ascii_isalnum(name[size - 1]))
+        size--;
+    name[size] = '\0';
+    return name;
+}
+
+struct draft *draft_new(struct import *import, const char *name)
+{
+    struct draft *child = import_allocate(import, sizeof *child);
+    *child = (struct draft){.import = import,
+                            .name = import_name(import, name),
+                            .original = text_format(import, "%s", name),
+                            .format = import->format,
+                            .path = import->path,
+                            .spec = map_new(import),
+                            .supervisor = map_new(import),
+                            .reasons = map_new(import),
+                            .after = list_new(import)};
+    draft_set_text(child, "name", child->name,
+                   text_format(import, "from %s (%s)", child->path, child->format));
+    g_ptr_array_add(import->children, child);
+    if (import->children->len > LIMIT_MANIFEST_CHILDREN)
+        import_fail(import, "a manifest may have %d children", LIMIT_MANIFEST_CHILDREN);
+    return child;
+}
+
+void draft_set(struct draft *child, const char *field, const cJSON *value, const char *why)
+{
+    if (value == NULL || ((cJSON_IsArray(value) || cJSON_IsObject(value)) && value->child == NULL))
+        return;
+    const cJSON *part = text_split(child->import, field, ".")->child;
+    cJSON *parent = child->spec;
+    for (; part->next != NULL; part = part->next) {
+        const char *key = part->valuestring;
+        parent = map_get(parent, key) ?: cJSON_AddObjectToObject(parent, key);
+    }
+    tree_charge(child->import, value);
+    map_put(parent, part->valuestring, cJSON_Duplicate(value, true));
+    map_set(child->reasons, field, why);
+}
+
+void draft_set_text(struct draft *child, const char *field, const char *text, const char *why)
+{
+    if (text == NULL) return;
+    draft_set(child, field, tree_keep(child->import, cJSON_CreateString(text)), why);
+}
+
+void draft_set_number(struct draft *child, const char *field, double number, const char *why)
+{
+    if (!isfinite(number)) return;
+    draft_set(child, field, tree_keep(child->import, cJSON_CreateNumber(number)), why);
+}
+
+void draft_set_true(struct draft *child, const char *field, const char *why)
+{
+    draft_set(child, field, tree_keep(child->import, cJSON_CreateTrue()), why);
+}
+
+void draft_set_stop_signal(struct draft *child, double signal, const char *why)
+{
+    if (!isnan(signal)) draft_set_text(child, "stop_signal", signal_to_name((int)signal), why);
+}
+
+void draft_set_delay(struct draft *child, double delay_ms, const char *why)
+{
+    draft_set_number(child, "backoff.initial_ms", delay_ms, why);
+    draft_set_number(child, "backoff.factor", 1, "the delay does not grow");
+    draft_set_number(child, "backoff.max_ms", delay_ms, why);
+    draft_set_number(child, "backoff.jitter", 0, "the delay is not random");
+    draft_lose(child, LOSS_NOTE, "backoff", "brood's first restart is immediate; later ones wait");
+}
+
+static const char *rlimit_text(struct import *import, double value)
+{
+    return isinf(value) ? "infinity" : text_format(import, "%.0f", value);
+}
+
+void draft_set_rlimit(struct draft *child, const char *name, double soft, double hard,
+                      const char *why)
+{
+    struct import *import = child->import;
+    if (strcmp(name, "nofile") == 0 && soft == hard && hard < NOFILE_LARGE) {
+        draft_set_number(child, "limits.nofile", hard, why);
+        return;
+    }
+    const char *text = rlimit_text(import, soft);
+    if (soft != hard) text = text_format(import, "%s:%s", text, rlimit_text(import, hard));
+    draft_set_text(child, text_format(import, "process.rlimits.%s", name), text, why);
+}
+
+void draft_set_exit_codes(struct draft *child, const cJSON *codes, const char *key)
+{
+    cJSON *numbers = list_new(child->import);
+    for (const cJSON *item = codes->child; item != NULL; item = item->next) {
+        double code = text_integer(item->valuestring, 10);
+        if (code >= 0 && code <= 255) cJSON_AddItemToArray(numbers, cJSON_CreateNumber(code));
+        else import_fail(child->import, "%s: '%.64s' is no exit code", key, item->valuestring);
+    }
+    draft_set(child, "success_exit_codes", numbers, key);
+    if (codes->child != NULL && !list_has(codes, "0")) {
+        draft_lose(child, LOSS_LOST, key,
+                   "to brood 0 is always a success; to restart after it, set restart: permanent");
+    }
+}
+
+/* ------------------------------------------------------------------ losses */
+
+void draft_lose(struct draft *child, enum loss_kind kind, const char *key, const char *format, ...)
+{
+    struct import *import = child->import;
+    va_list arguments;
+    va_start(arguments, format);
+    const char *text = text_keep(import, g_strdup_vprintf(format, arguments));
+    va_end(arguments);
+    if (kind == LOSS_REFUSED) child->left_out = true;
+    if (!g_hash_table_add(import->said, text_format(import, "%p %s %s", (void *)child, key, text)))
+        return;
+    struct import_loss *loss = import_allocate(import, sizeof *loss);
+    *loss = (struct import_loss){kind, child, text_format(import, "%.80s", key), text, false};
+    loss->leaves_out = kind == LOSS_REFUSED;
+    g_ptr_array_add(import->losses, loss);
+}
+
+void draft_leave_out(struct draft *child, const char *key)
+{
+    GPtrArray *losses = child->import->losses;
+    if (child->import->options->all) {
+        draft_lose(child, LOSS_LOST, key, "brood starts it; run brood stop after brood apply");
+    } else if (!child->left_out) {
+        draft_lose(child, LOSS_NOTE, key, "left out, as %s does not start it; --all imports it",
+                   child->format);
+        ((struct import_loss *)losses->pdata[losses->len - 1])->leaves_out = true;
+        child->left_out = true;
+    }
+}
+
+void draft_note_inherited(struct draft *child)
+{
+    draft_lose(child, LOSS_NOTE, "environment",
+               "it inherited its supervisor's variables, and by default its user; pass variables "
+               "with --env NAME, and check user");
+}
+
+bool draft_takes_default(struct draft *child, const char *key, const char *difference)
+{
+    if (child->import->options->defaults) return true;
+    draft_lose(child, LOSS_NOTE, key, "%s; --defaults keeps %s's way", difference, child->format);
+    return false;
+}
+
+void draft_lose_by_rule(struct draft *child, const struct loss_rule *rules, const char *key)
+{
+    while (!text_among(key, rules->keys))
+        rules++;
+    if (rules->kind != LOSS_NONE) draft_lose(child, rules->kind, key, "%s", rules->text);
+}

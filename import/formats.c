@@ -1,0 +1,140 @@
+/* formats.c — finds the services at a path, and the reader for each. */
+#include "import/unit.h"
+
+/* The first row that fits counts: by the file's name, and failing that by its content. */
+static const struct format {
+    const char *name;
+    reader_function *read;
+    const char *file_name, *content; /* regular expressions */
+} formats[] = {
+    {"systemd", systemd_read, "\\.service$", "(?m)^[ \t]*\\[(Unit|Service|Socket|Timer)\\]"},
+    {"supervisord", supervisord_read, "^supervisord\\.conf$",
+     "(?m)^\\[((program|fcgi-program|eventlistener|group):|supervisord\\]|include\\])"},
+    {"compose", compose_read, "^(docker-)?compose\\.ya?ml$",
+     "(?m)^services:[ \t]*($|[#{&])|\"services\"\\s*:\\s*\\{"},
+    {"pm2", pm2_read, "^(ecosystem|pm2)\\.(config\\.)?([cm]?js|json|ya?ml)$",
+     "(?m)^apps *:[ \t]*($|[#[])|^- +(name|script) *:|\"(apps|script)\"\\s*:|"
+     "\\A\\s*\\{\\s*apps|module\\.exports|^export default"},
+    {"procfile", procfile_read, "^Procfile$",
+     "(?m)\\A(?![\\s\\S]*^children:)[\\s\\S]*?^[\\w-]+:.*\\S"},
+    {"honcho", procfile_read, NULL, NULL},
+    {"runit", service_directory_read, NULL, NULL},
+    {"s6", service_directory_read, NULL, NULL},
+    {"daemontools", service_directory_read, NULL, NULL},
+    {NULL, NULL, NULL, NULL},
+};
+
+static const struct format *format_named(struct import *import, const char *name)
+{
+    cJSON *names = list_new(import);
+    for (const struct format *format = formats; format->name != NULL; format++) {
+        if (g_strcmp0(format->name, name) == 0) return format;
+        list_append(names, format->name);
+    }
+    import_fail(import, "the format is unknown; --format takes %s", list_join(import, names, ", "));
+    return NULL;
+}
+
+/* `text` may be NULL. */
+static const char *format_of_file(const char *path, const char *text)
+{
+    for (const struct format *format = formats; format->file_name != NULL; format++)
+        if (text_matches(path_name(path), format->file_name)) return format->name;
+    for (const struct format *format = formats; format->content != NULL; format++)
+        if (text_matches(text, format->content)) return format->name;
+    return NULL;
+}
+
+/* NULL: it is not the directory of one service. */
+static const char *format_of_directory(struct import *import, const char *path)
+{
+    static const char *const of_s6[] = {
+        "notification-fd", "down-signal", "timeout-kill", "timeout-finish",
+        "max-death-tally", "event",       "type",         "../.s6-svscan"};
+    const char *run = path_from(import, path, "run");
+    if (import->machine->kind(run) != FILE_PRESENT) return NULL;
+    for (size_t i = 0; i < G_N_ELEMENTS(of_s6); i++)
+        if (file_exists(import, path, of_s6[i])) return "s6";
+    g_autoptr(GString) script = import->machine->read(run, NULL);
+    return script != NULL && text_matches(script->str, "execlineb|\\bs6-") ? "s6" : "runit";
+}
+
+static void read_as(struct import *import, const char *path, const char *found, const char *text)
+{
+    import->path = path;
+    const struct format *format = format_named(import, import->options->format ?: found);
+    if (import->error != NULL) return;
+    if ((format->read == service_directory_read) != (text == NULL)) {
+        import_fail(import, "%s takes a %s", format->name, text == NULL ? "file" : "directory");
+        return;
+    }
+    guint before = import->children->len;
+    import->format = format->name;
+    format->read(import, text);
+    if (import->children->len > before && text_matches(text, "[^\n}\\]]$")) {
+        draft_lose(import->children->pdata[import->children->len - 1], LOSS_NOTE, path_name(path),
+                   "the file ends within a line; check that it was not cut short");
+    }
+}
+
+static void read_file(struct import *import, const char *path)
+{
+    const char *text = file_text(import, unit_file_or_template(import, path));
+    read_as(import, path, format_of_file(path, text), text);
+}
+
+/* Of a file among others in a directory. A unit under a second name is no second service. */
+static const char *format_of_entry(struct import *import, const char *path)
+{
+    if (text_matches(path, "\\.(conf|ini)$")) {
+        const char *whole = path_from(import, path, "../supervisord.conf"); /* includes the rest */
+        if (strcmp(path, whole) != 0 && file_exists(import, "/", whole)) return NULL;
+        g_autoptr(GString) bytes = import->machine->read(path, NULL);
+        const char *format = format_of_file(path, bytes ? bytes->str : file_text(import, path));
+        return text_among(format, "supervisord") ? format : NULL;
+    }
+    const char *target = text_keep(import, import->machine->link(path));
+    bool alias = text_matches(target, "[^@]\\.service$|^/dev/null$") &&
+                 strcmp(path_name(target), path_name(path)) != 0;
+    return alias ? NULL : format_of_file(path, NULL);
+}
+
+static void read_directory(struct import *import, const char *directory)
+{
+    const char *asked = import->options->format;
+    const struct format *only = asked == NULL ? NULL : format_named(import, asked);
+    const cJSON *entries = file_find(import, directory, "*");
+    for (const cJSON *entry = tree_first(entries); entry != NULL; entry = entry->next) {
+        const char *path = entry->valuestring;
+        bool is_directory = import->machine->kind(path) == FILE_DIRECTORY;
+        const char *found =
+            is_directory ? format_of_directory(import, path) : format_of_entry(import, path);
+        if (found == NULL || (only != NULL && only->read != format_named(import, found)->read))
+            continue;
+        if (is_directory) read_as(import, path, found, NULL);
+        else read_file(import, path);
+    }
+}
+
+void import_path(struct import *import, const char *given)
+{
+    const char *here = import->machine->directory;
+    const char *path = strcmp(given, "-") == 0 ? given : path_from(import, here, given);
+    guint before = import->children->len;
+    import->path = path;
+    if (text_matches(given, "^[^/]+\\.service$") &&
+        !file_exists(import, here, unit_file_or_template(import, path))) {
+        path = unit_find_installed(import, given) ?: path;
+    }
+    if (strcmp(path_name(path), "run") == 0 && import->machine->kind(path) == FILE_PRESENT)
+        path = path_directory(import, path);
+    if (*path != '/' || import->machine->kind(path) != FILE_DIRECTORY) {
+        read_file(import, path);
+    } else {
+        const char *found = format_of_directory(import, path);
+        if (found != NULL) read_as(import, path, found, NULL);
+        else read_directory(import, path);
+    }
+    import->path = path;
+    if (import->children->len == before) import_fail(import, "there is no service in it");
+}

@@ -1,0 +1,262 @@
+/* pm2.c — pm2's ecosystem file: JSON, YAML, or what a JavaScript program exports. */
+#include "import/reader.h"
+#include "model/json/json.h"
+#include "model/json/yaml.h"
+
+static const struct loss_rule rules[] = {
+    {"name script args interpreter node_args cwd env env_* port user gid instances exec_mode "
+     "increment_var instance_var autostart autorestart stop_exit_codes restart_delay namespace "
+     "exp_backoff_restart_delay kill_timeout treekill filter_env ignore_watch watch_* vizion",
+     LOSS_NONE, NULL},
+    {"max_restarts min_uptime", LOSS_LOST,
+     "brood goes on trying; to give up, set max_restarts of a supervisor"},
+    {"wait_ready listen_timeout shutdown_with_message", LOSS_LOST,
+     "process.send does not exist without pm2; guard its use, and set ready to tcp or http"},
+    {"max_memory_restart", LOSS_LOST,
+     "pm2 looks every 30 s and restarts; limits.memory_bytes kills at once, so set it higher"},
+    {"watch", LOSS_LOST, "brood watches no files; run brood restart after a change"},
+    {"cron_restart cron", LOSS_LOST, "brood has no calendar; run brood restart from cron"},
+    {"out* err* log* merge_logs combine_logs disable_logs time", LOSS_NOTE,
+     "brood keeps the output itself; read it with brood logs"},
+    {"*", LOSS_LOST, "brood has no such setting; check whether the program needs it"},
+};
+
+static const char *const aliases[][2] = {
+    {"exec", "script"},
+    {"cmd", "script"},
+    {"command", "script"},
+    {"exec_interpreter", "interpreter"},
+    {"interpreter_args", "node_args"},
+    {"interpreterArgs", "node_args"},
+    {"uid", "user"},
+};
+
+static const char *const interpreters[][2] = {
+    {".js", "node"}, {".cjs", "node"}, {".mjs", "node"}, {".sh", "bash"}, {".py", "python3"},
+    {".rb", "ruby"}, {".php", "php"},  {".pl", "perl"},  {".ts", "bun"},  {".tsx", "bun"},
+};
+
+/* Whatever is not a text becomes its JSON. */
+static const char *as_text(struct import *import, const cJSON *value)
+{
+    if (value == NULL || cJSON_IsString(value)) return cJSON_GetStringValue(value);
+    return text_keep(import, cJSON_PrintUnformatted(value));
+}
+
+static const char *get(struct import *import, const cJSON *app, const char *key)
+{
+    return cJSON_IsNull(map_get(app, key)) ? NULL : as_text(import, map_get(app, key));
+}
+
+static double get_ms(struct import *import, const cJSON *app, const char *key)
+{
+    double ms = text_integer(get(import, app, key) ?: "0", 10);
+    if (!(ms >= 0)) import_fail(import, "%s: pm2 takes only a number of milliseconds", key);
+    return ms;
+}
+
+/* Quotes around a word are removed; those of --key="a b" group, but stay. */
+static cJSON *get_words(struct import *import, const cJSON *app, const char *key)
+{
+    static const char pattern[] =
+        "^\\s*(?|([^\\s\"'=]+=(?:\"[^\"]*\"|'[^']*'))|\"([^\"]*)\"|'([^']*)'|(\\S+))";
+    cJSON *words = list_new(import);
+    if (cJSON_IsArray(map_get(app, key))) {
+        for (const cJSON *item = map_get(app, key)->child; item != NULL; item = item->next)
+            list_append(words, as_text(import, item));
+        return words;
+    }
+    const char *text = get(import, app, key), **parts;
+    for (; (parts = text_match(import, text, pattern)) != NULL; text += strlen(parts[0]))
+        if (*text_strip(import, parts[1]) != '\0') list_append(words, parts[1]);
+    return words;
+}
+
+static const char *interpreter_of(struct import *import, const char *script)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(interpreters); i++)
+        if (g_str_has_suffix(script, interpreters[i][0])) return interpreters[i][1];
+    /* pm2 gives any other text file to node, whatever its first line says. */
+    g_autoptr(GString) content = *script == '/' ? import->machine->read(script, NULL) : NULL;
+    return content != NULL && strlen(content->str) == content->len ? "node" : "none";
+}
+
+static void take_command(struct draft *child, const cJSON *app)
+{
+    struct import *import = child->import;
+    const char *script = map_text(app, "script"), *given = map_text(app, "cwd");
+    const char *cwd = path_from(import, import->machine->directory, given ?: ".");
+    cJSON *words = list_new(import);
+    if (strchr(script, ' ') != NULL) {
+        words = words_of_script(import, "bash", script);
+        if (map_get(app, "args") != NULL)
+            draft_lose(child, LOSS_NOTE, "args", "pm2 ignores them if script has a blank");
+    } else {
+        bool in_path = strpbrk(script, "/.") == NULL && !file_exists(import, cwd, script);
+        const char *program = in_path ? script : path_from(import, cwd, script);
+        const char *interpreter = map_text(app, "interpreter") ?: interpreter_of(import, program);
+        if (strcmp(interpreter, "none") != 0) {
+            list_append(words, interpreter);
+            list_extend(words, get_words(import, app, "node_args"));
+        }
+        if (g_str_has_prefix(interpreter, "node@"))
+            draft_lose(child, LOSS_LOST, "interpreter",
+                       "brood does not ask nvm; write node's path");
+        list_append(words, program);
+        list_extend(words, get_words(import, app, "args"));
+    }
+    draft_set(child, "command", words, "interpreter, script and args");
+    if (given != NULL || *script != '/' || import->options->defaults)
+        draft_set_text(child, "cwd", cwd, given != NULL ? "cwd" : "where the import was called");
+    if (given == NULL || *given != '/') {
+        draft_lose(child, LOSS_NOTE, "cwd",
+                   "pm2's paths start where it was called; import from there, and check cwd");
+    }
+    const char *user = get(import, app, "user"), *group = get(import, app, "gid");
+    if (group != NULL) user = text_format(import, "%s:%s", user ?: "root", group);
+    draft_set_text(child, "user", user, "user and gid");
+}
+
+static void take_environment(struct draft *child, const cJSON *app, int instance)
+{
+    struct import *import = child->import;
+    cJSON *given = map_new(import), *env = map_new(import);
+    map_extend(given, map_get(app, "env"));
+    for (const cJSON *item = app->child; item != NULL; item = item->next) {
+        if (!g_str_has_prefix(item->string, "env_")) continue;
+        const char *profile = item->string + strlen("env_");
+        const char *const *chosen = (const char *const *)import->options->profile;
+        if (chosen != NULL && g_strv_contains(chosen, profile)) map_extend(given, item);
+        else draft_lose(child, LOSS_NOTE, item->string, "only --profile %s takes it", profile);
+    }
+    for (const cJSON *item = given->child; item != NULL; item = item->next)
+        map_set(env, item->string, as_text(import, item));
+    if (get(import, app, "port") != NULL) map_set(env, "PORT", get(import, app, "port"));
+    if (text_matches(list_text(map_get(child->spec, "command"), 0), "python[^/]*$"))
+        map_set(env, "PYTHONUNBUFFERED", "1");
+    const char *counted = map_text(app, "increment_var");
+    if (counted != NULL) {
+        double first = text_integer(map_text(env, counted), 10);
+        map_set(env, counted, text_format(import, "%.0f", (isnan(first) ? 0 : first) + instance));
+    }
+    map_set(env, map_text(app, "instance_var") ?: "NODE_APP_INSTANCE",
+            text_format(import, "%d", instance));
+    draft_set(child, "env", env, "env as text, and what pm2 adds for the instance");
+    draft_note_inherited(child);
+}
+
+static void take_life(struct draft *child, const cJSON *app)
+{
+    static const char growing[] = "exp_backoff_restart_delay";
+    struct import *import = child->import;
+    const cJSON *codes = get_words(import, app, "stop_exit_codes");
+    child->is_job = cJSON_IsFalse(map_get(app, "autorestart"));
+    if (child->is_job) {
+        draft_set_text(child, "restart", "temporary", "autorestart: false");
+    } else {
+        if (codes->child != NULL) draft_set_text(child, "restart", "transient", "stop_exit_codes");
+        else draft_set_text(child, "restart", "permanent", "pm2 restarts after any exit");
+        draft_set_exit_codes(child, codes, "stop_exit_codes");
+        draft_lose(child, LOSS_NOTE, "autorestart",
+                   "pm2 gives up after 16 early exits; brood backs off and goes on");
+    }
+    double first_ms = get_ms(import, app, growing), delay_ms = get_ms(import, app, "restart_delay");
+    if (first_ms > 0) {
+        draft_set_delay(child, first_ms, growing);
+        draft_set_number(child, "backoff.factor", 1.5, growing);
+        draft_set_number(child, "backoff.max_ms", 15000, growing);
+        draft_set_number(child, "backoff.reset_after_ms", 30000, growing);
+    } else if (delay_ms > 0) {
+        draft_set_delay(child, delay_ms, "restart_delay");
+    }
+    double stop_ms = get_ms(import, app, "kill_timeout");
+    draft_set_text(child, "stop_signal", "SIGINT", "pm2's signal");
+    if (stop_ms > 0) draft_set_number(child, "shutdown_ms", stop_ms, "kill_timeout");
+    else draft_set_number(child, "shutdown_ms", 1600, "pm2's default for kill_timeout");
+    const cJSON *tree = map_get(app, "treekill");
+    if (tree != NULL ? cJSON_IsTrue(tree)
+                     : draft_takes_default(child, "treekill",
+                                           "pm2 signals all processes, brood the main one first"))
+        draft_set_text(child, "stop_mode", "all", "treekill");
+    if (cJSON_IsFalse(map_get(app, "autostart"))) draft_leave_out(child, "autostart");
+}
+
+/* The workers of a Node.js cluster share a listening port. Separate processes cannot. */
+static void judge_cluster(struct draft *child, const cJSON *app)
+{
+    const cJSON *command = map_get(child->spec, "command");
+    const char *mode = map_text(app, "exec_mode");
+    bool cluster = mode != NULL ? g_str_has_prefix(mode, "cluster")
+                                : text_matches(list_text(command, 0), "(node|bun)$");
+    if (!cluster || text_matches(map_text(app, "increment_var"), "PORT")) return;
+    bool has_port = map_get(map_get(child->spec, "env"), "PORT") != NULL ||
+                    text_matches(list_join(child->import, command, " "), " --port\\b");
+    draft_lose(child, has_port ? LOSS_REFUSED : LOSS_LOST, "instances",
+               "in cluster mode they share a port, which children cannot; give each its own with "
+               "increment_var: PORT, and put a proxy in front");
+}
+
+static void read_app(struct import *import, cJSON *app)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(aliases); i++) {
+        cJSON *value = cJSON_DetachItemViaPointer(app, map_get(app, aliases[i][0]));
+        if (value != NULL) map_put(app, aliases[i][1], value);
+    }
+    const char *script = map_text(app, "script");
+    if (script == NULL) {
+        import_fail(import, "the app '%s' has no script", get(import, app, "name") ?: "");
+        return;
+    }
+    const char **stem = text_match(import, path_name(script), "^(.+)\\.");
+    const char *name = get(import, app, "name") ?: stem != NULL ? stem[1] : path_name(script);
+    /* Any word counts as 0, "max" among them. */
+    double asked = (double)g_ascii_strtoll(get(import, app, "instances") ?: "1", NULL, 10);
+    double count = asked > 0 ? asked : MAX(import->machine->processors + asked, 1);
+    for (int i = 0; i < count && import->error == NULL; i++) {
+        struct draft *child =
+            draft_new(import, count > 1 ? text_format(import, "%s-%d", name, i) : name);
+        take_command(child, app);
+        take_environment(child, app, i);
+        take_life(child, app);
+        if (count > 1) judge_cluster(child, app);
+        if (asked <= 0)
+            draft_lose(child, LOSS_NOTE, "instances", "counted by this machine's processors");
+        for (const cJSON *item = app->child; item != NULL; item = item->next)
+            if (!cJSON_IsFalse(item)) draft_lose_by_rule(child, rules, item->string);
+    }
+}
+
+static cJSON *parse(struct import *import, const char *text)
+{
+    g_autoptr(GError) error = NULL;
+    struct fault fault = {.code = FAULT_NONE};
+    cJSON *file = tree_keep(import, json_parse(text, strlen(text), &fault));
+    if (file != NULL) return file;
+    /* pm2 takes even a .json file for JavaScript, so it may have comments and expressions. */
+    bool like_json = text_matches(text, "^\\s*[[{]");
+    if (!like_json && !text_matches(import->path, "\\.([cm]?js|json)$") &&
+        !text_matches(text, "module\\.exports|export default")) {
+        file = tree_first(tree_keep(import, yaml_parse_foreign(text, NULL, NULL, &error)));
+    } else if (import->machine->evaluate == NULL) {
+        import_fail(import, "%s; if you trust the file, --evaluate runs it with node",
+                    like_json ? fault.detail : "it is a program");
+    } else {
+        g_autoptr(GString) exported = import->machine->evaluate(import->path, &error);
+        if (exported != NULL)
+            file = tree_keep(import, json_parse(exported->str, exported->len, &fault));
+    }
+    if (file == NULL) import_fail(import, "%s", error != NULL ? error->message : "it has no apps");
+    return file;
+}
+
+void pm2_read(struct import *import, const char *text)
+{
+    cJSON *file = parse(import, text);
+    cJSON *apps = map_get(file, "apps") ?: map_get(file, "pm2") ?: file;
+    if (!cJSON_IsArray(apps)) {
+        read_app(import, apps);
+        return;
+    }
+    for (cJSON *app = apps->child; app != NULL; app = app->next)
+        read_app(import, app);
+}

@@ -1,0 +1,128 @@
+/* procfile.c — a Procfile with its .env, as foreman runs it, or honcho. */
+#include "import/reader.h"
+
+#define FIRST_PORT 5000
+#define PORTS_PER_TYPE 100
+
+static void read_foreman_variable(struct import *import, cJSON *env, const char *line)
+{
+    const char **parts = text_match(import, line, "^(\\w+)=(?:'(.*)'|\"(.*)\"|(.*))$");
+    if (parts == NULL) return;
+    g_autoptr(GString) quoted = g_string_new(parts[3]);
+    g_string_replace(quoted, "\\n", "\n", 0);
+    for (size_t i = 0; i + 1 < quoted->len; i++)
+        if (quoted->str[i] == '\\' && quoted->str[i + 1] != '\n')
+            g_string_erase(quoted, (gssize)i, 1);
+    map_set(env, parts[1], text_format(import, "%s%s%s", parts[2], quoted->str, parts[4]));
+}
+
+/* honcho joins the words of a value with nothing between them. */
+static void read_honcho_variable(struct import *import, cJSON *env, const char *line)
+{
+    const char **parts = text_match(import, line, "^\\s*([A-Za-z_]\\w*)\\s*=(.*)");
+    if (parts == NULL) return;
+    const cJSON *words = words_split(import, &parts[2], QUOTING_HONCHO);
+    if (parts[2] == NULL) import_fail(import, ".env: a quote is open in %s", parts[1]);
+    g_autoptr(GString) value = g_string_new(list_join(import, words, ""));
+    g_string_replace(value, "\\n", "\n", 0);
+    g_string_replace(value, "\\t", "\t", 0);
+    if (words->child != NULL) map_set(env, parts[1], value->str);
+}
+
+/* foreman replaces $NAME in the text before the shell sees it. This does so only where the shell
+ * would come to another result: in single quotes, in a longer name, or if the value has syntax. */
+static const char *replace_as_foreman(struct draft *child, const char *text, const cJSON *env)
+{
+    GString *result = g_string_new(NULL);
+    char quote = '\0';
+    for (const char *at = text; *at != '\0' && result->len <= LIMIT_EXEC_BYTES; at++) {
+        const cJSON *variable = *at == '$' ? env->child : NULL;
+        while (variable != NULL && strncmp(at + 1, variable->string, strlen(variable->string)) != 0)
+            variable = variable->next;
+        size_t size = variable == NULL ? 0 : strlen(variable->string);
+        if (size > 0 && (quote == '\'' || strspn(at + 1, NAME_LETTERS) > size ||
+                         strpbrk(variable->valuestring, quote ? "\"$`" : "'\"$`;&|<>") != NULL)) {
+            draft_lose(child, LOSS_NOTE, variable->string,
+                       "foreman puts its value into the command's text, and so did the import");
+            g_string_append(result, variable->valuestring);
+            at += size;
+            continue;
+        }
+        if (*at == quote) quote = '\0';
+        else if (quote == '\0' && (*at == '\'' || *at == '"')) quote = *at;
+        g_string_append_c(result, *at);
+    }
+    return text_keep(child->import, g_string_free(result, FALSE));
+}
+
+static bool is_foreman(const struct import *import)
+{
+    return strcmp(import->format, "honcho") != 0;
+}
+
+/* By "all=1,web=2". foreman runs no type that a formation leaves out; honcho one of each. */
+static double count_of(struct import *import, const char *formation, const char *type)
+{
+    double count = formation != NULL && is_foreman(import) ? 0 : 1;
+    for (const cJSON *item = text_split(import, formation, ", ")->child; item; item = item->next) {
+        const char **parts = text_match(import, item->valuestring, "^(.+)=(\\d+)$");
+        if (parts == NULL) import_fail(import, "a formation is a list such as all=1,web=2");
+        else if (strcmp(parts[1], type) == 0) return text_integer(parts[2], 10);
+        else if (strcmp(parts[1], "all") == 0) count = text_integer(parts[2], 10);
+    }
+    return count;
+}
+
+static void read_type(struct import *import, const char *type, const char *command, cJSON *env,
+                      double count, double port)
+{
+    for (int i = 0; i < MAX(count, 1) && import->error == NULL; i++) {
+        struct draft *child =
+            draft_new(import, count > 1 ? text_format(import, "%s-%d", type, i) : type);
+        map_set(env, "PORT", text_format(import, "%.0f", port + i));
+        if (import->options->defaults || text_matches(command, "\\$\\{?PS\\b")) {
+            map_set(env, is_foreman(import) ? "PS" : "HONCHO_PROCESS_NAME",
+                    text_format(import, "%s.%d", type, i + 1));
+        }
+        const char *script = is_foreman(import) ? replace_as_foreman(child, command, env) : command;
+        draft_set(child, "command", words_of_script(import, "/bin/sh", script), "run by a shell");
+        draft_set(child, "env", env, ".env; PORT grows by 100 a type and by 1 an instance");
+        draft_set_text(child, "cwd", path_directory(import, import->path),
+                       "the Procfile's directory");
+        draft_set_text(child, "restart", "permanent", "as in foreman's exports");
+        draft_set_number(child, "shutdown_ms", 5000, "foreman's default");
+        draft_note_inherited(child);
+        if (count == 0) draft_leave_out(child, "formation");
+        child->is_job = strcmp(type, "release") == 0;
+        if (child->is_job) {
+            draft_lose(child, LOSS_LOST, type,
+                       "Heroku runs this type once, foreman like any other; if it is a job, set "
+                       "restart: temporary");
+        }
+    }
+}
+
+void procfile_read(struct import *import, const char *text)
+{
+    const char *here = path_directory(import, import->path);
+    cJSON *env = map_new(import);
+    const cJSON *variables = text_lines(import, file_optional(import, here, ".env"));
+    for (const cJSON *line = variables->child; line != NULL; line = line->next)
+        if (is_foreman(import)) read_foreman_variable(import, env, line->valuestring);
+        else read_honcho_variable(import, env, line->valuestring);
+    const char *settings = is_foreman(import) ? file_optional(import, here, ".foreman") : NULL;
+    const char **set_port = text_match(import, settings, "(?m)^port: *[\"']?(\\d+)");
+    const char **set_formation =
+        text_match(import, settings, "(?m)^formation: *[\"']?([\\w=, -]+)");
+    const char *formation = import->options->formation ?: set_formation ? set_formation[1] : NULL;
+    const char *inherited = map_text(import_environment(import), "PORT");
+    double port = text_integer(set_port ? set_port[1] : map_text(env, "PORT") ?: inherited, 10);
+    if (isnan(port)) port = FIRST_PORT;
+    for (const cJSON *line = text_lines(import, text)->child; line != NULL && !import->error;
+         line = line->next) {
+        const char **parts = text_match(import, line->valuestring, "^([\\w-]+):\\s*(.+)$");
+        if (parts == NULL) continue;
+        read_type(import, parts[1], parts[2], env, count_of(import, formation, parts[1]), port);
+        port += PORTS_PER_TYPE;
+    }
+}

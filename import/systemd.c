@@ -1,0 +1,558 @@
+/* systemd.c — what each setting of a service unit becomes in a spec. */
+#include "import/unit.h"
+#include "model/spec/signals.h"
+#include <signal.h>
+
+static const char confinement[] =
+    "Protect* Private* Restrict* SystemCall* CapabilityBoundingSet SecureBits Device* IPAddress* "
+    "MemoryDenyWriteExecute LockPersonality Inaccessible* ExecPaths NoExecPaths ProcSubset "
+    "RemoveIPC KeyringMode AppArmorProfile SELinuxContext SmackProcessLabel SocketBind* MountFlags";
+static const char less_confined[] = "it runs without; brood's sandbox has no such setting";
+static const char no_socket[] = "brood passes no sockets; make the program listen by itself";
+
+/* For the lines that nothing below asks for. */
+static const struct loss_rule rules[] = {
+    {"X-* Documentation SourcePath DefaultDependencies Syslog* GuessMainPID NonBlocking BusName "
+     "CPUAccounting MemoryAccounting TasksAccounting IOAccounting IPAccounting IgnoreOnIsolate "
+     "CollectMode ExecSearchPath",
+     LOSS_NONE, NULL},
+    {confinement, LOSS_UNCONFINED, less_confined},
+    {"RootDirectory RootImage", LOSS_REFUSED, "brood changes no root; start it through chroot"},
+    {"Sockets FileDescriptorStore* OpenFile", LOSS_LOST, no_socket},
+    {"Condition* Assert*", LOSS_LOST,
+     "brood starts it regardless; choose nodes with placement.require, or test in a hook"},
+    {"RestartPreventExitStatus", LOSS_LOST,
+     "brood restarts after these too, unless it is transient and they are in success_exit_codes"},
+    {"RestartForceExitStatus", LOSS_LOST, "only the restart policy counts; choose a wider one"},
+    {"LoadCredential* SetCredential* ImportCredential", LOSS_LOST,
+     "there is no directory of credentials; use secrets"},
+    {"PassEnvironment", LOSS_LOST, "nothing is inherited; pass each with --env NAME=VALUE"},
+    {"IOScheduling* CPUScheduling* CPUAffinity", LOSS_LOST,
+     "put ionice, chrt or taskset in front of the command"},
+    {"RuntimeMaxSec", LOSS_LOST, "put timeout(1) in front of the command"},
+    {"Before Conflicts PartOf RequiresMountsFor ReloadPropagatedFrom PropagatesReloadTo", LOSS_NOTE,
+     "brood knows nothing of other units; order children with `after`"},
+    {"NotifyAccess", LOSS_NOTE, "brood hears every process of a child"},
+    {"*", LOSS_LOST, "brood has no such setting; check whether the program needs it"},
+};
+
+/* ------------------------------------------------------------- the process */
+
+static cJSON *read_environment(struct unit *unit)
+{
+    struct import *import = unit->import;
+    cJSON *env = map_new(import);
+    for (const cJSON *word = unit_words(unit, "Environment")->child; word; word = word->next) {
+        const char **parts =
+            text_match(import, word->valuestring, "(?s)^([A-Za-z_][A-Za-z_0-9]*)=(.*)");
+        if (parts != NULL && g_utf8_validate(parts[2], -1, NULL)) map_set(env, parts[1], parts[2]);
+        else
+            draft_lose(unit->child, LOSS_NOTE, "Environment",
+                       "systemd skips a word that is not NAME=VALUE");
+    }
+    for (const cJSON *word = unit_words(unit, "UnsetEnvironment")->child; word; word = word->next) {
+        const char **parts = text_match(import, word->valuestring, "(?s)^([^=]*)(=?)(.*)");
+        if (map_get(env, parts[1]) == NULL || unit_list(unit, "EnvironmentFile") != NULL) {
+            draft_lose(unit->child, LOSS_LOST, "UnsetEnvironment",
+                       "it only applies to Environment=; put env -u in front of the command");
+        }
+        if (*parts[2] == '\0' || g_strcmp0(map_text(env, parts[1]), parts[3]) == 0)
+            cJSON_DeleteItemFromObjectCaseSensitive(env, parts[1]);
+    }
+    return env;
+}
+
+static void take_environment_files(struct unit *unit)
+{
+    static const char key[] = "EnvironmentFile";
+    struct import *import = unit->import;
+    cJSON *files = list_new(import);
+    for (const struct unit_line *line = unit_list(unit, key); line != NULL;
+         line = unit_next(unit, line, key)) {
+        const char **parts =
+            text_match(import, unit_expand(unit, line, line->value), "^(-?)/+(.*)");
+        if (parts == NULL) {
+            unit_ignore(unit, line);
+            continue;
+        }
+        const cJSON *found = file_find(import, text_format(import, "%s/", unit->root), parts[2]);
+        if (tree_first(found) == NULL && *parts[1] != '-') {
+            draft_lose(unit->child, LOSS_LOST, key,
+                       "%s is missing here; it starts only on a node that has it", parts[0]);
+        }
+        if (strpbrk(parts[2], "*?[") == NULL) {
+            list_append(files, parts[0]);
+            continue;
+        }
+        draft_lose(unit->child, LOSS_NOTE, key, "env_files lists what %s matches now", parts[0]);
+        for (const cJSON *path = tree_first(found); path != NULL; path = path->next)
+            list_append(files, text_format(import, "%s%s", parts[1],
+                                           path->valuestring + strlen(unit->root)));
+    }
+    draft_set(unit->child, "env_files", files, "EnvironmentFile=");
+}
+
+static const char *home_of(struct unit *unit, const char *user)
+{
+    struct import *import = unit->import;
+    g_autoptr(GString) users =
+        import->machine->read(text_format(import, "%s/etc/passwd", unit->root), NULL);
+    for (const cJSON *line = text_lines(import, users ? users->str : NULL)->child; line;
+         line = line->next) {
+        g_auto(GStrv) fields = g_strsplit(line->valuestring, ":", -1);
+        if (g_strv_length(fields) == 7 && (!strcmp(fields[0], user) || !strcmp(fields[2], user)))
+            return text_keep(import, g_strdup(fields[5]));
+    }
+    draft_lose(unit->child, LOSS_LOST, "WorkingDirectory", "its user has no home here; set cwd");
+    return NULL;
+}
+
+static void take_user(struct unit *unit)
+{
+    struct draft *child = unit->child;
+    struct unit_value user = unit_text(unit, "User"), group = unit_text(unit, "Group");
+    if (unit_flag(unit, "DynamicUser")) {
+        if (user.text == NULL) user = (struct unit_value){"nobody", NAN, "for DynamicUser="};
+        draft_lose(child, LOSS_LOST, "DynamicUser",
+                   "brood makes no users; create one, and set user and sandbox");
+    } else if (strstr(child->path, "/systemd/user/") != NULL && user.text == NULL) {
+        draft_lose(child, LOSS_REFUSED, "User",
+                   "a user's unit would run as root; import a copy with User= and without %%h");
+    }
+    draft_set_text(child, "user", user.text, user.why);
+    if (group.text != NULL) {
+        draft_set_text(child, "user",
+                       text_format(unit->import, "%s:%s", user.text ?: "root", group.text),
+                       "User=, Group=");
+    }
+    draft_set(child, "process.supplementary_groups", unit_words(unit, "SupplementaryGroups"),
+              "SupplementaryGroups=");
+    struct unit_value cwd = unit_text(unit, "WorkingDirectory");
+    if (cwd.text != NULL && *cwd.text == '-') {
+        draft_lose(child, LOSS_LOST, "WorkingDirectory", "cwd must exist; make it, or drop it");
+        cwd.text += 1;
+    }
+    if (text_among(cwd.text, "~")) cwd.text = home_of(unit, user.text ?: "root");
+    draft_set_text(child, "cwd", cwd.text, cwd.why);
+}
+
+static void take_number(struct unit *unit, const char *field, const char *key, double min,
+                        double max)
+{
+    struct unit_value value = unit_number(unit, key, unit_integer, 0);
+    if (value.number < min || value.number > max)
+        draft_lose(unit->child, LOSS_NOTE, key, "systemd ignores a value that is out of range");
+    else if (value.number != 0) draft_set_number(unit->child, field, value.number, value.why);
+}
+
+static const char *mode_text(struct unit *unit, struct unit_value mode)
+{
+    return mode.text == NULL ? NULL : text_format(unit->import, "%04o", (unsigned)mode.number);
+}
+
+static void take_attributes(struct unit *unit)
+{
+    struct import *import = unit->import;
+    struct unit_value mask = unit_number(unit, "UMask", unit_mode, NAN);
+    draft_set_text(unit->child, "umask", mode_text(unit, mask), mask.why);
+    take_number(unit, "process.nice", "Nice", -20, 19);
+    take_number(unit, "process.oom_score_adjust", "OOMScoreAdjust", -1000, 1000);
+    g_autofree char *capabilities =
+        g_ascii_strup(list_join(import, unit_words(unit, "AmbientCapabilities"), " "), -1);
+    if (strchr(capabilities, '~') != NULL) {
+        draft_lose(unit->child, LOSS_LOST, "AmbientCapabilities",
+                   "brood has no ~; list those that it needs in process.ambient_capabilities");
+    } else {
+        draft_set(unit->child, "process.ambient_capabilities",
+                  text_split(import, capabilities, " "), "AmbientCapabilities=");
+    }
+}
+
+static void take_directories(struct unit *unit)
+{
+    static const char *const types[] = {"Runtime", "State", "Cache", "Logs", "Configuration"};
+    struct import *import = unit->import;
+    cJSON *directories = list_new(import), *used = list_new(import);
+    const char *preserve = unit_choice(unit, "RuntimeDirectoryPreserve", "yes no restart").text;
+    for (size_t i = 0; i < G_N_ELEMENTS(types); i++) {
+        const char *key = text_format(import, "%sDirectory", types[i]);
+        const char *mode_key = text_format(import, "%sMode", key);
+        const char *mode = mode_text(unit, unit_number(unit, mode_key, unit_mode, NAN));
+        const cJSON *paths = unit_words(unit, key);
+        if (paths->child != NULL) list_append(used, text_format(import, "%s=", key));
+        for (const cJSON *path = paths->child; path != NULL; path = path->next) {
+            const char **parts = text_match(import, path->valuestring, "^([^/:][^:]*)(:?)");
+            if (parts == NULL || text_matches(parts[1], "(^|/)\\.\\.(/|$)")) {
+                draft_lose(unit->child, LOSS_NOTE, key,
+                           "systemd ignores a path that is not below it");
+                continue;
+            }
+            if (*parts[2] == ':')
+                draft_lose(unit->child, LOSS_LOST, key, "brood makes no link; do that in a hook");
+            cJSON *directory = cJSON_CreateObject();
+            map_set(directory, "type", text_keep(import, g_ascii_strdown(types[i], -1)));
+            map_set(directory, "path", path_from(import, "/", parts[1]) + 1);
+            if (mode != NULL) map_set(directory, "mode", mode);
+            if (i == 0 && text_among(preserve, "yes restart"))
+                cJSON_AddTrueToObject(directory, "preserve");
+            cJSON_AddItemToArray(directories, directory);
+        }
+    }
+    draft_set(unit->child, "directories", directories, list_join(import, used, ", "));
+}
+
+static cJSON *read_paths(struct unit *unit, const char *keys)
+{
+    cJSON *paths = list_new(unit->import);
+    for (const cJSON *word = unit_words(unit, keys)->child; word != NULL; word = word->next) {
+        const char *path = word->valuestring + strspn(word->valuestring, "-+");
+        if (*path == '/') list_append(paths, path_from(unit->import, "/", path));
+    }
+    return paths;
+}
+
+static void take_sandbox(struct unit *unit)
+{
+    struct draft *child = unit->child;
+    if (unit_flag(unit, "NoNewPrivileges"))
+        draft_set_true(child, "sandbox.no_new_privileges", "NoNewPrivileges=");
+    struct unit_value tmp = unit_choice(unit, "PrivateTmp", "yes no disconnected");
+    if (text_among(tmp.text, "yes disconnected"))
+        draft_set_true(child, "sandbox.private_tmp", tmp.why);
+    const char *system = unit_choice(unit, "ProtectSystem", "yes no full strict").text;
+    const char *home = unit_choice(unit, "ProtectHome", "yes no read-only tmpfs").text;
+    cJSON *read_only = read_paths(unit, "ReadOnlyPaths ReadOnlyDirectories");
+    cJSON *writable = read_paths(unit, "ReadWritePaths ReadWriteDirectories");
+    if (text_among(system, "yes full"))
+        list_extend(read_only, text_split(unit->import, "/usr /boot /efi", " "));
+    if (text_among(system, "full")) list_append(read_only, "/etc");
+    if (text_among(system, "strict")) list_append(read_only, "/");
+    if (text_among(home, "yes read-only tmpfs"))
+        list_extend(read_only, text_split(unit->import, "/home /root /run/user", " "));
+    if (text_among(home, "yes tmpfs"))
+        draft_lose(child, LOSS_UNCONFINED, "ProtectHome",
+                   "the homes are read-only, but not hidden");
+    draft_set(child, "sandbox.read_only", read_only,
+              "ProtectSystem=, ProtectHome=, ReadOnlyPaths=");
+    if (read_only->child != NULL) draft_set(child, "sandbox.writable", writable, "ReadWritePaths=");
+}
+
+/* ------------------------------------------------------------------ limits */
+
+static double parse_rlimit(const char *name, const char *text)
+{
+    if (strcmp(text, "infinity") == 0) return INFINITY;
+    if (text_among(name, "fsize data stack core rss as memlock msgqueue")) return unit_bytes(text);
+    if (text_among(name, "cpu")) return ceil(unit_ms(text) / 1000);
+    if (text_among(name, "rttime")) return unit_microseconds(text);
+    bool is_nice_value = text_among(name, "nice") && (*text == '+' || *text == '-');
+    return is_nice_value ? 20 - text_integer(text, 10) : text_integer(text, 0);
+}
+
+static void take_rlimit(struct unit *unit, const char *name)
+{
+    struct import *import = unit->import;
+    const char *key = text_format(import, "Limit%s", text_keep(import, g_ascii_strup(name, -1)));
+    const char *why = NULL;
+    double soft = 0, hard = 0;
+    for (const struct unit_line *line = NULL; (line = unit_next(unit, line, key)) != NULL;) {
+        g_auto(GStrv) parts = g_strsplit(line->value, ":", 2);
+        double low = parts[0] == NULL ? NAN : parse_rlimit(name, parts[0]);
+        double high = parts[0] == NULL || parts[1] == NULL ? low : parse_rlimit(name, parts[1]);
+        if (low >= 0 && low <= high) {
+            soft = low;
+            hard = high;
+            why = text_format(import, "%s=%s (%s)", key, line->value, line->place);
+        } else {
+            unit_ignore(unit, line);
+        }
+    }
+    if (why != NULL) draft_set_rlimit(unit->child, name, soft, hard, why);
+}
+
+static void take_limits(struct unit *unit)
+{
+    static const struct {
+        const char *key, *field;
+        unit_parser *parse;
+    } limits[] = {{"CPUQuota", "limits.cpu_millis", unit_cpu_millis},
+                  {"MemoryLimit", "limits.memory_bytes", unit_memory},
+                  {"MemoryMax", "limits.memory_bytes", unit_memory},
+                  {"TasksMax", "limits.pids", unit_tasks}};
+    for (size_t i = 0; i < G_N_ELEMENTS(limits); i++) {
+        struct unit_value value = unit_number(unit, limits[i].key, limits[i].parse, NAN);
+        if (value.number == UNIT_SHARE) {
+            draft_lose(unit->child, LOSS_LOST, limits[i].key,
+                       "brood knows no share of a machine; set %s", limits[i].field);
+        } else {
+            draft_set_number(unit->child, limits[i].field, value.number, value.why);
+        }
+    }
+    for (const cJSON *name = text_split(unit->import, RLIMIT_NAMES, " ")->child; name;
+         name = name->next)
+        take_rlimit(unit, name->valuestring);
+}
+
+/* ------------------------------------------------- start, restart and stop */
+
+/* To systemd a timeout of 0 is none. */
+static struct unit_value read_timeout(struct unit *unit, const char *keys, double otherwise)
+{
+    struct unit_value value = unit_number(unit, keys, unit_ms, otherwise);
+    if (value.number == 0) value.number = INFINITY;
+    return value;
+}
+
+static void take_start(struct unit *unit, struct unit_value type, struct unit_value timeout)
+{
+    struct draft *child = unit->child;
+    struct unit_value pid_file = unit_text(unit, "PIDFile");
+    if (text_among(type.text, "notify*")) draft_set_text(child, "ready.type", "notify", type.why);
+    if (text_among(type.text, "notify* forking"))
+        draft_set_number(child, "ready.timeout_ms", MIN(timeout.number, UNIT_LONGEST_MS),
+                         timeout.why);
+    if (text_among(type.text, "notify-reload")) {
+        struct unit_value signal = unit_number(unit, "ReloadSignal", text_signal, SIGHUP);
+        draft_set_text(child, "reload.signal", signal_to_name((int)signal.number), signal.why);
+    }
+    if (text_among(type.text, "forking")) {
+        draft_set_true(child, "process.forking", type.why);
+        if (pid_file.text != NULL) {
+            draft_set_text(child, "process.pid_file",
+                           path_from(unit->import, "/run", pid_file.text), pid_file.why);
+        }
+    }
+    if (type.text == NULL ? unit_list(unit, "BusName") != NULL : text_among(type.text, "dbus"))
+        draft_lose(child, LOSS_LOST, "Type", "brood does not wait for a bus name; set ready");
+    if (child->is_job)
+        draft_lose(child, LOSS_NOTE, "Type",
+                   "a oneshot is `running` while it works, then `completed`");
+    if (child->is_job && isfinite(timeout.number))
+        draft_lose(child, LOSS_LOST, "TimeoutStartSec", "put timeout(1) in front of the command");
+    struct unit_value watchdog = read_timeout(unit, "WatchdogSec", 0);
+    if (isfinite(watchdog.number)) {
+        draft_set_text(child, "health.type", "notify", watchdog.why);
+        draft_set_number(child, "health.interval_ms", watchdog.number, watchdog.why);
+        draft_set_number(child, "health.failures", 1, "systemd acts on the first miss");
+    }
+}
+
+static void take_successes(struct unit *unit, bool transient)
+{
+    static const char key[] = "SuccessExitStatus";
+    struct import *import = unit->import;
+    struct draft *child = unit->child;
+    cJSON *codes = text_split(import, "0", " "), *signals = list_new(import);
+    if (transient && !child->is_job &&
+        draft_takes_default(child, "Restart",
+                            "brood also restarts it after SIGHUP, SIGINT, SIGTERM or SIGPIPE"))
+        signals = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
+    for (const cJSON *word = unit_words(unit, key)->child; word != NULL; word = word->next) {
+        double code = unit_exit_code(word->valuestring), signal = text_signal(word->valuestring);
+        cJSON *list = isnan(code) ? signals : codes;
+        const char *text = !isnan(code)     ? text_format(import, "%.0f", code)
+                           : !isnan(signal) ? signal_to_name((int)signal)
+                                            : NULL;
+        if (text == NULL)
+            draft_lose(child, LOSS_NOTE, key, "systemd ignores '%.64s'", word->valuestring);
+        else if (!list_has(list, text)) list_append(list, text);
+    }
+    if (codes->child->next != NULL && map_get(child->spec, "success_exit_codes") == NULL)
+        draft_set_exit_codes(child, codes, "SuccessExitStatus=");
+    draft_set(child, "success_signals", signals, "a clean end to systemd");
+}
+
+static void take_start_limit(struct unit *unit, bool restarts, double delay_ms)
+{
+    struct draft *child = unit->child;
+    struct unit_value window =
+        unit_number(unit, "StartLimitIntervalSec StartLimitInterval", unit_ms, 10000);
+    struct unit_value burst = unit_number(unit, "StartLimitBurst", unit_integer, 5);
+    if (!restarts || window.number == 0 || burst.number <= 0) return;
+    if (window.text == NULL && burst.text == NULL &&
+        (delay_ms * burst.number >= window.number ||
+         !draft_takes_default(
+             child, "StartLimitBurst",
+             "systemd gives up after 5 starts in 10 s, brood backs off and goes on")))
+        return;
+    double seconds = ceil(window.number / 1000), count = burst.number - 1;
+    if (seconds > LIMIT_WINDOW_SECONDS || count > LIMIT_WINDOW_RESTARTS) {
+        draft_lose(child, LOSS_LOST, "StartLimitBurst", "lowered to at most %d restarts in %d s",
+                   LIMIT_WINDOW_RESTARTS, LIMIT_WINDOW_SECONDS);
+    }
+    map_set(child->supervisor, "supervisor", child->name);
+    cJSON_AddNumberToObject(child->supervisor, "max_restarts", MIN(count, LIMIT_WINDOW_RESTARTS));
+    cJSON_AddNumberToObject(child->supervisor, "max_seconds", MIN(seconds, LIMIT_WINDOW_SECONDS));
+    map_set(child->reasons, "supervisor", "a limit of starts belongs to a supervisor");
+    map_set(child->reasons, "max_restarts",
+            text_format(unit->import, "%s, less the first start", burst.why));
+    map_set(child->reasons, "max_seconds", window.why);
+}
+
+static void take_restart(struct unit *unit)
+{
+    struct draft *child = unit->child;
+    struct unit_value restart = unit_choice(
+        unit, "Restart", "no always on-success on-failure on-abnormal on-abort on-watchdog");
+    bool restarts = text_among(restart.text, "always on-*");
+    bool always = text_among(restart.text, "always on-success");
+    draft_set_text(child, "restart",
+                   always     ? "permanent"
+                   : restarts ? "transient"
+                              : "temporary",
+                   restart.why);
+    if (always && child->is_job)
+        draft_lose(child, LOSS_REFUSED, "Restart", "systemd refuses %s for a oneshot",
+                   restart.text);
+    if (restarts && !text_among(restart.text, "always on-failure")) {
+        draft_lose(child, LOSS_LOST, "Restart",
+                   "brood has no %s, and restarts after any failure; see success_exit_codes",
+                   restart.text);
+    }
+    take_successes(unit, restarts && !always);
+    struct unit_value delay = unit_number(unit, "RestartSec", unit_ms, 100);
+    if (delay.text != NULL || (restarts && unit->import->options->defaults))
+        draft_set_delay(child, delay.number, delay.why);
+    take_start_limit(unit, restarts, delay.number);
+}
+
+static void take_stop(struct unit *unit, struct unit_value timeout)
+{
+    struct draft *child = unit->child;
+    struct unit_value kills = unit_number(unit, "SendSIGKILL", unit_boolean, 1);
+    struct unit_value signal = unit_number(unit, "KillSignal", text_signal, NAN);
+    struct unit_value mode = unit_choice(unit, "KillMode", "control-group mixed process none");
+    bool endless = kills.number == 0 || timeout.number > 30.0 * UNIT_LONGEST_MS;
+    draft_set_number(child, "shutdown_ms", endless ? -1 : timeout.number,
+                     kills.number == 0 ? kills.why : timeout.why);
+    draft_set_stop_signal(child, signal.number, signal.why);
+    if (text_among(mode.text, "process none")) {
+        draft_lose(child, LOSS_LOST, "KillMode",
+                   "no process outlives a child; sessions and jobs that it started end with it");
+    } else if (mode.text != NULL ? text_among(mode.text, "control-group")
+                                 : draft_takes_default(
+                                       child, "KillMode",
+                                       "systemd signals all processes, brood the main one first")) {
+        draft_set_text(child, "stop_mode", "all", mode.why);
+    }
+}
+
+/* ---------------------------------------------------------------- the rest */
+
+static void judge_streams(struct unit *unit)
+{
+    static const char *const keys[] = {"StandardInput", "StandardOutput", "StandardError"};
+    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
+        const char *stream = unit_text(unit, keys[i]).text;
+        if (text_among(stream, "socket fd fd:*")) {
+            draft_lose(unit->child, LOSS_REFUSED, keys[i], no_socket);
+        } else if (text_among(stream, "file:* append:* truncate:* tty* data")) {
+            draft_lose(unit->child, LOSS_LOST, keys[i],
+                       "input is /dev/null, and output goes to brood logs; redirect with sh -c");
+        }
+    }
+}
+
+static void take_relations(struct unit *unit)
+{
+    struct import *import = unit->import;
+    struct draft *child = unit->child;
+    for (const cJSON *name = unit_words(unit, "After")->child; name != NULL; name = name->next)
+        if (g_str_has_suffix(name->valuestring, ".service"))
+            list_append(child->after, name->valuestring);
+    bool needs_socket = false;
+    for (const cJSON *name = unit_words(unit, "Requires Requisite BindsTo")->child; name;
+         name = name->next) {
+        if (text_matches(name->valuestring, "(?<!^dbus)\\.socket$")) {
+            needs_socket = true;
+            draft_lose(child, LOSS_LOST, "Requires", "%s: %s", name->valuestring, no_socket);
+        } else if (!g_str_has_suffix(name->valuestring, ".target")) {
+            draft_lose(child, LOSS_LOST, "Requires", "it runs with or without %s; start that too",
+                       name->valuestring);
+        }
+    }
+    for (const cJSON *name = unit_words(unit, "Wants")->child; name != NULL; name = name->next)
+        if (!g_str_has_suffix(name->valuestring, ".target"))
+            draft_lose(child, LOSS_NOTE, "Wants", "it does not start %s", name->valuestring);
+    /* A unit that can be enabled by itself may do without the socket or timer of its name. */
+    enum loss_kind kind = unit_list(unit, "WantedBy") != NULL ? LOSS_NOTE : LOSS_LOST;
+    const char *here = path_directory(import, child->path);
+    const char *socket = text_format(import, "%s.socket", unit->prefix);
+    const char *timer = text_format(import, "%s.timer", unit->prefix);
+    if (!needs_socket && file_exists(import, here, socket))
+        draft_lose(child, kind, "Sockets", "%s: %s", socket, no_socket);
+    if (file_exists(import, here, timer))
+        draft_lose(child, kind, timer, "brood has no calendar; let the timer call brood run");
+}
+
+static void judge_unused(struct unit *unit)
+{
+    g_autoptr(GHashTable) last = g_hash_table_new(g_str_hash, g_str_equal);
+    for (struct unit_line *line = unit->first; line != NULL; line = line->next)
+        g_hash_table_insert(last, (void *)line->key, line);
+    for (const struct unit_line *line = unit->first; line != NULL; line = line->next) {
+        if (line->used || g_hash_table_lookup(last, line->key) != line ||
+            text_among(line->section, "[Install]"))
+            continue;
+        bool reset = *line->value == '\0' && !text_among(line->key, "CapabilityBoundingSet");
+        bool off = unit_boolean(line->value) == 0 &&
+                   (text_among(line->key, confinement) ||
+                    text_among(line->key, "Delegate SendSIGHUP IgnoreSIGPIPE"));
+        if (!g_ascii_isupper(*line->key)) unit_ignore(unit, line);
+        else if (!reset && !off) draft_lose_by_rule(unit->child, rules, line->key);
+    }
+}
+
+void unit_convert(struct unit *unit)
+{
+    struct draft *child = unit->child;
+    struct unit_value type =
+        unit_choice(unit, "Type", "simple exec idle oneshot forking dbus notify notify-reload");
+    child->is_job = text_among(type.text, "oneshot");
+    struct unit_value start =
+        read_timeout(unit, "TimeoutStartSec TimeoutSec", child->is_job ? 0 : UNIT_TIMEOUT_MS);
+    struct unit_value stop = read_timeout(unit, "TimeoutStopSec TimeoutSec", UNIT_TIMEOUT_MS);
+    const cJSON *env = read_environment(unit);
+    draft_set_text(child, "description", unit_text(unit, "Description").text, "Description=");
+    unit_take_commands(unit, env, start.number, stop.number);
+    draft_set(child, "env", env, "Environment=");
+    take_environment_files(unit);
+    take_user(unit);
+    take_attributes(unit);
+    take_directories(unit);
+    take_sandbox(unit);
+    take_limits(unit);
+    take_start(unit, type, start);
+    take_restart(unit);
+    take_stop(unit, stop);
+    judge_streams(unit);
+    take_relations(unit);
+    judge_unused(unit);
+}
+
+/* A file that is not named like a unit lends it the name of its directory. */
+static const char *name_of(struct import *import, const char *text)
+{
+    const char *name = import->options->name ?: path_name(import->path);
+    const char *target = text_keep(import, import->machine->link(import->path));
+    if (import->options->name == NULL) {
+        if (text_matches(target, "[^@]\\.service$")) name = path_name(target); /* an alias */
+        if (strchr(name, '.') == NULL) name = path_name(path_directory(import, import->path));
+    }
+    const char **template = text_match(import, name, "^(.*@)\\.service$");
+    const char **instance = text_match(import, text, "(?m)^DefaultInstance *= *(\\S{1,200})");
+    return template && instance ? text_format(import, "%s%s", template[1], instance[1]) : name;
+}
+
+void systemd_read(struct import *import, const char *text)
+{
+    struct unit *unit = unit_new(import, name_of(import, text));
+    if (unit->instance != NULL && *unit->instance == '\0') {
+        draft_lose(unit->child, LOSS_REFUSED, unit->name,
+                   "it is a template; import %s@INSTANCE.service", unit->prefix);
+        return;
+    }
+    unit_parse(unit, unit_file_or_template(import, import->path), text);
+    if (*text != '\0') unit_parse_drop_ins(unit); /* an empty unit is masked */
+    unit_convert(unit);
+}

@@ -1,0 +1,41 @@
+/* secrets.h — the secrets of a spec: what a write keeps, sets and removes. Pure; any thread.
+ *
+ * In a request an entry has a value (set it), is not `set` (remove it), or neither (keep it). In a
+ * stored spec each has a value, sealed or plain, and `set_at`. On a node each is plain, or lacks
+ * its value because a key was missing. See docs/secrets.md. */
+#ifndef BROOD_MODEL_AUTH_SECRETS_H
+#define BROOD_MODEL_AUTH_SECRETS_H
+
+#include "model/brood.pb-c.h"
+#include "model/fault.h"
+#include <stdbool.h>
+
+#define SECRET_TAG_BYTES 16 /* what sealing adds to a value */
+
+bool secret_is_plain(const Brood__Secret *secret);
+/* Bytes of the plain value, also of a sealed one. */
+size_t secret_size(const Brood__Secret *secret);
+/* The value of a plain one as a string, for g_free. */
+char *secret_text(const Brood__Secret *secret);
+/* Takes ownership of `bytes`; NULL drops the value. */
+void secret_set_value(Brood__Secret *secret, void *bytes, size_t size);
+
+/* Borrowed; NULL if there is none, or `spec` is NULL. */
+const Brood__Secret *secrets_find(const Brood__ChildSpec *spec, const char *variable);
+/* The first one that cannot be given to a process; NULL: all are plain. Borrowed. */
+const Brood__SecretEntry *secrets_find_missing(const Brood__ChildSpec *spec);
+/* Leaves only their names. */
+void secrets_drop_values(Brood__ChildSpec *spec);
+void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b);
+
+/* Turns the canonical `spec` of a request into the one to store. Secrets of `stored` (NULL: a new
+ * child) stay unless it removes or changes them; new values are dated `at_ms`. Fails if one that is
+ * to be kept does not exist, or if the result is not a valid spec. `spec` is then only good for
+ * freeing. */
+bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
+                   struct fault *fault);
+
+/* The specs that a command writes; borrowed. */
+Brood__ChildSpec **secrets_specs_of(const Brood__Command *command, size_t *count);
+
+#endif

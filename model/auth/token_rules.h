@@ -1,0 +1,52 @@
+/* token_rules.h — the secrets of tokens, and their rules. See docs/tokens.md. Pure; any thread. */
+#ifndef BROOD_MODEL_AUTH_TOKEN_RULES_H
+#define BROOD_MODEL_AUTH_TOKEN_RULES_H
+
+#include "model/brood.pb-c.h"
+#include "model/fault.h"
+
+/* SHA-256 in lower-case hexadecimal, with its terminator. */
+#define TOKEN_HASH_SIZE 65
+#define TOKEN_JOIN_DEFAULT_MS 3600000
+
+/* Hashes a secret. Fails with `unauthorized` if it cannot be one; the fault never quotes it. */
+bool token_hash(const char *secret, char hash[TOKEN_HASH_SIZE], struct fault *fault);
+/* The same for the value of an Authorization header: "Bearer SECRET". */
+bool token_hash_header(const char *header, char hash[TOKEN_HASH_SIZE], struct fault *fault);
+bool token_hash_is_valid(const char *hash);
+
+/* Validates all fields, of a token of kind user, join or node. */
+bool token_request_check(const Brood__TokenRequest *request, struct fault *fault);
+bool token_check_rules(Brood__Rule *const *rules, size_t count, struct fault *fault);
+/* Admin for all does not: it could make itself any other token. */
+bool token_rule_takes_users(const Brood__Rule *rule);
+/* Fails with `unauthorized` outside the token's life. `now_ms` counts from 1970. */
+bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *fault);
+
+/* What a right is needed for. A rule covers it if its scope matches any member. With no member it
+ * is the whole cluster, which only the scope "all" covers. */
+struct subject {
+    const char *name; /* of a child, a supervisor or a group: for a prefix */
+    const char *supervisor;
+    char *const *groups;
+    size_t group_count;
+    char *const *joined; /* more groups, NULL-terminated; may be NULL */
+};
+
+/* In all of these a NULL token stands for a caller whom no rules limit. */
+bool token_allows(const Brood__Token *token, Brood__Rule__Right right,
+                  const struct subject *subject);
+bool token_allows_all(const Brood__Token *token, Brood__Rule__Right right);
+bool token_allows_anywhere(const Brood__Token *token, Brood__Rule__Right right);
+/* Does one and the same rule let it deploy the subject, and as this user? */
+bool token_allows_user(const Brood__Token *token, const struct subject *subject, const char *user);
+/* May it make, see and revoke a token with these rules? Each must lie within an admin rule of its
+ * own. Without rules it is a node's or a join token, which needs admin for all. */
+bool token_administers(const Brood__Token *token, Brood__Rule *const *rules, size_t count);
+
+/* Sets the fault `forbidden`: "… needs 'deploy' for WHAT 'NAME'". `name` may be NULL. Returns
+ * false. */
+bool token_lacks(const Brood__Token *token, Brood__Rule__Right right, const char *what,
+                 const char *name, struct fault *fault);
+
+#endif

@@ -1,0 +1,96 @@
+/* json_time.c — milliseconds since 1970 ↔ RFC 3339 in UTC, without the C library's time zones and
+ * locks. */
+#include "model/json/json_internal.h"
+#include <glib.h>
+
+#define DAY_MS 86400000ull
+#define LAST_MS 253402300799999ull /* 9999-12-31T23:59:59.999Z, where RFC 3339 ends */
+#define JULIAN_1970 719163         /* 1970-01-01 as GDate counts days */
+
+static void put_digits(char *text, unsigned value, int count)
+{
+    for (int i = count - 1; i >= 0; i--) {
+        text[i] = (char)('0' + value % 10);
+        value /= 10;
+    }
+}
+
+void json_format_time(uint64_t at_ms, char text[25])
+{
+    at_ms = MIN(at_ms, LAST_MS);
+    GDate date = {0};
+    g_date_set_julian(&date, (guint32)(JULIAN_1970 + at_ms / DAY_MS));
+    unsigned ms = (unsigned)(at_ms % DAY_MS);
+    memcpy(text, "0000-00-00T00:00:00.000Z", 25);
+    put_digits(text, g_date_get_year(&date), 4);
+    put_digits(text + 5, g_date_get_month(&date), 2);
+    put_digits(text + 8, g_date_get_day(&date), 2);
+    put_digits(text + 11, ms / 3600000, 2);
+    put_digits(text + 14, ms / 60000 % 60, 2);
+    put_digits(text + 17, ms / 1000 % 60, 2);
+    put_digits(text + 20, ms % 1000, 3);
+}
+
+/* Reads `count` digits and then the character `after` (NUL: none is asked for), and moves on. */
+static bool take_digits(const char **text, int count, char after, unsigned *value)
+{
+    *value = 0;
+    for (int i = 0; i < count; i++, (*text)++) {
+        if (!g_ascii_isdigit(**text)) return false;
+        *value = *value * 10 + (unsigned)(**text - '0');
+    }
+    if (after == '\0') return true;
+    return *(*text)++ == after;
+}
+
+static bool take_fraction(const char **text, unsigned *ms)
+{
+    *ms = 0;
+    if (**text != '.') return true;
+    (*text)++;
+    if (!g_ascii_isdigit(**text)) return false;
+    for (unsigned weight = 100; g_ascii_isdigit(**text); weight /= 10, (*text)++)
+        *ms += weight * (unsigned)(**text - '0');
+    return true;
+}
+
+static bool take_offset(const char **text, int64_t *offset_minutes)
+{
+    char sign = *(*text)++;
+    *offset_minutes = 0;
+    if (sign == 'Z' || sign == 'z') return **text == '\0';
+    unsigned hours, minutes;
+    if (sign != '+' && sign != '-') return false;
+    if (!take_digits(text, 2, ':', &hours) || !take_digits(text, 2, '\0', &minutes)) return false;
+    if (hours > 23 || minutes > 59 || **text != '\0') return false;
+    *offset_minutes = (int64_t)(hours * 60 + minutes);
+    if (sign == '-') *offset_minutes = -*offset_minutes;
+    return true;
+}
+
+bool json_parse_time(const char *text, uint64_t *at_ms)
+{
+    unsigned year, month, day, hour, minute, second, ms;
+    int64_t offset_minutes;
+    if (!take_digits(&text, 4, '-', &year) || !take_digits(&text, 2, '-', &month) ||
+        !take_digits(&text, 2, '\0', &day)) {
+        return false;
+    }
+    if (*text != 'T' && *text != 't') return false;
+    text++;
+    if (!take_digits(&text, 2, ':', &hour) || !take_digits(&text, 2, ':', &minute) ||
+        !take_digits(&text, 2, '\0', &second) || !take_fraction(&text, &ms) ||
+        !take_offset(&text, &offset_minutes)) {
+        return false;
+    }
+    if (!g_date_valid_dmy((GDateDay)day, (GDateMonth)month, (GDateYear)year)) return false;
+    if (hour > 23 || minute > 59 || second > 60) return false; /* 60: a leap second */
+    GDate date = {0};
+    g_date_set_dmy(&date, (GDateDay)day, (GDateMonth)month, (GDateYear)year);
+    int64_t days = (int64_t)g_date_get_julian(&date) - JULIAN_1970;
+    int64_t minutes = days * 1440 + hour * 60 + minute - offset_minutes;
+    int64_t total = minutes * 60000 + (int64_t)second * 1000 + ms;
+    if (total < 0 || total > (int64_t)LAST_MS) return false;
+    *at_ms = (uint64_t)total;
+    return true;
+}

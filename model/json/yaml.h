@@ -1,0 +1,28 @@
+/* yaml.h — YAML ↔ JSON. Pure.
+ * Plain scalars are read as YAML 1.2's core schema does: null, true, false, numbers; "yes", "on"
+ * and 012 stay what they look like. Quoted ones are strings. Anchors and aliases are followed
+ * within limits; merge keys and tags other than the core ones are refused. */
+#ifndef BROOD_MODEL_JSON_YAML_H
+#define BROOD_MODEL_JSON_YAML_H
+
+#include <cjson/cJSON.h>
+#include <glib.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+/* The documents of a stream, as a JSON array (empty documents are left out). NULL with an error
+ * that names the line. */
+cJSON *yaml_parse(const char *text, size_t size, GError **error);
+
+/* The same for the files of other programs, which have merge keys, and may give unquoted scalars a
+ * meaning of their own: `plain` returns a new value for each. It may be NULL. */
+typedef cJSON *yaml_plain_function(const char *text, void *data);
+cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error);
+
+/* Whether every reader of YAML takes these words for a text, and not for a number or the like. */
+bool yaml_is_plain(const char *text);
+
+/* One document, beginning with "---", that yaml_parse reads back unchanged. Newly allocated. */
+char *yaml_write(const cJSON *value);
+
+#endif

@@ -1,0 +1,331 @@
+#include "model/manifest/manifest.h"
+#include "base/decimal.h"
+#include "base/message.h"
+#include "model/json/json_internal.h"
+#include "model/limits.h"
+#include "model/manifest/manifest_rollout.h"
+#include "model/nearest.h"
+#include "model/spec/spec.h"
+#include <glib.h>
+#include <stdio.h>
+
+/* Of a manifest while it is read. */
+struct reading {
+    struct manifest *manifest;
+    GPtrArray *children; /* Brood__ChildSpec * */
+    GHashTable *names;   /* borrowed name → position in the document, plus 1 */
+    GArray *entries;     /* struct manifest_entry */
+    struct fault *fault;
+};
+
+static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children", NULL};
+
+static const char *const entry_keys[] = {"count", "after", "start_first", NULL};
+
+/* A manifest also takes every field of these, except the name. */
+static const ProtobufCMessageDescriptor *const parts[] = {&brood__supervisor_spec__descriptor,
+                                                          &brood__release__descriptor};
+
+static bool is_of(const ProtobufCMessageDescriptor *part, const char *key)
+{
+    return strcmp(key, "name") != 0 &&
+           protobuf_c_message_descriptor_get_field_by_name(part, key) != NULL;
+}
+
+/* An object for cJSON_Delete that refers to the members of one part. */
+static cJSON *members_of(const ProtobufCMessageDescriptor *part, const cJSON *object)
+{
+    cJSON *members = cJSON_CreateObject();
+    for (cJSON *item = object->child; item != NULL; item = item->next)
+        if (is_of(part, item->string) && !cJSON_IsNull(item))
+            cJSON_AddItemReferenceToObject(members, item->string, item);
+    return members;
+}
+
+static bool refuse_unknown(const char *key, const struct json_path *path, struct fault *fault)
+{
+    struct nearest nearest = {.word = key};
+    for (size_t part = 0; part < G_N_ELEMENTS(parts); part++)
+        for (unsigned i = 0; i < parts[part]->n_fields; i++)
+            if (is_of(parts[part], parts[part]->fields[i].name))
+                nearest_consider(&nearest, parts[part]->fields[i].name);
+    for (size_t i = 0; own_keys[i] != NULL; i++)
+        nearest_consider(&nearest, own_keys[i]);
+    if (nearest.known == NULL)
+        return json_path_refuse_key(path, key, fault, "there is no field '%.64s' in a manifest",
+                                    key);
+    return json_path_refuse_key(path, key, fault,
+                                "there is no field '%.64s' in a manifest; did you mean '%s'?", key,
+                                nearest.known);
+}
+
+static const cJSON *member(const cJSON *object, const char *key)
+{
+    const cJSON *item = cJSON_GetObjectItemCaseSensitive(object, key);
+    return item != NULL && !cJSON_IsNull(item) ? item : NULL;
+}
+
+static bool check_keys(const cJSON *object, const struct json_path *path, struct fault *fault)
+{
+    if (!cJSON_IsObject(object))
+        return json_path_refuse(path, fault, "a manifest is an object, not %s", json_kind(object));
+    for (const cJSON *item = object->child; item != NULL; item = item->next)
+        if (!g_strv_contains(own_keys, item->string) && !is_of(parts[0], item->string) &&
+            !is_of(parts[1], item->string))
+            return refuse_unknown(item->string, path, fault);
+    return true;
+}
+
+static bool read_supervisor(const cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    const cJSON *name = member(object, "supervisor");
+    if (name != NULL) {
+        if (!cJSON_IsString(name)) {
+            return fault_set(fault, FAULT_INVALID, "/supervisor",
+                             "a string is expected here, not %s", json_kind(name));
+        }
+        if (!name_check(name->valuestring, "/supervisor", fault)) return false;
+        manifest->supervisor = g_strdup(name->valuestring);
+    }
+    cJSON *spec = members_of(&brood__supervisor_spec__descriptor, object);
+    bool any = spec->child != NULL;
+    ProtobufCMessage *decoded =
+        any ? json_decode(&brood__supervisor_spec__descriptor, spec, "", fault) : NULL;
+    cJSON_Delete(spec);
+    if (!any) return true;
+    if (decoded == NULL) return false;
+    manifest->supervisor_spec = (Brood__SupervisorSpec *)decoded;
+    if (name == NULL) {
+        return fault_set(fault, FAULT_INVALID, "/supervisor",
+                         "strategy and limits belong to a supervisor: name it");
+    }
+    manifest->supervisor_spec->name = g_strdup(manifest->supervisor);
+    return supervisor_check(manifest->supervisor_spec, "", fault);
+}
+
+static bool read_release(const cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    cJSON *members = members_of(&brood__release__descriptor, object);
+    manifest->release =
+        (Brood__Release *)json_decode(&brood__release__descriptor, members, "", fault);
+    cJSON_Delete(members);
+    return manifest->release != NULL && release_check(manifest->release, fault);
+}
+
+static bool read_flag(const cJSON *object, const char *key, bool *flag, struct fault *fault)
+{
+    const cJSON *item = member(object, key);
+    g_autofree char *field = g_strconcat("/", key, NULL);
+    if (item != NULL && !cJSON_IsBool(item)) {
+        return fault_set(fault, FAULT_INVALID, field, "true or false is expected here, not %s",
+                         json_kind(item));
+    }
+    *flag = cJSON_IsTrue(item);
+    return true;
+}
+
+static bool read_flags(const cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    if (!read_flag(object, "prune", &manifest->prune, fault) ||
+        !read_flag(object, "adopt", &manifest->adopt, fault)) {
+        return false;
+    }
+    if (manifest->prune && manifest->supervisor == NULL && manifest->release->owner == NULL) {
+        return fault_set(fault, FAULT_INVALID, "/prune",
+                         "prune removes the supervisor's children that the manifest leaves out: "
+                         "name the supervisor, or an owner");
+    }
+    return true;
+}
+
+static bool read_count(const cJSON *object, const struct json_path *path, bool *counted,
+                       size_t *count, struct fault *fault)
+{
+    const cJSON *item = member(object, "count");
+    *counted = item != NULL;
+    *count = 1;
+    if (item == NULL) return true;
+    double number = cJSON_IsNumber(item) ? item->valuedouble : -1;
+    if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {
+        return json_path_refuse_key(path, "count", fault,
+                                    "a whole number between 0 and %d is expected here",
+                                    LIMIT_MANIFEST_CHILDREN);
+    }
+    *count = (size_t)number;
+    return true;
+}
+
+static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
+                            const struct manifest *manifest, const struct json_path *path,
+                            struct fault *fault)
+{
+    if (manifest->supervisor == NULL) return true;
+    if (member(object, "supervisor") != NULL &&
+        strcmp(spec->supervisor, manifest->supervisor) != 0) {
+        return json_path_refuse_key(path, "supervisor", fault,
+                                    "the manifest is for the supervisor '%s': a child of another "
+                                    "one needs a manifest of its own",
+                                    manifest->supervisor);
+    }
+    if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
+    spec->supervisor = g_strdup(manifest->supervisor);
+    return true;
+}
+
+static bool join_owner(Brood__ChildSpec *spec, const char *owner, const struct json_path *path,
+                       struct fault *fault)
+{
+    if (spec->owner == NULL) spec->owner = g_strdup(owner);
+    if (owner == NULL || strcmp(spec->owner, owner) == 0) return true;
+    return json_path_refuse_key(path, "owner", fault, "the owner of the manifest is '%s'", owner);
+}
+
+static bool add_child(struct reading *reading, Brood__ChildSpec *spec, size_t position,
+                      const struct json_path *path)
+{
+    g_ptr_array_add(reading->children, spec);
+    if (reading->children->len > LIMIT_MANIFEST_CHILDREN) {
+        return fault_set(reading->fault, FAULT_LIMIT, "/children",
+                         "a manifest may have %d children", LIMIT_MANIFEST_CHILDREN);
+    }
+    struct json_path name = json_path_key(path, "name");
+    size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, spec->name));
+    if (other != 0) {
+        return json_path_refuse(&name, reading->fault,
+                                "the name '%s' is also that of /children/%zu", spec->name,
+                                other - 1);
+    }
+    g_hash_table_insert(reading->names, spec->name, GSIZE_TO_POINTER(position + 1));
+    return true;
+}
+
+struct replica {
+    Brood__ChildSpec spec; /* a shallow copy */
+    char name[LIMIT_NAME_SIZE + 1 + DECIMAL_SIZE];
+};
+
+/* Makes NAME-0 … from a checked, canonical spec. */
+static bool expand(struct reading *reading, const Brood__ChildSpec *spec, size_t count,
+                   size_t position, const struct json_path *path)
+{
+    g_assert(strlen(spec->name) <= LIMIT_NAME_SIZE);
+    struct replica *replicas = g_new(struct replica, count);
+    g_ptr_array_add(reading->manifest->replicas, replicas);
+    for (size_t i = 0; i < count; i++) {
+        Brood__ChildSpec *copy = &replicas[i].spec;
+        *copy = *spec;
+        copy->name = replicas[i].name;
+        decimal_put(stpcpy(stpcpy(copy->name, spec->name), "-"), i);
+        if (!add_child(reading, copy, position, path)) return false;
+        if (!name_is_valid(copy->name)) {
+            return json_path_refuse_key(path, "name", reading->fault,
+                                        "with its number the name '%s' is too long: %d characters "
+                                        "are allowed",
+                                        copy->name, LIMIT_NAME_SIZE);
+        }
+    }
+    return true;
+}
+
+static bool read_child(struct reading *reading, const cJSON *object, size_t position)
+{
+    struct fault *fault = reading->fault;
+    struct json_path start = json_path_start("/children");
+    struct json_path path = json_path_index(&start, position);
+    Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
+        &brood__child_spec__descriptor, object, &path, entry_keys, fault);
+    if (spec == NULL) return false;
+    g_ptr_array_add(reading->manifest->specs, spec);
+    char at[32];
+    json_path_format(&path, at, sizeof at);
+    bool counted;
+    size_t count;
+    if (!read_count(object, &path, &counted, &count, fault) ||
+        !join_supervisor(spec, object, reading->manifest, &path, fault) ||
+        !join_owner(spec, reading->manifest->release->owner, &path, fault) ||
+        !spec_check(spec, at, fault)) {
+        return false;
+    }
+    spec_canonicalise(spec);
+    if (!(counted ? expand(reading, spec, count, position, &path)
+                  : add_child(reading, spec, position, &path)))
+        return false;
+    struct manifest_entry entry = {.object = object, .replicas = BROOD__REPLICAS__INIT};
+    entry.replicas.name = member(object, "name")->valuestring;
+    if (counted) MESSAGE_SET(&entry.replicas, count, (uint32_t)count);
+    if (count > 0) entry.spec = reading->children->pdata[reading->children->len - 1];
+    g_array_append_val(reading->entries, entry);
+    return true;
+}
+
+static bool read_children(struct reading *reading, const cJSON *object)
+{
+    const cJSON *children = member(object, "children");
+    if (children == NULL) {
+        return fault_set(reading->fault, FAULT_INVALID, "/children",
+                         "the field 'children' is missing");
+    }
+    if (!cJSON_IsArray(children)) {
+        return fault_set(reading->fault, FAULT_INVALID, "/children",
+                         "an array is expected here, not %s", json_kind(children));
+    }
+    size_t position = 0;
+    for (const cJSON *child = children->child; child != NULL; child = child->next)
+        if (!read_child(reading, child, position++)) return false;
+    if (position == 0 && reading->manifest->prune && !reading->manifest->release->allow_empty) {
+        return fault_set(
+            reading->fault, FAULT_INVALID, "/children",
+            "prune with no children would delete them all: set allow_empty if that is meant");
+    }
+    return manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,
+                               reading->fault);
+}
+
+bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    struct manifest made = {.specs = g_ptr_array_new_with_free_func(message_free),
+                            .replicas = g_ptr_array_new_with_free_func(g_free)};
+    struct json_path path = json_path_start("");
+    struct reading reading = {.manifest = &made,
+                              .children = g_ptr_array_new(),
+                              .names = g_hash_table_new(g_str_hash, g_str_equal),
+                              .entries = g_array_new(FALSE, FALSE, sizeof(struct manifest_entry)),
+                              .fault = fault};
+    bool ok = check_keys(object, &path, fault) && read_supervisor(object, &made, fault) &&
+              read_release(object, &made, fault) && read_flags(object, &made, fault) &&
+              read_children(&reading, object);
+    g_hash_table_destroy(reading.names);
+    g_array_unref(reading.entries);
+    made.count = reading.children->len;
+    made.children = (Brood__ChildSpec **)g_ptr_array_free(reading.children, FALSE);
+    if (ok) *manifest = made;
+    else manifest_clear(&made);
+    return ok;
+}
+
+void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *command)
+{
+    command->supervisor = manifest->supervisor;
+    command->supervisor_spec = manifest->supervisor_spec;
+    command->children = manifest->children;
+    command->n_children = manifest->count;
+    command->release = manifest->release;
+    command->rules = manifest->rules;
+    command->n_rules = manifest->rule_count;
+    MESSAGE_SET(command, prune, manifest->prune);
+    MESSAGE_SET(command, adopt, manifest->adopt);
+}
+
+void manifest_clear(struct manifest *manifest)
+{
+    g_clear_pointer(&manifest->specs, g_ptr_array_unref);
+    g_clear_pointer(&manifest->replicas, g_ptr_array_unref);
+    g_free(manifest->children);
+    for (size_t i = 0; i < manifest->rule_count; i++)
+        message_free(manifest->rules[i]);
+    g_free(manifest->rules);
+    message_free(manifest->release);
+    g_free(manifest->supervisor);
+    message_free(manifest->supervisor_spec);
+    *manifest = (struct manifest){.supervisor = NULL};
+}

@@ -1,0 +1,203 @@
+#include "model/manifest/manifest_rollout.h"
+#include "base/message.h"
+#include "model/json/json_internal.h"
+#include "model/limits.h"
+#include "model/spec/spec.h"
+#include <glib.h>
+
+/* ----------------------------------------------------------------- replicas */
+
+size_t replicas_count(const Brood__Replicas *replicas)
+{
+    return replicas->has_count ? MIN(replicas->count, LIMIT_MANIFEST_CHILDREN) : 1;
+}
+
+char *replicas_name(const Brood__Replicas *replicas, size_t i)
+{
+    return replicas->has_count ? g_strdup_printf("%s-%zu", replicas->name, i)
+                               : g_strdup(replicas->name);
+}
+
+char *replica_stem(const char *name, uint64_t *number)
+{
+    const char *dash = strrchr(name, '-');
+    if (dash == NULL || !g_ascii_string_to_unsigned(dash + 1, 10, 0, LIMIT_CHILDREN, number, NULL))
+        return NULL;
+    return g_strndup(name, (gsize)(dash + 1 - name));
+}
+
+const char *stand_in_obstacle(const Brood__ChildSpec *spec)
+{
+    for (size_t i = 0; i < spec->n_ports; i++)
+        if (spec->ports[i]->value != 0) return "it has a fixed port";
+    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return "it is temporary";
+    if (strlen(spec->name) + strlen(STAND_IN_SUFFIX) > LIMIT_NAME_SIZE)
+        return "its name is too long with '" STAND_IN_SUFFIX "'";
+    return NULL;
+}
+
+/* -------------------------------------------------------------- the release */
+
+static bool is_within(int64_t value, int64_t min, int64_t max, const char *field,
+                      struct fault *fault)
+{
+    return (value >= min && value <= max) || fault_set(fault, FAULT_INVALID, field,
+                                                       "a number between %" G_GINT64_FORMAT
+                                                       " and %" G_GINT64_FORMAT " is expected here",
+                                                       min, max);
+}
+
+static bool is_short(const char *text, const char *field, struct fault *fault)
+{
+    return text == NULL || strlen(text) <= LIMIT_TEXT_BYTES ||
+           fault_set(fault, FAULT_INVALID, field, "it has %zu bytes: %d are allowed", strlen(text),
+                     LIMIT_TEXT_BYTES);
+}
+
+bool release_check(const Brood__Release *release, struct fault *fault)
+{
+    const Brood__UpdatePolicy *update = release->update;
+    if (!owner_check(release->owner, "", fault) || !is_short(release->message, "/message", fault) ||
+        !is_short(release->git_sha, "/git_sha", fault) || !is_short(release->by, "/by", fault))
+        return false;
+    if (release->n_keep_supervisors > LIMIT_SUPERVISORS)
+        return fault_set(fault, FAULT_INVALID, "/keep_supervisors", "%d are allowed",
+                         LIMIT_SUPERVISORS);
+    for (size_t i = 0; i < release->n_keep_supervisors; i++)
+        if (strcmp(release->keep_supervisors[i], "*") != 0 &&
+            !name_check(release->keep_supervisors[i], "/keep_supervisors", fault))
+            return false;
+    return update == NULL ||
+           (is_within(update->max_parallel, 0, LIMIT_MANIFEST_CHILDREN, "/update/max_parallel",
+                      fault) &&
+            is_within(update->stable_ms, 0, LIMIT_DEADLINE_MS, "/update/stable_ms", fault) &&
+            is_within(update->deadline_ms, 1, LIMIT_DEADLINE_MS, "/update/deadline_ms", fault) &&
+            is_within(update->max_failures, 1, LIMIT_WINDOW_RESTARTS, "/update/max_failures",
+                      fault));
+}
+
+/* -------------------------------------------------------------------- rules */
+
+enum visit { UNREAD, BEING_READ, READ };
+
+struct reading {
+    const struct manifest *manifest;
+    const struct manifest_entry *entries;
+    GHashTable *positions;      /* name → position of its entry, plus 1 */
+    Brood__RolloutRule **rules; /* one for each entry; NULL: it needs none */
+    enum visit *visits;
+    unsigned depth;
+    struct fault *fault;
+};
+
+static Brood__RolloutRule *rule_of(struct reading *reading, size_t position)
+{
+    if (reading->rules[position] == NULL) {
+        reading->rules[position] = message_new(&brood__rollout_rule__descriptor);
+        reading->rules[position]->of = message_copy(&reading->entries[position].replicas.base);
+    }
+    return reading->rules[position];
+}
+
+static bool read_start_first(struct reading *reading, size_t position, const struct json_path *path)
+{
+    const struct manifest_entry *entry = &reading->entries[position];
+    const Brood__UpdatePolicy *update = reading->manifest->release->update;
+    const Brood__SupervisorSpec *supervisor = reading->manifest->supervisor_spec;
+    const cJSON *item = cJSON_GetObjectItemCaseSensitive(entry->object, "start_first");
+    if (item != NULL && !cJSON_IsNull(item) && !cJSON_IsBool(item)) {
+        return json_path_refuse_key(path, "start_first", reading->fault,
+                                    "true or false is expected here, not %s", json_kind(item));
+    }
+    if (entry->spec == NULL) return true;
+    bool inherits = update != NULL && update->start_first &&
+                    entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+    if (!(cJSON_IsBool(item) ? cJSON_IsTrue(item) : inherits)) return true;
+    const char *obstacle = stand_in_obstacle(entry->spec);
+    if (supervisor != NULL && supervisor->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE)
+        obstacle = "a crash of the second would restart its siblings";
+    if (obstacle != NULL) {
+        return json_path_refuse_key(path, "start_first", reading->fault,
+                                    "start_first runs a second '%s' beside the first, but %s",
+                                    entry->replicas.name, obstacle);
+    }
+    MESSAGE_SET(rule_of(reading, position), start_first, true);
+    return true;
+}
+
+static bool read_entry(struct reading *reading, size_t position);
+
+/* Reads the entry that it names too, which is how a cycle shows. */
+static bool read_predecessor(struct reading *reading, size_t position, const cJSON *item,
+                             const struct json_path *parent)
+{
+    struct json_path path = json_path_key(parent, item->string);
+    struct fault *fault = reading->fault;
+    bool completed = g_strcmp0(cJSON_GetStringValue(item), "completed") == 0;
+    if (!completed && g_strcmp0(cJSON_GetStringValue(item), "ready") != 0)
+        return json_path_refuse(&path, fault, "'ready' or 'completed' is expected here");
+    size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->positions, item->string));
+    if (other-- == 0)
+        return json_path_refuse(&path, fault, "there is no child '%.64s' in this manifest",
+                                item->string);
+    const struct manifest_entry *entry = &reading->entries[other];
+    if (completed && entry->spec != NULL &&
+        entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
+        return json_path_refuse(&path, fault, "'%s' is permanent, so it never completes",
+                                item->string);
+    if (reading->visits[other] == BEING_READ)
+        return json_path_refuse(&path, fault, "'%s' would wait for itself", item->string);
+    Brood__RolloutRule *rule = rule_of(reading, position);
+    if (rule->n_after == LIMIT_AFTER || reading->depth > LIMIT_MANIFEST_CHILDREN)
+        return json_path_refuse(parent, fault, "it waits for too many: %d are allowed",
+                                LIMIT_AFTER);
+    Brood__RolloutRule__After *after = message_new(&brood__rollout_rule__after__descriptor);
+    after->of = message_copy(&entry->replicas.base);
+    MESSAGE_SET(after, completed, completed);
+    rule->after = g_renew(Brood__RolloutRule__After *, rule->after, rule->n_after + 1);
+    rule->after[rule->n_after++] = after;
+    if (completed) MESSAGE_SET(rule_of(reading, other), job, true);
+    return read_entry(reading, other);
+}
+
+static bool read_entry(struct reading *reading, size_t position)
+{
+    if (reading->visits[position] == READ) return true;
+    struct json_path start = json_path_start("/children");
+    struct json_path entry = json_path_index(&start, position),
+                     path = json_path_key(&entry, "after");
+    const cJSON *after =
+        cJSON_GetObjectItemCaseSensitive(reading->entries[position].object, "after");
+    if (after != NULL && !cJSON_IsNull(after) && !cJSON_IsObject(after)) {
+        return json_path_refuse(
+            &path, reading->fault,
+            "an object such as {\"db\": \"ready\", \"migrate\": \"completed\"} is "
+            "expected here, not %s",
+            json_kind(after));
+    }
+    reading->visits[position] = BEING_READ;
+    reading->depth += 1;
+    for (const cJSON *item = after != NULL ? after->child : NULL; item != NULL; item = item->next)
+        if (!read_predecessor(reading, position, item, &path)) return false;
+    reading->depth -= 1;
+    reading->visits[position] = READ;
+    return read_start_first(reading, position, &entry);
+}
+
+bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry *entries,
+                         size_t count, struct fault *fault)
+{
+    g_autoptr(GHashTable) positions = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autofree enum visit *visits = g_new0(enum visit, count);
+    manifest->rules = g_new0(Brood__RolloutRule *, count);
+    struct reading reading = {manifest, entries, positions, manifest->rules, visits, 0, fault};
+    bool ok = true;
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_insert(positions, entries[i].replicas.name, GSIZE_TO_POINTER(i + 1));
+    for (size_t i = 0; ok && i < count; i++)
+        ok = read_entry(&reading, i);
+    for (size_t i = 0; i < count; i++)
+        if (manifest->rules[i] != NULL)
+            manifest->rules[manifest->rule_count++] = manifest->rules[i];
+    return ok;
+}

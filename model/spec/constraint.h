@@ -1,0 +1,42 @@
+/* constraint.h — a node's labels, and placement constraints on them. Pure; any thread. */
+#ifndef BROOD_MODEL_SPEC_CONSTRAINT_H
+#define BROOD_MODEL_SPEC_CONSTRAINT_H
+
+#include "model/brood.pb-c.h"
+#include "model/fault.h"
+
+/* One constraint of placement.require, such as `zone == a` or `cores >= 8`. Order is that of what
+ * the values look like: numbers (-1 < 2.5 < 10), or versions when one of them has two points or
+ * more (1.9.2 < 1.10), or a 'v' in front (v6.1 < 6.10). A value that is neither is not comparable,
+ * and such a constraint does not hold. Equality is that of the text. */
+enum constraint_kind {
+    CONSTRAINT_EQUAL,
+    CONSTRAINT_NOT_EQUAL,
+    CONSTRAINT_PRESENT,
+    CONSTRAINT_ABSENT,
+    CONSTRAINT_LESS,
+    CONSTRAINT_AT_MOST,
+    CONSTRAINT_MORE,
+    CONSTRAINT_AT_LEAST,
+    CONSTRAINT_IN, /* one of a list: `value` is "a, b" */
+};
+#define CONSTRAINT_FORMS                                                                           \
+    "'label == value', '!=', '<', '<=', '>', '>=', 'label in (a, b)', 'label' and '!label'"
+struct constraint {
+    enum constraint_kind kind;
+    char label[64];
+    char value[256];
+};
+bool constraint_parse(const char *text, struct constraint *constraint);
+/* May it be a label's key, so that a constraint can name it? */
+bool label_is_valid(const char *key);
+/* Validates a node's labels: their number, keys and lengths. The fault's field is `path`/key. */
+bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *path,
+                  struct fault *fault);
+/* Does it hold for these labels? */
+bool constraint_holds(const struct constraint *constraint, Brood__StringEntry *const *labels,
+                      size_t count);
+/* Of a node; the fault's field is "/weight". */
+bool weight_check(uint32_t weight, struct fault *fault);
+
+#endif

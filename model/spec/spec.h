@@ -1,0 +1,87 @@
+/* spec.h — validates specs (spec.c) and gives them a canonical form (spec_form.c). Pure; any
+ * thread. */
+#ifndef BROOD_MODEL_SPEC_SPEC_H
+#define BROOD_MODEL_SPEC_SPEC_H
+
+#include "model/brood.pb-c.h"
+#include "model/fault.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* [a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])? */
+bool name_is_valid(const char *name);
+/* The same with a fault that names `field`. */
+bool name_check(const char *name, const char *field, struct fault *fault);
+/* The member "owner" of the object at `at`. Accepts NULL. */
+bool owner_check(const char *owner, const char *at, struct fault *fault);
+
+/* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
+bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);
+/* Validates again what depends on the secrets, once stored ones have been added (secrets.h). */
+bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault);
+
+/* Brings a checked spec into the one form in which equal specs have equal bytes: fields equal to
+ * their defaults are unset, a sub-message without fields is removed, maps are sorted by key, groups
+ * sorted without repeats. */
+void spec_canonicalise(Brood__ChildSpec *spec);
+
+/* Adds what `spec_canonicalise` leaves out, so that every default shows: sub-messages that have
+ * defaults (backoff, restart_limit, ready, placement, logs) and 0 in success_exit_codes. Fields
+ * that are unset keep their default in the struct, as protobuf-c's unpack leaves it. */
+void spec_fill_defaults(Brood__ChildSpec *spec);
+/* The same for a spec that lives in an arena (arena.h); NULL: on the heap. */
+void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena);
+
+/* Whether a running process must be replaced when its canonical spec changes from `a` to `b`: a
+ * field of `fixed_at_start` (spec.c) or the watchdog's time differs, or it needs a notify socket
+ * now. */
+bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
+
+/* Whether the change affects how the child is started, checked, placed or stopped. If not, its
+ * history of failures still applies. */
+bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
+
+/* Whether the child reports readiness or health through NOTIFY_SOCKET. */
+bool spec_uses_notify(const Brood__ChildSpec *spec);
+/* Is the child killed when its node's lease ends (partition policy `fence`)? */
+bool spec_ends_with_lease(const Brood__ChildSpec *spec);
+
+/* These parts of a spec, or their defaults; never NULL. */
+const Brood__Process *spec_process(const Brood__ChildSpec *spec);
+const Brood__Sandbox *spec_sandbox(const Brood__ChildSpec *spec);
+const Brood__Hooks *spec_hooks(const Brood__ChildSpec *spec);
+const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
+
+/* An agent ignores the fields that it does not know, and would run a child without its sandbox or
+ * secrets. So a release that adds a field for agents raises this, and such a spec goes only to
+ * nodes that have registered with its level. 1: artifacts, secrets, reloads, the runner. */
+#define SPEC_LEVEL 1
+/* The lowest that carries out all of a canonical spec. */
+unsigned spec_level(const Brood__ChildSpec *spec);
+
+/* Whether a canonical spec has a field that only a runner (runner/) can carry out. */
+bool spec_needs_runner(const Brood__ChildSpec *spec);
+bool spec_can_reload(const Brood__ChildSpec *spec);
+/* Whether a process that goes on running is reloaded when its spec changes from `a` to `b`. */
+bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
+
+/* The names of the top-level fields in which two canonical specs differ, in the schema's order: a
+ * NULL-terminated vector for g_strfreev. */
+char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
+/* The same names one by one, as static strings; NULL: no more. `*position` is 0 at first. */
+const char *spec_next_change(const Brood__ChildSpec *a, const Brood__ChildSpec *b,
+                             unsigned *position);
+
+bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);
+
+/* A copy in canonical form, in which equal specs have equal bytes. For message_free. */
+Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec);
+
+/* A name for something that brood does not run: an address, ports that are not 0, meta as a
+ * child's, ttl_ms within its bounds. */
+bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault);
+/* Brings a checked one into the form in which equal ones have equal bytes. */
+void name_spec_canonicalise(Brood__NameSpec *spec);
+
+#endif

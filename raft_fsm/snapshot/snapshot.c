@@ -1,0 +1,645 @@
+#include "raft_fsm/snapshot/snapshot.h"
+#include "base/little_endian.h"
+#include "base/message.h"
+#include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/deployments/history.h"
+#include "raft_fsm/state_internal.h"
+#include "raft_fsm/tokens.h"
+#include <string.h>
+
+struct kept_name {
+    struct name_record *record;
+    uint64_t refreshed_index;
+};
+
+struct kept_node {
+    struct node_record *record;
+    uint64_t wanted_index, report_sequence;
+    GPtrArray *penalties;
+};
+
+struct snapshot {
+    Brood__SnapshotHeader header;
+    Brood__SnapshotDescription description; /* only for a snapshot file */
+    Brood__SnapshotEra era;                 /* only after a recovery */
+    GPtrArray *strays;                      /* Brood__Stray *, of the era */
+    struct name_set *children;
+    GPtrArray *deployments;
+    GPtrArray *servers, *supervisors, *tokens, *events;
+    GPtrArray *blobs; /* Brood__Blob * */
+    GArray *nodes;    /* kept_node */
+    GArray *proposers;
+    GPtrArray *idempotency; /* Brood__SnapshotIdempotency * */
+    GArray *names;          /* struct kept_name */
+};
+
+/* ------------------------------------------------------------------ taking */
+
+static bool keep_supervisor(const struct supervisor_record *supervisor, void *data)
+{
+    g_ptr_array_add(((struct snapshot *)data)->supervisors, supervisor_ref(supervisor));
+    return true;
+}
+
+static bool keep_deployment(const struct deployment *deployment, void *data)
+{
+    g_ptr_array_add(data, deployment_ref(deployment));
+    return true;
+}
+
+static int compare_proposers(const void *a, const void *b)
+{
+    const struct proposer *left = a, *right = b;
+    return left->session < right->session ? -1 : left->session > right->session;
+}
+
+static void keep_idempotency(struct snapshot *snapshot, const struct state *state)
+{
+    for (const GList *at = state->idempotency_order.head; at != NULL; at = at->next) {
+        const struct idempotency *record = at->data;
+        Brood__SnapshotIdempotency *copy = message_new(&brood__snapshot_idempotency__descriptor);
+        copy->key = g_strdup(record->key);
+        copy->name = g_strdup(record->name);
+        MESSAGE_SET(copy, at_ms, record->at_ms);
+        MESSAGE_SET(copy, digest, record->digest);
+        if (record->deployment != 0) MESSAGE_SET(copy, deployment, record->deployment);
+        MESSAGE_SET(copy, created, record->created);
+        MESSAGE_SET(copy, revision, record->revision);
+        g_ptr_array_add(snapshot->idempotency, copy);
+    }
+}
+
+static void keep_tokens(struct snapshot *snapshot, const struct state *state)
+{
+    snapshot->tokens = g_ptr_array_new_with_free_func((GDestroyNotify)token_unref);
+    for (GTreeNode *at = g_tree_node_first(state->tokens->by_id); at != NULL;
+         at = g_tree_node_next(at))
+        g_ptr_array_add(snapshot->tokens, token_ref(g_tree_node_value(at)));
+}
+
+static gboolean keep_stray(gpointer key, gpointer value, gpointer data)
+{
+    const struct stray *stray = value;
+    Brood__Stray *copy = message_new(&brood__stray__descriptor);
+    (void)key;
+    copy->name = g_strdup(stray->name);
+    copy->node = g_strdup(stray->node);
+    MESSAGE_SET(copy, epoch, stray->epoch);
+    g_ptr_array_add(data, copy);
+    return FALSE;
+}
+
+static void clear_kept_name(void *data)
+{
+    name_unref(((struct kept_name *)data)->record);
+}
+
+static bool keep_name(const struct name_record *record, uint64_t refreshed_index, void *data)
+{
+    struct kept_name kept = {.record = name_ref(record), .refreshed_index = refreshed_index};
+    g_array_append_val((GArray *)data, kept);
+    return true;
+}
+
+static void keep_blobs(struct snapshot *snapshot, const struct state *state)
+{
+    snapshot->blobs = g_ptr_array_new_with_free_func(message_free);
+    for (const Brood__Blob *blob = state_next_blob(state, NULL); blob != NULL;
+         blob = state_next_blob(state, blob->sha256))
+        g_ptr_array_add(snapshot->blobs, message_copy(&blob->base));
+}
+
+/* The first era is implicit. */
+static void keep_era(struct snapshot *snapshot, const struct state *state)
+{
+    Brood__SnapshotEra *era = &snapshot->era;
+    if (state->era.number == 1) return;
+    brood__snapshot_era__init(era);
+    MESSAGE_SET(era, number, state->era.number);
+    MESSAGE_SET(era, index, state->era.index);
+    MESSAGE_SET(era, copied_revision, state->era.copied_revision);
+    MESSAGE_SET(era, settling, state->era.settling);
+    g_tree_foreach(state->strays, keep_stray, snapshot->strays);
+    era->strays = (Brood__Stray **)snapshot->strays->pdata;
+    era->n_strays = snapshot->strays->len;
+    snapshot->header.era = era;
+}
+
+static void keep_header(struct snapshot *snapshot, const struct state *state)
+{
+    Brood__SnapshotHeader *header = &snapshot->header;
+    brood__snapshot_header__init(header);
+    MESSAGE_SET(header, format, state->format);
+    MESSAGE_SET(header, revision, state->revision);
+    MESSAGE_SET(header, at_ms, state->at_ms);
+    MESSAGE_SET(header, stamp_ms, state->stamp_ms);
+    MESSAGE_SET(header, steady_ms, state->steady_ms);
+    if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
+    MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
+    header->cluster_id = g_strdup(state->cluster_id);
+    MESSAGE_SET(header, lease_ms, state->lease_ms);
+    MESSAGE_SET(header, kill_budget_ms, state->kill_budget_ms);
+    MESSAGE_SET(header, rebalance, state->rebalance);
+    MESSAGE_SET(header, rebalance_index, state->rebalance_index);
+    if (state->outage_ms != 0) MESSAGE_SET(header, outage_ms, state->outage_ms);
+    MESSAGE_SET(header, children_index, state->children_index);
+    MESSAGE_SET(header, cluster_index, state->cluster_index);
+    MESSAGE_SET(header, specs_index, state->specs_index);
+    if (state->blobs->removed_index != 0)
+        MESSAGE_SET(header, blob_removed_index, state->blobs->removed_index);
+    MESSAGE_SET(header, events_dropped, events_oldest_index(state->events));
+    header->servers = (Brood__ServerRecord **)snapshot->servers->pdata;
+    header->n_servers = snapshot->servers->len;
+    header->n_removed_servers = state->removed_servers->len;
+    header->removed_servers =
+        g_memdup2(state->removed_servers->data, state->removed_servers->len * sizeof(uint64_t));
+    keep_era(snapshot, state);
+}
+
+struct snapshot *snapshot_take(const struct state *state)
+{
+    struct snapshot *snapshot = g_new0(struct snapshot, 1);
+    snapshot->servers = g_ptr_array_new_with_free_func(message_free);
+    snapshot->strays = g_ptr_array_new_with_free_func(message_free);
+    snapshot->supervisors = g_ptr_array_new_with_free_func((GDestroyNotify)supervisor_unref);
+    snapshot->nodes = g_array_new(FALSE, FALSE, sizeof(struct kept_node));
+    snapshot->children = name_set_copy(state->children);
+    snapshot->deployments = g_ptr_array_new_with_free_func((GDestroyNotify)deployment_unref);
+    state_each_deployment(state, UINT64_MAX, keep_deployment, snapshot->deployments);
+    snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
+    snapshot->proposers = g_array_new(FALSE, FALSE, sizeof(struct proposer));
+    snapshot->idempotency = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < state_server_count(state); i++)
+        g_ptr_array_add(snapshot->servers, server_record_copy(state_server(state, i)));
+    keep_header(snapshot, state);
+    keep_tokens(snapshot, state);
+    keep_blobs(snapshot, state);
+    keep_idempotency(snapshot, state);
+    snapshot->names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
+    g_array_set_clear_func(snapshot->names, clear_kept_name);
+    state_each_refreshed(state, 0, keep_name, snapshot->names);
+    state_each_supervisor(state, NULL, keep_supervisor, snapshot);
+    for (GTreeNode *at = g_tree_node_first(state->nodes); at != NULL; at = g_tree_node_next(at)) {
+        const struct node_slot *slot = g_tree_node_value(at);
+        struct kept_node kept = {.record = node_ref(slot->record),
+                                 .wanted_index = slot->wanted_index,
+                                 .report_sequence = slot->report_sequence,
+                                 .penalties = g_ptr_array_new_with_free_func(message_free)};
+        for (guint i = 0; i < slot->penalties->len; i++)
+            penalties_append(kept.penalties, slot->penalties->pdata[i]);
+        g_array_append_val(snapshot->nodes, kept);
+    }
+    for (uint64_t i = events_first_position(state->events); i < events_end_position(state->events);
+         i++) {
+        g_ptr_array_add(snapshot->events, event_ref(events_at(state->events, i)));
+    }
+    g_array_append_vals(snapshot->proposers, state->proposers, (guint)state->proposer_count);
+    g_array_sort(snapshot->proposers, compare_proposers);
+    return snapshot;
+}
+
+static bool has_plain_secrets(const struct spec *spec)
+{
+    return spec != NULL && spec->has_plain_secrets;
+}
+
+static bool find_plain_secret(const struct child_record *child, void *data)
+{
+    bool *found = data;
+    const struct history *history = child->lineage.history;
+    *found = has_plain_secrets(child->spec) || (history != NULL && history->has_plain_secrets) ||
+             (child->rare->prefetch != NULL && has_plain_secrets(child->rare->prefetch->outgoing));
+    return !*found;
+}
+
+bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
+{
+    bool found = false;
+    child_map_each(snapshot->children, NULL, find_plain_secret, &found);
+    for (guint i = 0; i < snapshot->deployments->len; i++) {
+        const struct deployment *deployment = snapshot->deployments->pdata[i];
+        for (size_t k = 0; !found && k < deployment->step_count; k++)
+            found = has_plain_secrets(deployment->steps[k].target) ||
+                    has_plain_secrets(deployment->steps[k].before);
+    }
+    return found;
+}
+
+void snapshot_free(struct snapshot *snapshot)
+{
+    if (snapshot == NULL) return;
+    for (guint i = 0; i < snapshot->nodes->len; i++) {
+        node_unref(g_array_index(snapshot->nodes, struct kept_node, i).record);
+        g_ptr_array_unref(g_array_index(snapshot->nodes, struct kept_node, i).penalties);
+    }
+    g_array_unref(snapshot->nodes);
+    g_array_unref(snapshot->proposers);
+    g_array_unref(snapshot->names);
+    g_ptr_array_unref(snapshot->supervisors);
+    name_set_free(snapshot->children);
+    g_ptr_array_unref(snapshot->deployments);
+    g_ptr_array_unref(snapshot->events);
+    g_ptr_array_unref(snapshot->idempotency);
+    g_ptr_array_unref(snapshot->servers);
+    g_ptr_array_unref(snapshot->tokens);
+    g_ptr_array_unref(snapshot->blobs);
+    g_ptr_array_unref(snapshot->strays);
+    g_free(snapshot->header.cluster_id);
+    g_free(snapshot->header.removed_servers);
+    g_free(snapshot);
+}
+
+/* ------------------------------------------------------------- serialising */
+
+void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record)
+{
+    size_t size = brood__snapshot_record__get_packed_size(record);
+    guint at = bytes->len;
+    g_byte_array_set_size(bytes, (guint)(at + 4 + size));
+    little_endian_put(bytes->data + at, size, 4);
+    brood__snapshot_record__pack(record, bytes->data + at + 4);
+}
+
+static void append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind, const void *message)
+{
+    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
+    record.kind_case = kind;
+    record.header = (void *)message; /* a union of pointers: this sets the one of any kind */
+    snapshot_append(bytes, &record);
+}
+
+static void append_supervisor(GByteArray *bytes, const struct supervisor_record *record)
+{
+    Brood__SnapshotSupervisor message = BROOD__SNAPSHOT_SUPERVISOR__INIT;
+    message.n_restarts_ms = record->window != NULL ? record->window->count : 0;
+    message.restarts_ms = record->window != NULL ? record->window->at_ms : NULL;
+    message.reason = record->reason;
+    message.plan_reason = record->restart_reason;
+    if (record->step != SIBLINGS_IDLE) {
+        MESSAGE_SET(&message, plan_starting, record->step == SIBLINGS_STARTING);
+        MESSAGE_SET(&message, plan_begun_ms, record->restart_begun_ms);
+        MESSAGE_SET(&message, plan_not_before_ms, record->restart_not_before_ms);
+    }
+    message.spec = record->spec;
+    MESSAGE_SET(&message, create_index, record->create_index);
+    MESSAGE_SET(&message, modify_index, record->modify_index);
+    MESSAGE_SET(&message, removing, record->removing);
+    MESSAGE_SET(&message, by_manifest, record->by_manifest);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR, &message);
+}
+
+static void append_node(GByteArray *bytes, const struct kept_node *kept)
+{
+    const struct node_record *node = kept->record;
+    Brood__SnapshotNode message = BROOD__SNAPSHOT_NODE__INIT;
+    message.name = node->name;
+    message.registration = node->registration;
+    MESSAGE_SET(&message, state, node->state);
+    message.reason = node->reason;
+    MESSAGE_SET(&message, eligible, node->eligible);
+    MESSAGE_SET(&message, draining, node->draining);
+    MESSAGE_SET(&message, session, node->session);
+    MESSAGE_SET(&message, create_index, node->create_index);
+    MESSAGE_SET(&message, modify_index, node->modify_index);
+    MESSAGE_SET(&message, wanted_index, kept->wanted_index);
+    MESSAGE_SET(&message, report_sequence, kept->report_sequence);
+    message.aside_reason = node->aside_reason;
+    message.agent_labels = node->agent_labels;
+    message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
+    message.n_penalties = kept->penalties->len;
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_NODE, &message);
+}
+
+/* `status` and what it points at live as long as the caller's frame. */
+static void fill_status(const struct child_record *child, Brood__ChildStatus *status,
+                        Brood__LastExit *last_exit)
+{
+    MESSAGE_SET(status, incarnation, child->incarnation);
+    MESSAGE_SET(status, state, child->reported_state);
+    status->reason = (char *)child->reported_reason;
+    MESSAGE_SET(status, pid, child->pid);
+    MESSAGE_SET(status, ready, child->ready);
+    status->status_text = child->rare->status_text;
+    if (child->rare->reloaded_index != 0)
+        MESSAGE_SET(status, reloaded_index, child->rare->reloaded_index);
+    status->reload_trouble = child->rare->reload_trouble;
+    if (child->unkillable) MESSAGE_SET(status, unkillable, child->unkillable);
+    MESSAGE_SET(status, failure, child->failure);
+    MESSAGE_SET(status, started_at, child->started_at_ms);
+    MESSAGE_SET(status, restart_at, child->rare->restart_at_ms);
+    status->limits_in_force = child->rare->limits_in_force;
+    status->tried_nodes = child->rare->tried_nodes;
+    status->n_limits_in_force =
+        child->rare->limits_in_force != NULL ? g_strv_length(child->rare->limits_in_force) : 0;
+    status->n_tried_nodes =
+        child->rare->tried_nodes != NULL ? g_strv_length(child->rare->tried_nodes) : 0;
+    if (!child->has_exit) return;
+    last_exit->has_code = child->exit_code >= 0;
+    last_exit->code = child->exit_code;
+    last_exit->signal = (char *)child->exit_signal;
+    MESSAGE_SET(last_exit, oom, child->exit_oom);
+    MESSAGE_SET(last_exit, at, child->exit_at_ms);
+    status->last_exit = last_exit;
+}
+
+static void fill_handoff(const struct child_record *child, Brood__SnapshotChild *message)
+{
+    if (child->rare->handoff_index != 0) {
+        MESSAGE_SET(message, handoff_index, child->rare->handoff_index);
+        MESSAGE_SET(message, handoff_leaves, child->rare->handoff_leaves);
+        MESSAGE_SET(message, handoff_within_ms, child->rare->handoff_within_ms);
+        MESSAGE_SET(message, handoff_stop_ms, child->rare->handoff_stop_ms);
+    }
+    message->has_handoff_state_index = child->rare->handoff_state != NULL;
+    message->handoff_state_index = child->rare->handoff_state_index;
+    message->handoff_state = child->rare->handoff_state != NULL
+                                 ? (char *)handoff_state_text(child->rare->handoff_state)
+                                 : NULL;
+    message->handoff_trouble = child->rare->handoff_trouble;
+    message->has_handoff_conflict = message->handoff_conflict = child->rare->handoff_conflict;
+}
+
+static void fill_artifacts(const struct child_record *child, Brood__SnapshotChild *message)
+{
+    const struct prefetch *prefetch = child->rare->prefetch;
+    message->kept_folders = child->rare->kept_folders;
+    message->n_kept_folders =
+        child->rare->kept_folders != NULL ? g_strv_length(child->rare->kept_folders) : 0;
+    if (prefetch == NULL) return;
+    MESSAGE_SET(message, outgoing,
+                ((ProtobufCBinaryData){prefetch->outgoing->size, prefetch->outgoing->packed}));
+    MESSAGE_SET(message, fetch_index, prefetch->index);
+    message->fetch_trouble = prefetch->trouble;
+    if (prefetch->done) MESSAGE_SET(message, fetch_done, true);
+}
+
+static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)
+{
+    message->spec.data = (uint8_t *)child->spec->packed;
+    message->spec.len = child->spec->size;
+    MESSAGE_SET(message, generation, child->generation);
+    MESSAGE_SET(message, desired, child->desired);
+    MESSAGE_SET(message, removing, child->removing);
+    MESSAGE_SET(message, state, child->state);
+    message->reason = (char *)child->reason;
+    MESSAGE_SET(message, create_index, child->create_index);
+    MESSAGE_SET(message, modify_index, child->modify_index);
+    message->node = (char *)child->node;
+    MESSAGE_SET(message, epoch, child->epoch);
+    MESSAGE_SET(message, assigned_generation, child->assigned_generation);
+    MESSAGE_SET(message, want_down, child->want_down);
+    if (child->held) MESSAGE_SET(message, held, child->held);
+    message->joined = child->rare->joined;
+    message->n_joined = child->rare->joined != NULL ? g_strv_length(child->rare->joined) : 0;
+    MESSAGE_SET(message, wanted_index, child->wanted_index);
+    MESSAGE_SET(message, stop_within_ms, child->rare->stop_within_ms);
+    MESSAGE_SET(message, restarts, child->restarts);
+    message->previous_node = (char *)child->previous_node;
+    message->move_to = child->rare->move_to;
+    message->avoid_node = child->rare->avoid_node;
+    message->misplaced = child->rare->misplaced;
+    if (child->rare->order_index != 0) MESSAGE_SET(message, order_index, child->rare->order_index);
+    MESSAGE_SET(message, exhausted, child->rare->exhausted);
+    MESSAGE_SET(message, not_before_ms, child->rare->not_before_ms);
+    MESSAGE_SET(message, ended_at_ms, child->rare->ended_at_ms);
+    MESSAGE_SET(message, has_run, child->has_run);
+    message->signal = child->rare->signal;
+    MESSAGE_SET(message, signal_index, child->rare->signal_index);
+    if (child->rare->reload_index != 0)
+        MESSAGE_SET(message, reload_index, child->rare->reload_index);
+    fill_handoff(child, message);
+}
+
+static void fill_supervision(const struct child_record *child, Brood__SnapshotSupervision *message)
+{
+    brood__snapshot_supervision__init(message);
+    message->n_restarts_ms = child->rare->window != NULL ? child->rare->window->count : 0;
+    message->restarts_ms = child->rare->window != NULL ? child->rare->window->at_ms : NULL;
+    message->given_up = child->rare->given_up;
+    if (child->rare->ends != 0) MESSAGE_SET(message, ends, child->rare->ends);
+    if (child->rare->streak != 0) MESSAGE_SET(message, streak, child->rare->streak);
+    message->has_turn = child->rare->turn != TURN_NONE;
+    message->turn = (Brood__SnapshotSupervision__Turn)child->rare->turn;
+    if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
+    if (child->place != 0) MESSAGE_SET(message, place, child->place);
+}
+
+/* Returns `message`, or NULL if there is nothing to say. */
+static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
+                                            Brood__SnapshotLineage *message)
+{
+    brood__snapshot_lineage__init(message);
+    if (lineage->at_ms != 0) MESSAGE_SET(message, at_ms, lineage->at_ms);
+    if (lineage->deployment != 0) MESSAGE_SET(message, deployment, lineage->deployment);
+    if (lineage->unproven != 0) MESSAGE_SET(message, unproven, lineage->unproven);
+    if (lineage->history != NULL) {
+        ProtobufCBinaryData bytes = {lineage->history->size, lineage->history->packed};
+        MESSAGE_SET(message, history, bytes);
+    }
+    return brood__snapshot_lineage__get_packed_size(message) > 0 ? message : NULL;
+}
+
+static void append_child(GByteArray *bytes, const struct child_record *child)
+{
+    Brood__SnapshotSupervision supervision;
+    Brood__SnapshotLineage lineage;
+    Brood__SnapshotChild message = BROOD__SNAPSHOT_CHILD__INIT;
+    Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
+    Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
+    Brood__PortEntry *ports = g_newa(Brood__PortEntry, child->port_count + 1);
+    Brood__PortEntry **pointers = g_newa(Brood__PortEntry *, child->port_count + 1);
+    for (size_t i = 0; i < child->port_count; i++) {
+        brood__port_entry__init(&ports[i]);
+        ports[i].key = child->ports[i].label;
+        ports[i].value = child->ports[i].number;
+        pointers[i] = &ports[i];
+    }
+    status.ports = pointers;
+    status.n_ports = child->port_count;
+    Brood__Overlap *overlaps = g_newa(Brood__Overlap, child->rare->overlap_count + 1);
+    Brood__Overlap **overlap_pointers = g_newa(Brood__Overlap *, child->rare->overlap_count + 1);
+    for (size_t i = 0; i < child->rare->overlap_count; i++) {
+        brood__overlap__init(&overlaps[i]);
+        overlaps[i].node = child->rare->overlaps[i].node;
+        overlaps[i].has_epoch = true;
+        overlaps[i].epoch = child->rare->overlaps[i].epoch;
+        overlap_pointers[i] = &overlaps[i];
+    }
+    message.overlaps = overlap_pointers;
+    message.n_overlaps = child->rare->overlap_count;
+    fill_status(child, &status, &last_exit);
+    fill_child(child, &message);
+    fill_artifacts(child, &message);
+    fill_supervision(child, &supervision);
+    message.supervision = &supervision;
+    message.lineage = fill_lineage(&child->lineage, &lineage);
+    message.status = &status;
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_CHILD, &message);
+}
+
+static void append_name(GByteArray *bytes, const GArray *names, guint i)
+{
+    const struct kept_name *kept = &g_array_index(names, struct kept_name, i);
+    Brood__SnapshotName message = BROOD__SNAPSHOT_NAME__INIT;
+    message.name = kept->record->name;
+    message.spec = kept->record->spec;
+    MESSAGE_SET(&message, create_index, kept->record->create_index);
+    MESSAGE_SET(&message, modify_index, kept->record->modify_index);
+    MESSAGE_SET(&message, refreshed_index, kept->refreshed_index);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_NAME, &message);
+}
+
+/* ---------------------------------------------------- the order of records */
+
+enum part {
+    PART_HEADER,
+    PART_BLOBS,
+    PART_SUPERVISORS,
+    PART_TOKENS,
+    PART_NODES,
+    PART_CHILDREN,
+    PART_DEPLOYMENTS,
+    PART_NAMES,
+    PART_EVENTS,
+    PART_PROPOSERS,
+    PART_IDEMPOTENCY,
+    PARTS
+};
+
+static size_t part_count(const struct snapshot *snapshot, unsigned part)
+{
+    switch ((enum part)part) {
+    case PART_HEADER: return 1;
+    case PART_BLOBS: return snapshot->blobs->len;
+    case PART_SUPERVISORS: return snapshot->supervisors->len;
+    case PART_TOKENS: return snapshot->tokens->len;
+    case PART_NODES: return snapshot->nodes->len;
+    case PART_CHILDREN: return name_set_count(snapshot->children);
+    case PART_DEPLOYMENTS: return snapshot->deployments->len;
+    case PART_NAMES: return snapshot->names->len;
+    case PART_EVENTS: return snapshot->events->len;
+    case PART_PROPOSERS: return snapshot->proposers->len;
+    case PART_IDEMPOTENCY: return snapshot->idempotency->len;
+    case PARTS: break;
+    }
+    return 0;
+}
+
+static void append_event(GByteArray *bytes, const struct event *event)
+{
+    Brood__Event message;
+    event_to_message(event, &message);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_EVENT, &message);
+}
+
+static void append_token(GByteArray *bytes, struct token_record *record)
+{
+    Brood__SnapshotToken message = BROOD__SNAPSHOT_TOKEN__INIT;
+    message.token = record->token;
+    message.sha256 = record->hash[0] != '\0' ? record->hash : NULL;
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_TOKEN, &message);
+}
+
+static void append_proposer(GByteArray *bytes, const struct proposer *proposer)
+{
+    Brood__SnapshotProposer message = BROOD__SNAPSHOT_PROPOSER__INIT;
+    MESSAGE_SET(&message, session, proposer->session);
+    MESSAGE_SET(&message, sequence, proposer->sequence);
+    MESSAGE_SET(&message, revision, proposer->revision);
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_PROPOSER, &message);
+}
+
+struct run {
+    struct snapshot_place *place;
+    GByteArray *bytes;
+    size_t enough;
+};
+
+static bool visit_child(const struct child_record *child, void *data)
+{
+    struct run *run = data;
+    append_child(run->bytes, child);
+    run->place->child = child->name;
+    run->place->record += 1;
+    return run->bytes->len < run->enough;
+}
+
+/* One record, or as many children as are wanted. */
+static void append_next(const struct snapshot *snapshot, struct run *run)
+{
+    guint at = (guint)run->place->record;
+    switch ((enum part)run->place->part) {
+    case PART_HEADER:
+        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_HEADER, &snapshot->header);
+        break;
+    case PART_BLOBS:
+        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_BLOB, snapshot->blobs->pdata[at]);
+        break;
+    case PART_SUPERVISORS:
+        append_supervisor(run->bytes, g_ptr_array_index(snapshot->supervisors, at));
+        break;
+    case PART_TOKENS: append_token(run->bytes, g_ptr_array_index(snapshot->tokens, at)); break;
+    case PART_NODES:
+        append_node(run->bytes, &g_array_index(snapshot->nodes, struct kept_node, at));
+        break;
+    case PART_CHILDREN:
+        child_map_each(snapshot->children, run->place->child, visit_child, run);
+        return; /* it has counted them */
+    case PART_DEPLOYMENTS:
+        deployment_append(run->bytes, snapshot->deployments->pdata[at], snapshot->children);
+        break;
+    case PART_NAMES: append_name(run->bytes, snapshot->names, at); break;
+    case PART_EVENTS: append_event(run->bytes, g_ptr_array_index(snapshot->events, at)); break;
+    case PART_PROPOSERS:
+        append_proposer(run->bytes, &g_array_index(snapshot->proposers, struct proposer, at));
+        break;
+    case PART_IDEMPOTENCY:
+        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY,
+                  g_ptr_array_index(snapshot->idempotency, at));
+        break;
+    case PARTS: g_assert_not_reached();
+    }
+    run->place->record += 1;
+}
+
+bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
+                    GByteArray *bytes, size_t enough)
+{
+    struct run run = {.place = place, .bytes = bytes, .enough = enough};
+    while (place->part < PARTS) {
+        if (place->record == part_count(snapshot, place->part)) {
+            place->part += 1;
+            place->record = 0;
+        } else if (bytes->len >= enough) {
+            return true;
+        } else {
+            append_next(snapshot, &run);
+        }
+    }
+    return false;
+}
+
+GByteArray *snapshot_serialise(const struct snapshot *snapshot)
+{
+    GByteArray *bytes =
+        g_byte_array_sized_new((guint)(4096 + name_set_count(snapshot->children) * 512));
+    struct snapshot_place place = {0};
+    snapshot_write(snapshot, &place, bytes, SIZE_MAX);
+    return bytes;
+}
+
+void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin)
+{
+    Brood__SnapshotDescription *saved = &snapshot->description;
+    brood__snapshot_description__init(saved);
+    saved->version = (char *)origin->version;
+    MESSAGE_SET(saved, saved_at, origin->at_ms);
+    MESSAGE_SET(saved, server_id, origin->server_id);
+    saved->cluster_id = snapshot->header.cluster_id;
+    MESSAGE_SET(saved, revision, snapshot->header.revision);
+    MESSAGE_SET(saved, children, name_set_count(snapshot->children));
+    MESSAGE_SET(saved, supervisors, snapshot->supervisors->len);
+    MESSAGE_SET(saved, nodes, snapshot->nodes->len);
+    MESSAGE_SET(saved, names, snapshot->names->len);
+    snapshot->header.saved = saved;
+}

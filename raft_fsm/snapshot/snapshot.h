@@ -1,0 +1,45 @@
+/* snapshot.h — state ↔ bytes; equal states give equal bytes. */
+#ifndef BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_H
+#define BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_H
+
+#include "raft_fsm/state.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* A snapshot holds references to the state's records. Take it while the state cannot change;
+ * afterwards any one thread can serialise and free it. */
+struct snapshot;
+struct snapshot *snapshot_take(const struct state *state);
+GByteArray *snapshot_serialise(const struct snapshot *snapshot);
+void snapshot_free(struct snapshot *snapshot);
+/* Does it hold a secret that is not sealed? */
+bool snapshot_has_plain_secrets(const struct snapshot *snapshot);
+
+/* How far a snapshot has been written. Start with all zeros. */
+struct snapshot_place {
+    unsigned part;
+    size_t record;     /* of that part */
+    const char *child; /* the last one; the snapshot's */
+};
+/* Appends whole records until `bytes` has at least `enough`; false once there are no more. */
+bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
+                    GByteArray *bytes, size_t enough);
+
+/* Which server saved a snapshot, and when. */
+struct snapshot_origin {
+    const char *version; /* of brood; must stay as long as the snapshot */
+    uint64_t server_id;
+    uint64_t at_ms; /* since 1970 */
+};
+/* Adds a summary to the header, for a snapshot file (snapshot_file.h). After this, equal states no
+ * longer give equal bytes. */
+void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin);
+
+/* A new state, or NULL with an error that says at which byte and what was wrong, or that it is of a
+ * newer format than this release understands (format.h). */
+struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error);
+enum snapshot_error { SNAPSHOT_DAMAGED, SNAPSHOT_TOO_NEW };
+GQuark snapshot_error_quark(void);
+
+#endif

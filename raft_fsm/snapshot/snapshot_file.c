@@ -1,0 +1,175 @@
+#include "raft_fsm/snapshot/snapshot_file.h"
+
+#include "base/hex.h"
+#include <gnutls/crypto.h>
+#include <string.h>
+
+#define FORMAT 1
+#define FIRST_WORDS "brood snapshot "
+#define FIRST_LINE FIRST_WORDS "1\n" /* with FORMAT */
+#define LINE_MAX_BYTES 32
+#define LENGTH_BYTES 4 /* before each record */
+#define DIGEST_BYTES 32
+#define END_BYTES (LENGTH_BYTES + DIGEST_BYTES)
+
+/* ------------------------------------------------------------------ writing */
+
+/* GnuTLS uses the processor's instructions for SHA-256; GLib does not. */
+static gnutls_hash_hd_t checksum_new(void)
+{
+    gnutls_hash_hd_t checksum;
+    if (gnutls_hash_init(&checksum, GNUTLS_DIG_SHA256) != 0) abort(); /* out of memory */
+    return checksum;
+}
+
+struct snapshot_file {
+    struct snapshot *snapshot;
+    struct snapshot_place place;
+    gnutls_hash_hd_t checksum;
+    bool begun, over;
+};
+
+struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
+                                        const struct snapshot_origin *origin)
+{
+    struct snapshot_file *file = g_new0(struct snapshot_file, 1);
+    snapshot_describe(snapshot, origin);
+    file->snapshot = snapshot;
+    file->checksum = checksum_new();
+    return file;
+}
+
+bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough)
+{
+    static const uint8_t no_record[LENGTH_BYTES] = {0};
+    uint8_t digest[DIGEST_BYTES];
+    guint before = bytes->len;
+
+    if (file->over) return false;
+    if (!file->begun) g_byte_array_append(bytes, (const guint8 *)FIRST_LINE, strlen(FIRST_LINE));
+    file->begun = true;
+    file->over = !snapshot_write(file->snapshot, &file->place, bytes, before + enough);
+    if (file->over) g_byte_array_append(bytes, no_record, sizeof no_record);
+    gnutls_hash(file->checksum, bytes->data + before, bytes->len - before);
+    if (!file->over) return true;
+    gnutls_hash_output(file->checksum, digest);
+    g_byte_array_append(bytes, digest, sizeof digest);
+    return false;
+}
+
+void snapshot_file_free(struct snapshot_file *file)
+{
+    if (file == NULL) return;
+    snapshot_free(file->snapshot);
+    gnutls_hash_deinit(file->checksum, NULL);
+    g_free(file);
+}
+
+/* ------------------------------------------------------------------ reading */
+
+static bool refuse(GError **error, const char *format, ...) G_GNUC_PRINTF(2, 3);
+
+static bool refuse(GError **error, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *why = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    g_set_error_literal(error, snapshot_error_quark(), 0, why);
+    return false;
+}
+
+/* Sets `*size` to the first line's. */
+static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GError **error)
+{
+    if (size_max == 0) return refuse(error, "it is empty");
+    const uint8_t *end = memchr(bytes, '\n', MIN(size_max, LINE_MAX_BYTES));
+    g_autofree char *line = g_strndup((const char *)bytes, end == NULL ? 0 : (gsize)(end - bytes));
+    guint64 format = 0;
+    if (!g_str_has_prefix(line, FIRST_WORDS) ||
+        !g_ascii_string_to_unsigned(line + strlen(FIRST_WORDS), 10, 1, G_MAXUINT32, &format,
+                                    NULL)) {
+        return refuse(error, "it is no snapshot of brood");
+    }
+    if (format > FORMAT) {
+        return refuse(
+            error,
+            "it is of format %" G_GUINT64_FORMAT
+            ", and this brood reads up to format %d: take the version that saved it, or a "
+            "later one",
+            format, FORMAT);
+    }
+    *size = strlen(line) + 1;
+    return true;
+}
+
+static size_t read_length(const uint8_t *bytes)
+{
+    size_t length = 0;
+    for (int i = 0; i < LENGTH_BYTES; i++)
+        length |= (size_t)bytes[i] << (8 * i);
+    return length;
+}
+
+/* Where the empty record begins; false: there is none. */
+static bool find_end(const uint8_t *bytes, size_t size, size_t *at)
+{
+    while (size - *at >= END_BYTES) {
+        size_t length = read_length(bytes + *at);
+        if (length == 0) return true;
+        if (length > size - *at - LENGTH_BYTES) return false;
+        *at += LENGTH_BYTES + length;
+    }
+    return false;
+}
+
+static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
+{
+    uint8_t computed[DIGEST_BYTES];
+    gnutls_hash_hd_t checksum = checksum_new();
+    gnutls_hash(checksum, bytes, size);
+    gnutls_hash_deinit(checksum, computed);
+    *digest = hex_encode(g_malloc(2 * DIGEST_BYTES + 1), computed, DIGEST_BYTES);
+    return memcmp(computed, bytes + size, DIGEST_BYTES) == 0;
+}
+
+/* Of the first record; NULL: it has none. */
+static Brood__SnapshotDescription *read_description(const uint8_t *records, size_t size)
+{
+    Brood__SnapshotDescription *description = NULL;
+    if (size <= LENGTH_BYTES) return NULL;
+    Brood__SnapshotRecord *first =
+        brood__snapshot_record__unpack(NULL, read_length(records), records + LENGTH_BYTES);
+    if (first != NULL && first->kind_case == BROOD__SNAPSHOT_RECORD__KIND_HEADER)
+        description = g_steal_pointer(&first->header->saved);
+    brood__snapshot_record__free_unpacked(first, NULL);
+    return description;
+}
+
+bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
+                        GError **error)
+{
+    size_t first = 0;
+    g_autofree char *digest = NULL;
+    if (!read_format(bytes, size, &first, error)) return false;
+    size_t end = first;
+    if (!find_end(bytes, size, &end)) {
+        return refuse(error,
+                      "it ends too early: it was cut after %zu bytes, or is damaged at byte %zu",
+                      size, end);
+    }
+    if (size - end != END_BYTES)
+        return refuse(error, "%zu bytes follow its end", size - end - END_BYTES);
+    if (!check_digest(bytes, end + LENGTH_BYTES, &digest))
+        return refuse(error, "it is damaged: its content does not fit its checksum");
+    Brood__SnapshotDescription *description = read_description(bytes + first, end - first);
+    if (description == NULL) return refuse(error, "it does not say what it holds");
+    description->has_format = description->has_size_bytes = true;
+    description->format = FORMAT;
+    description->size_bytes = size;
+    free(description->sha256);
+    description->sha256 = g_steal_pointer(&digest);
+    *contents = (struct snapshot_file_contents){
+        .description = description, .records = bytes + first, .size = end - first};
+    return true;
+}

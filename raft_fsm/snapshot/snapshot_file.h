@@ -1,0 +1,32 @@
+/* snapshot_file.h — a snapshot as a file: written by a running server, kept by an operator, and
+ * restored by this or a later version.
+ *
+ * It is the line "brood snapshot FORMAT", the records of snapshot.h, whose header describes what
+ * they hold, an empty record, and the SHA-256 of all that. So it can be written in one pass. */
+#ifndef BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_FILE_H
+#define BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_FILE_H
+
+#include "raft_fsm/snapshot/snapshot.h"
+
+/* ---- writing. One thread at a time. */
+struct snapshot_file;
+/* Takes ownership of the snapshot. */
+struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
+                                        const struct snapshot_origin *origin);
+/* Appends the next part, of about `enough` bytes. Returns false after the last part. */
+bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough);
+/* Accepts NULL. */
+void snapshot_file_free(struct snapshot_file *file);
+
+/* ---- reading */
+struct snapshot_file_contents {
+    Brood__SnapshotDescription *description; /* the caller frees it */
+    const uint8_t *records;                  /* for snapshot_restore; within what was read */
+    size_t size;
+};
+/* Errors say what is wrong with the file: it is not a snapshot, it is of a later format, it was
+ * cut, or its content does not fit its checksum. */
+bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
+                        GError **error);
+
+#endif

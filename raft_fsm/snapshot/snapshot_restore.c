@@ -1,0 +1,326 @@
+/* snapshot_restore.c — bytes → state. The bytes may be damaged, so everything is validated. */
+#include "base/little_endian.h"
+#include "base/message.h"
+#include "model/arena.h"
+#include "model/spec/artifact.h"
+#include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/deployments/history.h"
+#include "raft_fsm/format.h"
+#include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/state_internal.h"
+#include "raft_fsm/tokens.h"
+#include <string.h>
+
+G_DEFINE_QUARK(brood_snapshot_error, snapshot_error)
+
+static void restore_era(struct state *state, const Brood__SnapshotEra *message)
+{
+    state->era = (struct era){.number = message->number,
+                              .index = message->index,
+                              .copied_revision = message->copied_revision,
+                              .settling = message->settling};
+    for (size_t i = 0; i < message->n_strays; i++) {
+        const Brood__Stray *stray = message->strays[i];
+        if (stray->name == NULL || stray->node == NULL) continue;
+        state_add_stray(state, stray->name, stray->node, stray->epoch);
+    }
+}
+
+static const char too_new[] =
+    "the snapshot is of a newer release of brood than this one, which does "
+    "not understand it: install that";
+
+static const char *restore_header(struct state *state, const Brood__SnapshotHeader *header)
+{
+    if (header->format < 1) return "it has no format";
+    if (header->format > STATE_FORMAT) return too_new;
+    state->format = header->format;
+    state->revision = header->revision;
+    state->at_ms = header->at_ms;
+    state->stamp_ms = header->stamp_ms;
+    state->steady_ms = header->steady_ms;
+    state->tokens->bootstrapped = header->tokens_bootstrapped;
+    state->tokens->index = header->revision;
+    state->forgotten_revision = header->forgotten_revision;
+    string_set(&state->cluster_id, header->cluster_id != NULL ? header->cluster_id : "");
+    state->lease_ms = header->lease_ms;
+    state->kill_budget_ms = header->kill_budget_ms;
+    state->rebalance = header->rebalance;
+    state->rebalance_index = header->rebalance_index;
+    state->outage_ms = header->outage_ms;
+    if (header->era != NULL) restore_era(state, header->era);
+    for (size_t i = 0; i < header->n_servers; i++)
+        state_load_server(state, header->servers[i]);
+    for (size_t i = 0; i < header->n_removed_servers; i++)
+        state_load_removed_server(state, header->removed_servers[i]);
+    state->children_index = header->children_index;
+    state->cluster_index = header->cluster_index;
+    state->specs_index = header->specs_index;
+    state->blobs->removed_index = header->blob_removed_index;
+    events_set_oldest_index(state->events, header->events_dropped);
+    return NULL;
+}
+
+static const char *restore_supervisor(struct state *state, const Brood__SnapshotSupervisor *message)
+{
+    if (message->spec->name == NULL) return "a supervisor has no name";
+    struct supervisor_record *record = supervisor_record_new(message->spec);
+    record->by_manifest = message->by_manifest;
+    record->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
+    string_set(&record->reason, message->reason != NULL ? message->reason : "");
+    if (message->has_plan_starting)
+        record->step = message->plan_starting ? SIBLINGS_STARTING : SIBLINGS_STOPPING;
+    string_set(&record->restart_reason, message->plan_reason != NULL ? message->plan_reason : "");
+    record->restart_begun_ms = message->plan_begun_ms;
+    record->restart_not_before_ms = message->plan_not_before_ms;
+    record->removing = message->removing;
+    record->create_index = message->create_index;
+    record->modify_index = message->modify_index;
+    state_load_supervisor(state, record);
+    return NULL;
+}
+
+static const char *restore_blob(struct state *state, const Brood__Blob *message)
+{
+    if (message->sha256 == NULL || !sha256_is_valid(message->sha256)) return "a blob has no sum";
+    blobs_insert(state->blobs, message);
+    return NULL;
+}
+
+static const char *restore_node(struct state *state, const Brood__SnapshotNode *message)
+{
+    if (message->name == NULL || message->registration == NULL) return "a node has no name";
+    struct node_record *node = node_new(message->name);
+    node_take_registration(node, message->registration);
+    node->state = message->state;
+    string_set(&node->reason, message->reason != NULL ? message->reason : "");
+    node->eligible = message->eligible;
+    node->draining = message->draining;
+    string_set(&node->aside_reason, message->aside_reason);
+    string_set(&node->agent_labels, message->agent_labels);
+    node->session = message->session;
+    node->create_index = message->create_index;
+    node->modify_index = message->modify_index;
+    state_load_node(state, node, message->wanted_index);
+    struct node_slot *slot = state_node_slot(state, message->name);
+    slot->report_sequence = message->report_sequence;
+    g_ptr_array_set_size(slot->penalties, 0);
+    for (size_t i = 0; i < message->n_penalties; i++) {
+        if (message->penalties[i]->child == NULL) return "what failed on a node has no name";
+        penalties_append(slot->penalties, message->penalties[i]);
+    }
+    return NULL;
+}
+
+static void restore_supervision(struct child_record *child,
+                                const Brood__SnapshotSupervision *message)
+{
+    if (message == NULL) return;
+    child->rare->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
+    string_set(&child->rare->given_up, message->given_up);
+    child->rare->ends = message->ends;
+    child->rare->streak = message->streak;
+    child->rare->turn = (enum child_turn)message->turn;
+    child->ordered = message->ordered;
+    child->place = message->place;
+}
+
+static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineage *message)
+{
+    if (message == NULL) return;
+    *lineage = (struct lineage){history_new(message->history.data, message->history.len),
+                                message->at_ms, message->deployment, message->unproven};
+}
+
+static void restore_fields(struct child_record *child, const Brood__SnapshotChild *message)
+{
+    child->generation = message->generation;
+    child->desired = message->desired;
+    child->removing = message->removing;
+    child->state = message->state;
+    shared_string_set(&child->reason, message->reason != NULL ? message->reason : "");
+    child->create_index = message->create_index;
+    child->modify_index = message->modify_index;
+    shared_string_set(&child->node, message->node);
+    child->epoch = message->epoch;
+    child->assigned_generation = message->assigned_generation;
+    child->want_down = message->want_down;
+    child->held = message->held;
+    for (size_t i = 0; i < message->n_joined; i++)
+        child_join(child, message->joined[i]);
+    restore_supervision(child, message->supervision);
+    restore_lineage(&child->lineage, message->lineage);
+    child->wanted_index = message->wanted_index;
+    child->rare->stop_within_ms = message->stop_within_ms;
+    child->restarts = message->restarts;
+    shared_string_set(&child->previous_node, message->previous_node);
+    string_set(&child->rare->move_to, message->move_to);
+    string_set(&child->rare->avoid_node, message->avoid_node);
+    string_set(&child->rare->misplaced, message->misplaced);
+    child->rare->order_index = message->order_index;
+    child->rare->exhausted = message->exhausted;
+    child->rare->not_before_ms = message->not_before_ms;
+    child->rare->ended_at_ms = message->ended_at_ms;
+    string_set(&child->rare->signal, message->signal);
+    child->rare->signal_index = message->signal_index;
+    child->rare->reload_index = message->reload_index;
+    if (message->has_handoff_index) {
+        child->rare->handoff_index = message->handoff_index;
+        child->rare->handoff_leaves = message->handoff_leaves;
+        child->rare->handoff_within_ms = message->handoff_within_ms;
+        child->rare->handoff_stop_ms = message->handoff_stop_ms;
+    }
+    child_set_handoff_state(child, message->handoff_state, message->handoff_state_index);
+    child->rare->handoff_conflict = child->rare->handoff_state != NULL && message->handoff_conflict;
+    string_set(&child->rare->handoff_trouble, message->handoff_trouble);
+    for (size_t i = 0; i < message->n_overlaps; i++) {
+        if (message->overlaps[i]->node == NULL) continue;
+        child_add_overlap(child, message->overlaps[i]->node, message->overlaps[i]->epoch);
+    }
+    if (message->status != NULL) {
+        child_take_status(child, message->status);
+        strings_set(&child->rare->tried_nodes, message->status->tried_nodes,
+                    message->status->n_tried_nodes);
+    }
+    child->has_run = message->has_has_run ? message->has_run != 0
+                                          : child->started_at_ms != 0 &&
+                                                child->assigned_generation == child->generation;
+}
+
+static const char *restore_artifacts(struct child_record *child,
+                                     const Brood__SnapshotChild *message)
+{
+    strings_set(&child->rare->kept_folders, message->kept_folders, message->n_kept_folders);
+    if (!message->has_outgoing) return NULL;
+    struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
+    if (outgoing == NULL) return "a child's outgoing spec cannot be read";
+    child_set_prefetch(child, &(struct prefetch){outgoing, message->fetch_index,
+                                                 message->fetch_trouble, message->fetch_done});
+    spec_unref(outgoing);
+    return NULL;
+}
+
+static const char *restore_child(struct state *state, const Brood__SnapshotChild *message)
+{
+    struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
+    if (spec == NULL) return "a child's spec cannot be read";
+    struct arena arena;
+    arena_begin(&arena);
+    const Brood__ChildSpec *unpacked = spec_unpack_in(spec, &arena.allocator);
+    struct child_record *child =
+        unpacked->name != NULL ? child_record_new(unpacked->name, spec) : NULL;
+    arena_end(&arena);
+    if (child == NULL) {
+        spec_unref(spec);
+        return "a child has no name";
+    }
+    restore_fields(child, message);
+    const char *fault = restore_artifacts(child, message);
+    if (fault == NULL) fault = child_check_invariants(child);
+    if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
+        fault = "a child belongs to a supervisor that is not there";
+    if (fault == NULL && child->node != NULL && state_node_slot(state, child->node) == NULL)
+        fault = "a child runs on a node that is not there";
+    if (fault == NULL && (unsigned)child->state >= CHILD_STATES)
+        fault = "a child's state is not known";
+    if (fault != NULL) {
+        child_unref(child);
+        return fault;
+    }
+    if (state_next_blob(state, NULL) != NULL) history_find_blobs(child); /* blobs come first */
+    state_load_child(state, child);
+    return NULL;
+}
+
+static const char *restore_proposer(struct state *state, const Brood__SnapshotProposer *message)
+{
+    if (state->proposer_count == PROPOSERS_MAX) return "it holds too many proposers";
+    state->proposers[state->proposer_count++] = (struct proposer){
+        .session = message->session, .sequence = message->sequence, .revision = message->revision};
+    return NULL;
+}
+
+static const char *restore_idempotency(struct state *state,
+                                       const Brood__SnapshotIdempotency *message)
+{
+    if (message->key == NULL) return "an idempotency key is missing";
+    if (g_hash_table_contains(state->idempotency, message->key)) return "a key comes twice";
+    struct idempotency *record = g_new0(struct idempotency, 1);
+    record->key = g_strdup(message->key);
+    record->name = g_strdup(message->name);
+    record->revision = message->revision;
+    record->at_ms = message->at_ms;
+    record->digest = message->digest;
+    record->deployment = message->deployment;
+    record->created = message->created;
+    state_remember_key(state, record);
+    return NULL;
+}
+
+static const char *restore_name(struct state *state, Brood__SnapshotName *message)
+{
+    if (message->name == NULL || message->spec == NULL || message->spec->address == NULL)
+        return "a registered name is not whole";
+    struct name_record *record = name_record_new(message->name, g_steal_pointer(&message->spec));
+    record->create_index = message->create_index;
+    record->modify_index = message->modify_index;
+    external_names_put(state->external, record, message->refreshed_index);
+    return NULL;
+}
+
+static const char *restore_record(struct state *state, const Brood__SnapshotRecord *record)
+{
+    switch (record->kind_case) {
+    case BROOD__SNAPSHOT_RECORD__KIND_HEADER: return restore_header(state, record->header);
+    case BROOD__SNAPSHOT_RECORD__KIND_BLOB: return restore_blob(state, record->blob);
+    case BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR:
+        return restore_supervisor(state, record->supervisor);
+    case BROOD__SNAPSHOT_RECORD__KIND_TOKEN: return state_restore_token(state, record->token);
+    case BROOD__SNAPSHOT_RECORD__KIND_NODE: return restore_node(state, record->node);
+    case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);
+    case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:
+        return deployment_restore(state, record->deployment);
+    case BROOD__SNAPSHOT_RECORD__KIND_EVENT:
+        events_add(state->events, event_from_message(record->event, state->strings));
+        return NULL;
+    case BROOD__SNAPSHOT_RECORD__KIND_PROPOSER: return restore_proposer(state, record->proposer);
+    case BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY:
+        return restore_idempotency(state, record->idempotency);
+    case BROOD__SNAPSHOT_RECORD__KIND_NAME: return restore_name(state, record->name);
+    default: return "it holds a record of a kind that this version does not know";
+    }
+}
+
+/* Restores the record at `*at` and steps over it. Returns what is wrong with it, or NULL. */
+static const char *restore_next(struct state *state, const uint8_t *bytes, size_t size, size_t *at)
+{
+    if (size - *at < 4) return "it ends within a length";
+    size_t length = (size_t)little_endian_get(bytes + *at, 4);
+    if (length > size - *at - 4) return "it ends within a record";
+    message_autofree Brood__SnapshotRecord *record =
+        brood__snapshot_record__unpack(NULL, length, bytes + *at + 4);
+    const char *fault = record == NULL ? "a record cannot be read" : restore_record(state, record);
+    if (fault == NULL) *at += 4 + length;
+    return fault;
+}
+
+struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error)
+{
+    struct state *state = state_new();
+    const char *fault = size == 0 ? "it is empty" : NULL;
+    size_t at = 0;
+    while (fault == NULL && at < size)
+        fault = restore_next(state, bytes, size, &at);
+    g_tree_remove_all(state->restarting); /* already advanced before the snapshot */
+    g_tree_remove_all(state->touched_places);
+    if (fault == NULL) fault = state_check_invariants(state);
+    if (fault == NULL) return state;
+    if (fault == too_new) {
+        g_set_error_literal(error, snapshot_error_quark(), SNAPSHOT_TOO_NEW, too_new);
+    } else {
+        g_set_error(error, snapshot_error_quark(), SNAPSHOT_DAMAGED,
+                    "the snapshot is damaged at byte %zu: %s", at, fault);
+    }
+    state_free(state);
+    return NULL;
+}

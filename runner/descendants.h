@@ -1,0 +1,18 @@
+/* descendants.h — the processes below one, as /proc lists them. The runner is a subreaper, so all
+ * processes of its child are below it. */
+#ifndef BROOD_RUNNER_DESCENDANTS_H
+#define BROOD_RUNNER_DESCENDANTS_H
+
+#include <glib.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+/* Of pid_t, parents before their children, older siblings first. For g_array_unref. */
+GArray *descendants_of(pid_t pid);
+bool descendants_have(const GArray *pids, pid_t pid);
+/* One that is forked meanwhile may be missed. */
+void descendants_signal(pid_t pid, int number);
+/* "nginx (pid 7) and 2 more", for g_free; NULL if there are none. */
+char *descendants_describe(pid_t pid);
+
+#endif

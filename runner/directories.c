@@ -1,0 +1,134 @@
+/* directories.c — makes and removes a child's directories. Root works here in places that the
+ * child's user can write to, so every step goes by descriptor. */
+#include "runner/exec_context.h"
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+#define DEPTH_MAX 64
+
+static const struct {
+    const char *base, *variable;
+} types[] = {
+    [BROOD__DIRECTORY__TYPE__RUNTIME] = {"/run", "RUNTIME_DIRECTORY"},
+    [BROOD__DIRECTORY__TYPE__STATE] = {"/var/lib", "STATE_DIRECTORY"},
+    [BROOD__DIRECTORY__TYPE__CACHE] = {"/var/cache", "CACHE_DIRECTORY"},
+    [BROOD__DIRECTORY__TYPE__LOGS] = {"/var/log", "LOGS_DIRECTORY"},
+    [BROOD__DIRECTORY__TYPE__CONFIGURATION] = {"/etc", "CONFIGURATION_DIRECTORY"},
+};
+
+/* An unprivileged agent cannot write to the system's directories. */
+static const char *top_of(const struct setting *setting)
+{
+    return geteuid() == 0 ? "/" : g_hash_table_lookup(setting->variables, "BROOD_DATA_DIR");
+}
+
+char *directory_path(const struct setting *setting, const Brood__Directory *directory)
+{
+    return g_build_filename(top_of(setting), types[directory->type].base, directory->path, NULL);
+}
+
+void directories_export(struct setting *setting)
+{
+    for (size_t type = 0; type < G_N_ELEMENTS(types); type++) {
+        g_autoptr(GString) paths = g_string_new(NULL);
+        for (size_t i = 0; i < setting->spec->n_directories; i++) {
+            if (setting->spec->directories[i]->type != type) continue;
+            g_autofree char *path = directory_path(setting, setting->spec->directories[i]);
+            g_string_append_printf(paths, ":%s", path);
+        }
+        if (paths->len > 0 && !g_hash_table_contains(setting->variables, types[type].variable))
+            g_hash_table_insert(setting->variables, g_strdup(types[type].variable),
+                                g_strdup(paths->str + 1));
+    }
+}
+
+/* Closes `parent`. Follows a link only where nobody but we can have put it. -1 with errno. */
+static int descend(int parent, const char *name, bool creates)
+{
+    struct stat status;
+    bool trusted = fstat(parent, &status) == 0 && status.st_uid == geteuid() &&
+                   (status.st_mode & (S_IWGRP | S_IWOTH)) == 0;
+    int next = -1;
+    if (!creates || mkdirat(parent, name, 0755) == 0 || errno == EEXIST)
+        next = openat(parent, name, DIRECTORY_FLAGS | (trusted ? 0 : O_NOFOLLOW));
+    close(parent);
+    return next;
+}
+
+static int open_below(const struct setting *setting, Brood__Directory__Type type, const char *path,
+                      bool creates)
+{
+    g_autofree char *relative = g_build_filename(types[type].base + 1, path, NULL);
+    g_auto(GStrv) names = g_strsplit(relative, "/", -1);
+    int at = open(top_of(setting), DIRECTORY_FLAGS);
+    for (char **name = names; *name != NULL && at >= 0; name++)
+        at = descend(at, *name, creates);
+    return at;
+}
+
+static bool make_one(const struct setting *setting, const Brood__Directory *directory)
+{
+    const Brood__RunnerOrder *order = setting->order;
+    mode_t mask = umask(022); /* the child's is not meant for the parents */
+    int made = open_below(setting, directory->type, directory->path, true);
+    umask(mask);
+    if (made < 0) return false;
+    bool gives = order->has_uid && directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION;
+    bool good = (!gives || fchown(made, order->uid, order->gid) == 0) &&
+                fchmod(made, (mode_t)g_ascii_strtoull(directory->mode, NULL, 8)) == 0;
+    close(made);
+    return good;
+}
+
+bool directories_make(const struct setting *setting, struct start_failure *failure)
+{
+    for (size_t i = 0; i < setting->spec->n_directories; i++) {
+        const Brood__Directory *directory = setting->spec->directories[i];
+        g_autofree char *path = directory_path(setting, directory);
+        /* The administrator may have closed it on purpose. */
+        if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
+            g_file_test(path, G_FILE_TEST_IS_DIR))
+            continue;
+        if (make_one(setting, directory)) continue;
+        setting_fail(failure, "directory '%s' cannot be made", path);
+        failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
+        return false;
+    }
+    return true;
+}
+
+/* Follows no link, and enters no mount point: for that rmdir says EBUSY. */
+static bool remove_tree(int parent, const char *name, unsigned depth)
+{
+    if (unlinkat(parent, name, 0) == 0 || errno == ENOENT ||
+        unlinkat(parent, name, AT_REMOVEDIR) == 0)
+        return true;
+    if (errno != ENOTEMPTY || depth == DEPTH_MAX) return false;
+    DIR *entries = fdopendir(openat(parent, name, DIRECTORY_FLAGS | O_NOFOLLOW));
+    if (entries == NULL) return false;
+    for (const struct dirent *entry; (entry = readdir(entries)) != NULL;)
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            remove_tree(dirfd(entries), entry->d_name, depth + 1);
+    closedir(entries);
+    return unlinkat(parent, name, AT_REMOVEDIR) == 0;
+}
+
+void directories_remove(const struct setting *setting)
+{
+    for (size_t i = 0; i < setting->spec->n_directories; i++) {
+        const Brood__Directory *directory = setting->spec->directories[i];
+        if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || directory->preserve) continue;
+        g_autofree char *above = g_path_get_dirname(directory->path);
+        g_autofree char *name = g_path_get_basename(directory->path);
+        int parent = open_below(setting, directory->type, above, false);
+        if (parent < 0) continue;
+        if (!remove_tree(parent, name, 0))
+            setting_log("runtime directory '%s' cannot be removed: %s", directory->path,
+                        g_strerror(errno));
+        close(parent);
+    }
+}

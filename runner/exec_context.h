@@ -1,0 +1,50 @@
+/* exec_context.h — what all commands of one child run in: their variables, directories and sandbox.
+ * Any of this may block. */
+#ifndef BROOD_RUNNER_EXEC_CONTEXT_H
+#define BROOD_RUNNER_EXEC_CONTEXT_H
+
+#include "agent/decide/start_failure.h"
+#include <glib.h>
+
+/* A mount namespace and a root directory in it, as descriptors. */
+struct view {
+    int mounts, root;
+};
+
+struct setting {
+    const Brood__RunnerOrder *order;
+    const Brood__ChildSpec *spec;
+    GHashTable *variables; /* name → value; without those of env_files */
+    struct view outside;   /* of the sandbox; -1: there is none, or no way back */
+    bool is_made;          /* directories and sandbox are there */
+};
+
+/* exec_context.c. Borrows `order`, and lasts as long as the process. */
+void setting_open(struct setting *setting, const Brood__RunnerOrder *order);
+/* Writes a line into the child's log. */
+void setting_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
+/* Sets a failure that another try on this node does not mend: the text, and what errno says.
+ * Returns false. */
+bool setting_fail(struct start_failure *failure, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
+char *setting_read_file(const char *path, size_t size_max);
+
+/* directories.c */
+char *directory_path(const struct setting *setting, const Brood__Directory *directory);
+/* Sets RUNTIME_DIRECTORY and its kin, unless the spec does. */
+void directories_export(struct setting *setting);
+bool directories_make(const struct setting *setting, struct start_failure *failure);
+/* The runtime directories that are not to be preserved. */
+void directories_remove(const struct setting *setting);
+
+/* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts. */
+bool sandbox_make(struct setting *setting, struct start_failure *failure);
+bool sandbox_join(const struct setting *setting, pid_t runner, struct start_failure *failure);
+bool sandbox_leave(const struct setting *setting, struct start_failure *failure);
+
+/* execute.c. Turns the calling process into `hook`, or into the spec's command if that is NULL. It
+ * dies with `parent`. `main_pid` is 0 while there is no main process. Returns only if it fails. */
+struct start_failure setting_execute(struct setting *setting, const Brood__Hook *hook, pid_t parent,
+                                     pid_t main_pid);
+
+#endif

@@ -1,0 +1,50 @@
+/* runner.h — a runner's processes, the warden's requests, and the report to the agent. runner_wait
+ * keeps them up to date, so that main.c can tell a child's life from top to bottom. One thread; all
+ * lasts as long as the process. */
+#ifndef BROOD_RUNNER_RUNNER_H
+#define BROOD_RUNNER_RUNNER_H
+
+#include "agent/decide/last_words.h"
+#include "runner/exec_context.h"
+
+#define RUNNER_FOR_EVER UINT64_MAX
+
+/* A process that the runner waits for. */
+struct task {
+    pid_t pid;                    /* 0: none lives */
+    int pidfd;                    /* of one that was adopted, else -1 */
+    int outcome;                  /* a pipe that gives `failure`, or EOF on exec; -1 after that */
+    int status;                   /* of wait(2), once it has ended */
+    struct start_failure failure; /* of class NONE, unless it was not executed */
+};
+
+struct runner {
+    struct setting setting;
+    struct task main, hook;
+    bool has_children;
+    struct last_words words; /* of the newest hook */
+
+    /* What the warden has asked for: see enum runner_request. */
+    bool ready, last_call, kill;
+    int stop_signal; /* 0: no stop */
+    uint32_t reload;
+
+    Brood__RunnerReport report;
+    bool report_unsent;
+    int signals, socket, hook_errors[2];
+};
+
+/* False with errno. */
+bool runner_open(struct runner *runner, const Brood__RunnerOrder *order);
+/* Waits until anything happens. False if `until_ms` (CLOCK_BOOTTIME) had passed already. */
+bool runner_wait(struct runner *runner, uint64_t until_ms);
+/* Sends the report, now or once the socket has room. Never blocks. */
+void runner_report(struct runner *runner);
+
+/* Starts `hook` as runner->hook, or the program as runner->main if that is NULL. */
+void runner_spawn(struct runner *runner, const Brood__Hook *hook);
+/* Makes a descendant the main process. False if it is gone. */
+bool runner_adopt(struct runner *runner, pid_t pid);
+void task_signal(const struct task *task, int number);
+
+#endif

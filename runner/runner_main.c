@@ -1,0 +1,409 @@
+/* brood-runner — runs one start of a child whose spec asks for more than an exec: directories,
+ * sandbox, hooks, the program, reloads, the stop. Then it exits as the program did.
+ *
+ * The warden starts it in the child's cgroup, so the fence and "never two" cover all of that, and
+ * whatever blocks here delays this child alone. See docs/decisions/0018-runner.md. */
+#include "agent/decide/exit_reason.h"
+#include "base/clock.h"
+#include "base/message.h"
+#include "model/spec/signals.h"
+#include "model/spec/spec.h"
+#include "runner/descendants.h"
+#include "runner/program.h"
+#include "runner/runner.h"
+#include <errno.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define POLL_MS 20 /* for what gives no event: a pid file, a process that a kill has missed */
+#define PID_FILE_BYTES 4096
+#define HOOKS(message, list) #list, (message)->list, (message)->n_##list
+
+static struct child_exit exit_of(const struct task *task)
+{
+    bool exited = WIFEXITED(task->status);
+    return (struct child_exit){.known = true,
+                               .started = true,
+                               .code = exited ? WEXITSTATUS(task->status) : -1,
+                               .signal = exited ? 0 : WTERMSIG(task->status)};
+}
+
+static void enter(struct runner *runner, Brood__RunnerReport__Stage stage)
+{
+    MESSAGE_SET(&runner->report, stage, stage);
+    if (runner->main.pid > 0) MESSAGE_SET(&runner->report, main_pid, runner->main.pid);
+    runner_report(runner);
+}
+
+static void kill_all(struct runner *runner)
+{
+    while (runner->has_children) {
+        descendants_signal(getpid(), SIGKILL);
+        runner_wait(runner, clock_boot_ms() + POLL_MS);
+    }
+}
+
+/* ---------------------------------------------------------------- the main process */
+
+static pid_t read_pid_file(const char *path)
+{
+    g_autofree char *text = setting_read_file(path, PID_FILE_BYTES);
+    return text != NULL ? (pid_t)strtol(text, NULL, 10) : 0;
+}
+
+/* A pid file may be stale or forged, so it counts only if it names a process of this child. */
+static bool find_daemon(struct runner *runner)
+{
+    const char *path = runner->setting.spec->process->pid_file;
+    g_autoptr(GArray) pids = descendants_of(getpid());
+    pid_t named = path != NULL ? read_pid_file(path) : 0;
+    for (guint i = 0; i < pids->len; i++) {
+        pid_t pid = g_array_index(pids, pid_t, i);
+        if (path != NULL ? pid == named : pid != runner->hook.pid) return runner_adopt(runner, pid);
+    }
+    return false;
+}
+
+/* A forking daemon that exits with 0 may have a successor: it has forked twice, or replaced its own
+ * binary. */
+static bool main_lives(struct runner *runner)
+{
+    if (runner->main.pid > 0) return true;
+    if (!spec_process(runner->setting.spec)->forking || runner->main.status != 0 ||
+        !find_daemon(runner))
+        return false;
+    enter(runner, runner->report.stage);
+    return true;
+}
+
+/* ---------------------------------------------------------------- hooks */
+
+/* Whether hooks may go on. One that is cut short is stopped with the other processes. */
+typedef bool hook_condition(struct runner *runner);
+
+static bool is_wanted(struct runner *runner)
+{
+    return runner->stop_signal == 0;
+}
+
+static bool is_running(struct runner *runner)
+{
+    return is_wanted(runner) && main_lives(runner);
+}
+
+static bool has_time_to_stop(struct runner *runner)
+{
+    return !runner->kill && !(runner->last_call && runner->main.pid > 0);
+}
+
+static bool always(struct runner *runner)
+{
+    (void)runner;
+    return true;
+}
+
+/* Why it failed, for g_free; or NULL. */
+static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condition *goes_on)
+{
+    static const Brood__ChildSpec plain = BROOD__CHILD_SPEC__INIT;
+    const struct task *task = &runner->hook;
+    uint64_t end_ms = clock_boot_ms() + (uint64_t)hook->timeout_ms;
+    runner_spawn(runner, hook);
+    while (task->pid > 0) {
+        if (!goes_on(runner)) return g_strdup("it was cut short by the child's end");
+        if (runner_wait(runner, end_ms)) continue;
+        task_signal(task, SIGSTOP); /* or a script would go on with its next line */
+        descendants_signal(task->pid, SIGKILL);
+        task_signal(task, SIGKILL);
+        return g_strdup_printf("it did not end within %" G_GINT64_FORMAT " ms", hook->timeout_ms);
+    }
+    if (task->failure.class != BROOD__CHILD_STATUS__FAILURE__NONE)
+        return g_strdup(task->failure.reason);
+    if (task->status == 0) return NULL;
+    g_autofree char *words = last_words_line(&runner->words);
+    struct child_exit exit = exit_of(task);
+    Brood__ChildStatus__Failure class;
+    exit.last_words = words;
+    return exit_reason(&plain, &exit, &class);
+}
+
+/* The same for a list, up to the first failure that counts. */
+static char *run_hooks(struct runner *runner, const char *list, Brood__Hook *const *hooks,
+                       size_t count, hook_condition *goes_on)
+{
+    for (size_t i = 0; i < count && goes_on(runner); i++) {
+        g_autofree char *why = run_hook(runner, hooks[i], goes_on);
+        if (why == NULL) continue;
+        g_autofree char *text = g_strdup_printf("%s command %zu ('%.64s') failed: %.320s", list,
+                                                i + 1, hooks[i]->command[0], why);
+        setting_log("%s%s", text, hooks[i]->ignore_failure ? " (ignored)" : "");
+        if (!hooks[i]->ignore_failure) return g_utf8_make_valid(text, -1);
+    }
+    return NULL;
+}
+
+/* ---------------------------------------------------------------- the start */
+
+/* The agent notes the reason and stops us. To exit at once would lose the reason while there is no
+ * agent. Returns false. */
+static bool fail(struct runner *runner, Brood__ChildStatus__Failure class, const char *reason)
+{
+    MESSAGE_SET(&runner->report, failure, class);
+    runner->report.reason = g_utf8_make_valid(reason, -1);
+    runner_report(runner);
+    while (is_wanted(runner))
+        runner_wait(runner, RUNNER_FOR_EVER);
+    return false;
+}
+
+static bool run_start_hooks(struct runner *runner, const char *list, Brood__Hook *const *hooks,
+                            size_t count, hook_condition *goes_on)
+{
+    g_autofree char *why = run_hooks(runner, list, hooks, count, goes_on);
+    return goes_on(runner) &&
+           (why == NULL || fail(runner, BROOD__CHILD_STATUS__FAILURE__HOOK, why));
+}
+
+static bool prepare(struct runner *runner)
+{
+    struct start_failure failure;
+    if (!directories_make(&runner->setting, &failure) || !sandbox_make(&runner->setting, &failure))
+        return fail(runner, failure.class, failure.reason);
+    runner->setting.is_made = true;
+    if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), before_start), is_wanted))
+        return false;
+    kill_all(runner); /* what they have left would be taken for the daemon */
+    return true;
+}
+
+/* Waits for the command to exit, and then for the daemon that it has left. */
+static bool await_daemon(struct runner *runner)
+{
+    static const Brood__Ready usual = BROOD__READY__INIT;
+    const Brood__ChildSpec *spec = runner->setting.spec;
+    int64_t limit_ms = (spec->ready != NULL ? spec->ready : &usual)->timeout_ms;
+    uint64_t end_ms = runner->report.executed_ms + (uint64_t)limit_ms;
+    while (runner->main.pid > 0 && is_wanted(runner) && runner_wait(runner, end_ms)) {}
+    struct child_exit exit = exit_of(&runner->main);
+    if (!restart_exit_is_success(spec, &exit)) return false;
+    while (is_wanted(runner) && clock_boot_ms() < end_ms) {
+        if (find_daemon(runner)) return true;
+        if (!runner->has_children)
+            return fail(runner, BROOD__CHILD_STATUS__FAILURE__CRASH,
+                        "its command has exited, and has left no daemon");
+        runner_wait(runner, clock_boot_ms() + POLL_MS);
+    }
+    g_autofree char *why = g_strdup_printf(
+        "not ready within %" G_GINT64_FORMAT " ms: %s", limit_ms,
+        runner->main.pid > 0 ? "its command has not exited, as process.forking says it does"
+                             : "process.pid_file names none of its processes");
+    return is_wanted(runner) && fail(runner, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT, why);
+}
+
+static bool execute(struct runner *runner)
+{
+    const struct start_failure *failure = &runner->main.failure;
+    /* The agent must hear of this before the program's READY=1. */
+    MESSAGE_SET(&runner->report, executed_ms, clock_boot_ms());
+    enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
+    if (!is_wanted(runner)) return false;
+    runner_spawn(runner, NULL);
+    pid_t pid = runner->main.pid; /* it may have ended by the time that its exec is seen */
+    while (runner->main.outcome >= 0 && is_wanted(runner))
+        runner_wait(runner, RUNNER_FOR_EVER);
+    if (failure->class != BROOD__CHILD_STATUS__FAILURE__NONE)
+        return fail(runner, failure->retry ? BROOD__CHILD_STATUS__FAILURE__CRASH : failure->class,
+                    failure->reason);
+    MESSAGE_SET(&runner->report, main_pid, pid);
+    if (spec_process(runner->setting.spec)->forking && !await_daemon(runner)) return false;
+    enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
+    return true;
+}
+
+static bool start(struct runner *runner)
+{
+    runner->main.status = W_EXITCODE(EXIT_FAILURE, 0); /* if it never runs */
+    if (!prepare(runner) || !execute(runner)) return false;
+    while (!runner->ready && is_running(runner))
+        runner_wait(runner, RUNNER_FOR_EVER);
+    if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), after_start), is_running))
+        return false;
+    enter(runner, BROOD__RUNNER_REPORT__STAGE__STARTED);
+    return true;
+}
+
+/* ---------------------------------------------------------------- while it runs */
+
+static void reload(struct runner *runner)
+{
+    const Brood__Reload *how = spec_reload(runner->setting.spec);
+    uint32_t number = runner->reload; /* another request may come meanwhile */
+    char *why = run_hooks(runner, "reload", how->commands, how->n_commands, is_running);
+    if (why == NULL && !is_running(runner)) why = g_strdup("it ended during the reload");
+    g_free(runner->report.reload_trouble);
+    runner->report.reload_trouble = why;
+    MESSAGE_SET(&runner->report, reloaded, number);
+    runner_report(runner);
+}
+
+static void serve(struct runner *runner)
+{
+    while (is_running(runner))
+        if (runner->reload != runner->report.reloaded) reload(runner);
+        else runner_wait(runner, RUNNER_FOR_EVER);
+}
+
+/* ---------------------------------------------------------------- the end: docs/stopping.md */
+
+/* No process gets the same stop signal twice: many take that as an order to abort. */
+struct stop {
+    int signal;
+    GArray *asked; /* pid_t */
+};
+
+static void ask(struct stop *stop, pid_t pid, int number)
+{
+    if (stop->signal != number) g_array_set_size(stop->asked, 0);
+    stop->signal = number;
+    if (descendants_have(stop->asked, pid)) return;
+    g_array_append_val(stop->asked, pid);
+    kill(pid, number);
+    kill(pid, SIGCONT);
+}
+
+/* `among`: only these; NULL: all. */
+static void ask_all(struct stop *stop, const GArray *among, int number)
+{
+    g_autoptr(GArray) pids = descendants_of(getpid());
+    for (guint i = 0; i < pids->len; i++) {
+        pid_t pid = g_array_index(pids, pid_t, i);
+        if (among == NULL || descendants_have(among, pid)) ask(stop, pid, number);
+    }
+}
+
+static void stop_main(struct runner *runner, struct stop *stop)
+{
+    bool all = runner->setting.spec->stop_mode == BROOD__CHILD_SPEC__STOP_MODE__ALL;
+    /* What is started from now on may be saving the program's work. */
+    g_autoptr(GArray) present = descendants_of(getpid());
+    while (runner->main.pid > 0 && !runner->kill) {
+        ask(stop, runner->main.pid, runner->stop_signal);
+        if (all || runner->last_call) ask_all(stop, present, runner->stop_signal);
+        runner_wait(runner, RUNNER_FOR_EVER);
+    }
+}
+
+static void stop_leftovers(struct runner *runner, struct stop *stop)
+{
+    const Brood__ChildSpec *spec = runner->setting.spec;
+    uint64_t end_ms = RUNNER_FOR_EVER; /* the warden keeps the time of a stop */
+    if (is_wanted(runner)) {
+        end_ms = clock_boot_ms() + (uint64_t)warden_rest_ms(spec->shutdown_ms, runner->main.status);
+        runner->stop_signal = signal_from_name(spec->stop_signal);
+    }
+    runner->report.left = descendants_describe(getpid());
+    enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
+    g_autoptr(GArray) present = descendants_of(getpid());
+    do
+        ask_all(stop, present, runner->stop_signal);
+    while (runner->has_children && !runner->kill && runner_wait(runner, end_ms));
+}
+
+static void stop_processes(struct runner *runner, bool started)
+{
+    g_autoptr(GArray) asked = g_array_new(FALSE, FALSE, sizeof(pid_t));
+    struct stop stop = {.asked = asked};
+    /* SIGABRT is for a program that hangs, and is to show where. */
+    if (started && runner->main.pid > 0 && runner->stop_signal != SIGABRT)
+        runner->report.hook_trouble =
+            run_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), stop), has_time_to_stop);
+    stop_main(runner, &stop);
+    if (runner->main.pid == 0) stop_leftovers(runner, &stop);
+    MESSAGE_SET(&runner->report, late, runner->has_children);
+    kill_all(runner);
+}
+
+/* With the variables that systemd gives to ExecStopPost=. */
+static void clean_up(struct runner *runner)
+{
+    struct start_failure failure;
+    struct child_exit exit = exit_of(&runner->main);
+    const char *signal = exit.signal != 0 ? signal_to_name(exit.signal) : NULL;
+    GHashTable *variables = runner->setting.variables;
+    g_hash_table_replace(variables, g_strdup("EXIT_CODE"),
+                         g_strdup(exit.signal != 0 ? "killed" : "exited"));
+    g_hash_table_replace(variables, g_strdup("EXIT_STATUS"),
+                         signal != NULL ? g_strdup(signal + strlen("SIG"))
+                                        : g_strdup_printf("%d", MAX(exit.code, exit.signal)));
+    /* Never without the sandbox that the spec asks for. */
+    if (runner->setting.is_made) {
+        g_autofree char *why =
+            run_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), after_stop), always);
+        if (runner->report.hook_trouble == NULL)
+            runner->report.hook_trouble = g_steal_pointer(&why);
+    }
+    kill_all(runner);
+    if (sandbox_leave(&runner->setting, &failure)) directories_remove(&runner->setting);
+    enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
+}
+
+static _Noreturn void exit_as(int status)
+{
+    sigset_t one;
+    if (WIFEXITED(status)) _exit(WEXITSTATUS(status));
+    prctl(PR_SET_DUMPABLE, 0); /* the core that matters is the program's */
+    sigemptyset(&one);
+    sigaddset(&one, WTERMSIG(status));
+    signal(WTERMSIG(status), SIG_DFL);
+    sigprocmask(SIG_UNBLOCK, &one, NULL);
+    raise(WTERMSIG(status));
+    _exit(EXIT_FAILURE);
+}
+
+/* ---------------------------------------------------------------- main */
+
+static _Noreturn void give_up(const char *why)
+{
+    fprintf(stderr, RUNNER_PROGRAM ": %s\n", why);
+    _exit(EXIT_FAILURE);
+}
+
+/* A check command sees what the program sees. The agent watches it, so no runner stays. */
+static _Noreturn void become_check(const Brood__RunnerOrder *order)
+{
+    struct setting setting;
+    struct start_failure failure;
+    Brood__Hook check = BROOD__HOOK__INIT;
+    check.command = order->spec->command;
+    check.n_command = order->spec->n_command;
+    setting_open(&setting, order);
+    if (order->has_uid && fchown(STDERR_FILENO, order->uid, order->gid) != 0)
+        give_up(g_strerror(errno));
+    if (sandbox_join(&setting, order->check_of, &failure))
+        failure = setting_execute(&setting, &check, getppid(), 0);
+    give_up(failure.reason);
+}
+
+static Brood__RunnerOrder *read_order(void)
+{
+    const char *text = g_getenv(RUNNER_ORDER_VARIABLE);
+    gsize size = 0;
+    g_autofree guchar *bytes = g_base64_decode(text != NULL ? text : "", &size);
+    return brood__runner_order__unpack(NULL, size, bytes);
+}
+
+int main(void)
+{
+    struct runner runner;
+    const Brood__RunnerOrder *order = read_order();
+    if (order == NULL) give_up("this program is started by brood's agent");
+    if (order->has_check_of) become_check(order);
+    if (!runner_open(&runner, order)) give_up(g_strerror(errno));
+    bool started = start(&runner);
+    if (started) serve(&runner);
+    stop_processes(&runner, started);
+    clean_up(&runner);
+    exit_as(runner.main.status);
+}

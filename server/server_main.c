@@ -1,0 +1,236 @@
+#include "server/server_main.h"
+
+#include "base/address.h"
+#include "base/descriptor_table.h"
+#include "base/fail_errno.h"
+#include "base/trace.h"
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/decide/bootstrap.h"
+#include "controlplane/peers/peer_credentials.h"
+#include "http/http_server.h"
+#include "libbrood/brood.h"
+#include "server/first_start.h"
+#include "server/readmission.h"
+#include "server/removal_watch.h"
+#include "server/server.h"
+#include <config.h> /* configure's */
+#include <malloc.h>
+
+/* Instead of an exit code: the server starts again, under a new id. */
+enum { START_AGAIN = -1 };
+
+/* One run, under one id. */
+struct run {
+    const struct config *config;
+    struct server_options options;
+    struct server *server;
+    struct server_identity *identity;
+    struct tls_watch *https; /* NULL: the API is plain */
+    struct server_tokens tokens;
+    struct http_server *http;
+    struct removal_watch *removal_watch;
+};
+
+static struct server_options options_of(const struct config *config)
+{
+    uint64_t id = identity_file_id(config->data_dir, (uint64_t)config->id);
+    if (id != (uint64_t)config->id) {
+        g_message("the server that was number %" G_GINT64_FORMAT " is number %" G_GUINT64_FORMAT
+                  " since it lost its files",
+                  config->id, id);
+    }
+    return (struct server_options){
+        .id = id,
+        .data_dir = config->data_dir,
+        .raft = config->raft,
+        .peers = {.id = readmission_is_pending(config->data_dir) ? 0 : id,
+                  .secret_file = config->peer_secret_file,
+                  .certificate_file = config->tls_cert,
+                  .key_file = config->tls_key,
+                  .authority_file = config->tls_ca,
+                  .https = config_is_closed(config) ? config->advertise_http : NULL},
+        .election_timeout_ms = (unsigned)config->election_ms,
+        .heartbeat_ms = (unsigned)config->heartbeat_ms,
+        .snapshot_threshold = (unsigned)config->snapshot_threshold,
+        .snapshot_trailing = (unsigned)config->snapshot_trailing,
+        .disk_reserve = config->disk_reserve,
+        .lease_ms = config->lease_ms,
+        .copies = {.folder = config->snapshot_dir,
+                   .every_ms = (uint64_t)config->snapshot_every_ms,
+                   .keep = (unsigned)config->keep,
+                   .disk_reserve = config->disk_reserve,
+                   .version = PACKAGE_VERSION},
+        .pid_file = config->pid_file};
+}
+
+bool server_certificate_is_for_raft_only(const struct config *config)
+{
+    const struct tls_files files = {
+        .authority = config->tls_ca, .certificate = config->tls_cert, .key = config->tls_key};
+    if (files.authority == NULL || files.certificate == NULL || files.key == NULL) return false;
+    if (config->tokens || config->admin_token_file != NULL || config->advertise_http != NULL ||
+        config->http == NULL || !address_is_loopback(config->http))
+        return false;
+    g_autoptr(GError) error = NULL; /* open_server reports it */
+    g_autoptr(tls_credentials) read = tls_credentials_read(&files, NULL, &error);
+    return read != NULL && read->identity.role == TLS_SERVER && g_strv_length(read->names) == 1;
+}
+
+static bool open_server(struct run *run, GError **error)
+{
+    /* Before it talks to anybody: bad credentials would show only in the others' logs. */
+    struct peer_credentials *credentials =
+        peer_credentials_read_if_changed(&run->options.peers, NULL, error);
+    if (credentials == NULL) return false;
+    peer_credentials_unref(credentials);
+    if (config_is_closed(run->config)) {
+        run->https = peer_credentials_watch_for_http(&run->options.peers, error);
+        if (run->https == NULL) return false;
+    } else if (run->config->tls_for_raft_only) {
+        g_warning("the certificate names no host, so it protects Raft alone: the API is open to "
+                  "every user of this machine");
+    }
+    run->server = server_open(&run->options, error);
+    return run->server != NULL;
+}
+
+static bool open_identity(struct run *run, GError **error)
+{
+    const struct config *config = run->config;
+    struct raft_directory_mark mark;
+    if (!raft_directory_read_mark(config->data_dir, &mark, error)) return false;
+    const struct server_identity_options options = {.data_dir = config->data_dir,
+                                                    .id = run->options.id,
+                                                    .raft = config->raft,
+                                                    .http = config->advertise_http,
+                                                    .join = config->join,
+                                                    .https = run->https,
+                                                    .tls = config->tls_cert != NULL,
+                                                    .peer_secret = config->peer_secret_file != NULL,
+                                                    .initialised =
+                                                        mark.phase == RAFT_DIRECTORY_INITIALISED};
+    run->identity = server_identity_open(&options, error);
+    return run->identity != NULL;
+}
+
+static void transfer(void *server)
+{
+    server_transfer(server);
+}
+
+/* The names by which its settings say that it may be reached; for g_strfreev. */
+static char **hosts_of(const struct config *config)
+{
+    g_autoptr(GStrvBuilder) hosts = g_strv_builder_new();
+    g_auto(GStrv) join = g_strsplit(config->join != NULL ? config->join : "", ",", -1);
+    g_strv_builder_add_many(hosts, config->http, config->advertise_http, NULL);
+    g_strv_builder_addv(hosts, (const char **)join);
+    if (config->allow_hosts != NULL) g_strv_builder_addv(hosts, (const char **)config->allow_hosts);
+    return g_strv_builder_end(hosts);
+}
+
+static bool open_http(struct run *run, GError **error)
+{
+    const Brood__ServerSelf *self = run->identity->self;
+    bool first_start = strcmp(self->phase, BOOTSTRAP_INITIALISED) != 0 && self->token == NULL;
+    if (!server_tokens_load(&run->tokens, run->config, first_start, error)) return false;
+    g_auto(GStrv) hosts = hosts_of(run->config);
+    const struct http_options options = {.listen = run->config->http,
+                                         .threads = (unsigned)run->config->http_threads,
+                                         .server_id = run->options.id,
+                                         .data_dir = run->config->data_dir,
+                                         .blob_bytes_max = run->config->blob_store_bytes,
+                                         .blob_grace_ms = (uint64_t)run->config->blob_grace_ms,
+                                         .advertise = run->config->advertise_http,
+                                         .version = PACKAGE_VERSION,
+                                         .tls = run->https,
+                                         .insecure = run->config->insecure,
+                                         .tokens = run->config->tokens,
+                                         .local_token_hash = run->tokens.local_hash,
+                                         .admin_token_hash = run->tokens.admin_hash,
+                                         .audit = true,
+                                         .hosts = (const char *const *)hosts,
+                                         .secret_keys = run->config->secret_keys,
+                                         .self_json = server_identity_json,
+                                         .self_data = run->identity,
+                                         .transfer = transfer,
+                                         .transfer_data = run->server};
+    run->http = http_server_open(&options, server_controlplane(run->server), error);
+    return run->http != NULL;
+}
+
+static bool start_raft(struct run *run, GError **error)
+{
+    const Brood__ServerSelf *self = run->identity->self;
+    g_autofree struct raft_node_member *first = g_new(struct raft_node_member, self->n_members);
+    for (size_t i = 0; i < self->n_members; i++) {
+        const Brood__Server *member = self->members[i];
+        first[i] = (struct raft_node_member){member->id, member->raft, member->http};
+    }
+    g_autofree char *cluster = bootstrap_cluster_name(self);
+    return server_start(run->server, first, self->n_members, cluster, error) &&
+           server_identity_set_initialised(run->identity, error);
+}
+
+/* `*error` says what is damaged. */
+static int await_readmission(struct run *run, GError **error)
+{
+    g_autoptr(GError) damage = g_steal_pointer(error);
+    struct status_board *board = server_controlplane(run->server)->status;
+    switch (readmission_wait(run->identity, &run->options.peers, damage->message, board, error)) {
+    case READMISSION_DONE: return START_AGAIN;
+    case READMISSION_STOPPED: return EXIT_SUCCESS;
+    case READMISSION_REMOVED: return SERVER_EXIT_REMOVED;
+    case READMISSION_FAILED: break;
+    }
+    return EXIT_FAILURE;
+}
+
+static int open_and_serve(struct run *run, GError **error)
+{
+    bool moved;
+    if (!open_server(run, error)) return EXIT_FAILURE;
+    if (!readmission_finish(run->config->data_dir, &moved, error)) return EXIT_FAILURE;
+    if (moved) return START_AGAIN;
+    if (!open_identity(run, error) || !open_http(run, error)) return EXIT_FAILURE;
+    /* It answers from now on. /readyz says whether it has a cluster, which needs other servers. */
+    brood_notify("READY=1\nSTATUS=waits for its cluster");
+    if (!first_start_wait(run->identity, (unsigned)run->config->bootstrap_expect, error))
+        return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
+    if (!start_raft(run, error))
+        return raft_node_is_damage(*error) ? await_readmission(run, error) : EXIT_FAILURE;
+    brood_notify("STATUS=takes part in its cluster");
+    g_message("server %" G_GUINT64_FORMAT " serves %s://%s", run->options.id,
+              tls_scheme(run->https), run->config->http);
+    run->removal_watch =
+        removal_watch_open(run->server, run->identity, &run->tokens, PACKAGE_VERSION, error);
+    return run->removal_watch != NULL ? server_run(run->server) : EXIT_FAILURE;
+}
+
+int server_main(const struct config *config, GError **error)
+{
+    g_assert(error != NULL);
+    trace_install("server", NULL);
+    descriptor_table_enlarge();
+    /* glibc would raise both to the size of a snapshot, and keep that much in each thread. */
+    mallopt(M_MMAP_THRESHOLD, 512 * 1024);
+    mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
+    if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {
+        fail_errno(error, "cannot make the data directory", config->data_dir);
+        return EXIT_FAILURE;
+    }
+    int exit_code;
+    do {
+        struct run run = {.config = config, .options = options_of(config)};
+        exit_code = open_and_serve(&run, error);
+        if (exit_code != START_AGAIN) brood_notify("STOPPING=1");
+        removal_watch_close(run.removal_watch);
+        http_server_close(run.http);
+        server_close(run.server);
+        http_server_free(run.http);
+        server_identity_close(run.identity);
+        tls_watch_close(run.https);
+        g_free(run.tokens.local);
+    } while (exit_code == START_AGAIN);
+    return exit_code;
+}

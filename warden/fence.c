@@ -1,0 +1,134 @@
+#include "warden/fence.h"
+#include "base/trace.h"
+#include "warden/guardian.h"
+#include "warden/lease_clock.h"
+#include "warden/link.h"
+#include "warden/loop.h"
+#include "warden/process.h"
+#include "warden/stop.h"
+#include "warden/warden_log.h"
+
+static struct lease_clock lease;
+static uint64_t regained_ms; /* when a lease last followed one that had ended */
+/* Reported once for each lease that ends; there is nothing to report before the first. */
+static bool fence_told = true, unkillable_told = true;
+
+void fence_open(uint64_t lease_ms)
+{
+    lease.lease_ms = lease_ms;
+}
+
+uint64_t fence_lease_end_ms(void)
+{
+    return lease.end_ms;
+}
+
+uint64_t fence_latest_start_ms(bool ends_with_lease)
+{
+    return ends_with_lease || lease.end_ms != 0 ? lease_clock_kill_ms(&lease) : UINT64_MAX;
+}
+
+bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (ends_with_lease) return lease_clock_allows(&lease, now_ms, shutdown_ms);
+    return now_ms < fence_latest_start_ms(false);
+}
+
+bool fence_has_lapsed_since(uint64_t time_ms)
+{
+    return regained_ms > time_ms;
+}
+
+void fence_extend(const struct warden_lease *message)
+{
+    uint64_t now_ms = clock_boot_ms(), former_lease_ms = lease.lease_ms;
+    bool had_ended = lease.end_ms != 0 && now_ms >= lease_clock_kill_ms(&lease);
+    switch (lease_clock_extend(&lease, now_ms, message->end_ms, message->lease_ms)) {
+    case LEASE_CLOCK_REFUSED:
+        log_line("a lease of %llu ms is refused", (unsigned long long)message->lease_ms);
+        return;
+    case LEASE_CLOCK_SAME: return;
+    case LEASE_CLOCK_SHORTENED:
+        log_line("a lease that ends in more than its %llu ms is shortened to that",
+                 (unsigned long long)message->lease_ms);
+        break;
+    case LEASE_CLOCK_EXTENDED: break;
+    }
+    if (had_ended) regained_ms = now_ms;
+    fence_told = false;
+    unkillable_told = false;
+    loop_wake_at(lease_clock_kill_ms(&lease));
+    trace_note(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
+    guardian_set_deadline(lease_clock_guard_ms(&lease));
+    /* Another length changes the margins, which may bring a deadline forward. */
+    if (lease.lease_ms != former_lease_ms) stop_on_tick(now_ms);
+}
+
+void fence_enforce(struct process *process, uint64_t now_ms)
+{
+    warden_assert(process_is_live(process) && process->ends_with_lease);
+    uint64_t stop_ms = lease_clock_stop_ms(&lease, process->shutdown_ms);
+    uint64_t kill_ms = lease_clock_kill_ms(&lease);
+    if (now_ms >= kill_ms) {
+        if (process->kill_sent) return;
+        log_line("%s: killed, for the lease ends", process->identity.name);
+        process->fenced = true;
+        process_kill(process);
+    } else if (now_ms >= stop_ms) {
+        loop_wake_at(kill_ms);
+        if (process->fenced || process->stopping) return;
+        log_line("%s: asked to end, for the lease does", process->identity.name);
+        process->fenced = true;
+        stop_begin(process, process->stop_signal, now_ms, kill_ms);
+    } else {
+        loop_wake_at(stop_ms);
+    }
+}
+
+void fence_watch(const struct process *process)
+{
+    if (process->ends_with_lease) loop_wake_at(lease_clock_stop_ms(&lease, process->shutdown_ms));
+}
+
+/* A process that outlives the lease is stuck in the kernel. */
+static void report_unkillable(uint64_t now_ms)
+{
+    if (unkillable_told) return;
+    if (now_ms < lease.end_ms) {
+        loop_wake_at(lease.end_ms);
+        return;
+    }
+    unkillable_told = true;
+    TABLE_EACH (process)
+        if (process_is_live(process) && process->ends_with_lease)
+            process_report_unkillable(process);
+}
+
+bool fence_has_unkillable(void)
+{
+    TABLE_EACH (process)
+        if (process_is_live(process) && process->fenced && process->unkillable) return true;
+    return false;
+}
+
+bool fence_is_due(const struct process *process)
+{
+    return process->ends_with_lease &&
+           clock_boot_ms() >= lease_clock_stop_ms(&lease, process->shutdown_ms);
+}
+
+void fence_on_tick(uint64_t now_ms)
+{
+    if (now_ms < lease_clock_kill_ms(&lease)) {
+        loop_wake_at(lease_clock_kill_ms(&lease));
+        return;
+    }
+    if (!fence_told) {
+        fence_told = true;
+        trace_note(TRACE_LEASE, "ended");
+        log_line("the lease has ended");
+        link_tell_fenced();
+    }
+    report_unkillable(now_ms);
+}

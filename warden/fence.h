@@ -1,0 +1,31 @@
+/* fence.h — holds the node's lease, and stops, then kills, the processes that must not outlive it.
+ * lease_clock.h computes when. Times are CLOCK_BOOTTIME. */
+#ifndef BROOD_WARDEN_FENCE_H
+#define BROOD_WARDEN_FENCE_H
+
+#include "warden/process_table.h"
+
+/* Sets the length of a lease. There is no lease before the first fence_extend. */
+void fence_open(uint64_t lease_ms);
+void fence_extend(const struct warden_lease *message);
+uint64_t fence_lease_end_ms(void);
+
+bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms);
+/* Has a new lease replaced one that had ended, after `time_ms`? */
+bool fence_has_lapsed_since(uint64_t time_ms);
+/* The last moment for an exec. Once there has been a lease it applies to every process: the request
+ * may have waited while the warden was paused, and its child may run elsewhere by now. */
+uint64_t fence_latest_start_ms(bool ends_with_lease);
+/* Arms the timer for a new process. */
+void fence_watch(const struct process *process);
+
+/* Stops or kills a live process that ends with the lease, if it is time. */
+void fence_enforce(struct process *process, uint64_t now_ms);
+/* After fence_enforce on all: tells the agent that the lease has ended, and what survived that. */
+void fence_on_tick(uint64_t now_ms);
+/* Is the lease so close to its end that this process must be stopping? */
+bool fence_is_due(const struct process *process);
+/* Has any process survived the fence? */
+bool fence_has_unkillable(void);
+
+#endif

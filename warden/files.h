@@ -1,0 +1,25 @@
+/* files.h — what the warden keeps in the data directory: the lock, its pid, and where its
+ * children's cgroups are (so that the next one finds them, wherever it is started from). */
+#ifndef BROOD_WARDEN_FILES_H
+#define BROOD_WARDEN_FILES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+enum files_opened { FILES_OPEN, FILES_LOCKED, FILES_FAILED };
+/* Makes the directory if it is missing, locks it for as long as this process lives, and writes the
+ * pid file (NULL: warden.pid in the directory). LOCKED: another warden lives there. Reasons are
+ * logged. */
+enum files_opened files_open(const char *directory, const char *pid_file);
+/* An id for the directory, where none was given: 12 hexadecimal digits and a zero. */
+void files_directory_id(char id[static 13]);
+/* Removes the pid file, but not the lock. */
+void files_close(void);
+
+/* The stored path of a cgroup base (`what`: "cgroup", "memory" …), or "". A copied data directory
+ * gives "" too: the path belongs to the original, whose children may be running. */
+void files_load_path(const char *what, char *path, size_t size);
+/* "" removes it. */
+bool files_store_path(const char *what, const char *path);
+
+#endif

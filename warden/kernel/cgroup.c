@@ -1,0 +1,347 @@
+#include "warden/kernel/cgroup.h"
+#include "warden/kernel/kernel_files.h"
+#include "warden/kernel/spawn.h"
+#include "warden/warden_log.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define CLEAR_COMPLAINT_MS 5000
+#define ENTRY_SIZE 128 /* fenced/name.epoch.incarnation, and the name of a file in it */
+
+/* The leaf that the warden enters so that controllers can be enabled. Older wardens use this
+ * name. */
+#define OWN_LEAF "brood-keeper"
+
+/* The parent of all cgroups that end with the lease, so that one write kills them all. */
+#define FENCED "fenced"
+
+static struct {
+    int directory; /* of the base; -1 when weak */
+    char path[WARDEN_CGROUP_SIZE];
+} base = {.directory = -1};
+
+/* ---- where we are ---- */
+
+/* Is `word` in a list that is separated by commas or white space? */
+static bool lists(const char *list, const char *word)
+{
+    for (const char *at = list; *at != '\0'; at += strspn(at, ", \n")) {
+        size_t size = strcspn(at, ", \n");
+        if (size == strlen(word) && strncmp(at, word, size) == 0) return true;
+        at += size;
+    }
+    return false;
+}
+
+/* Where the hierarchy is mounted, and which of its directories that mount shows. */
+static bool find_mount(const char *controller, char mount[static PATH_MAX],
+                       char root[static PATH_MAX])
+{
+    struct lines lines;
+    if (!lines_open(&lines, AT_FDCWD, "/proc/self/mountinfo")) return false;
+    char line[3 * PATH_MAX], options[512];
+    bool found = false;
+    while (!found && lines_next(&lines, line, sizeof line)) {
+        const char *type = strstr(line, controller != NULL ? " - cgroup " : " - cgroup2 ");
+        if (type == NULL) continue;
+        if (controller == NULL ||
+            (line_field(type, 3, options, sizeof options) && lists(options, controller)))
+            found = line_field(line, 3, root, PATH_MAX) && line_field(line, 4, mount, PATH_MAX);
+    }
+    lines_close(&lines);
+    return found;
+}
+
+static bool find_own(const char *controller, char own[static PATH_MAX])
+{
+    struct lines lines;
+    char line[PATH_MAX + 256];
+    bool found = false;
+    if (!lines_open(&lines, AT_FDCWD, "/proc/self/cgroup")) return false;
+    while (!found && lines_next(&lines, line, sizeof line)) {
+        char *list = strchr(line, ':');
+        char *path = list != NULL ? strchr(list + 1, ':') : NULL;
+        if (path == NULL || strlen(path + 1) >= PATH_MAX) continue;
+        *path = '\0';
+        found = controller != NULL ? lists(list + 1, controller) : strcmp(line, "0:") == 0;
+        if (found) strcpy(own, path + 1);
+    }
+    lines_close(&lines);
+    return found;
+}
+
+bool cgroup_find_base(const char *controller, const char *id, char *path, size_t size)
+{
+    char mount[PATH_MAX], root[PATH_MAX], own[PATH_MAX];
+    path[0] = '\0';
+    if (!find_mount(controller, mount, root) || !find_own(controller, own)) return false;
+    const char *below = own;
+    size_t root_size = strlen(root);
+    if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
+    /* An agent that has replaced its dead warden is in the leaf already. */
+    char *last = strrchr(own, '/');
+    if (last != NULL && strcmp(last, "/" OWN_LEAF) == 0) *last = '\0';
+    if (strcmp(below, "/") == 0) below = "";
+    if ((size_t)snprintf(path, size, "%s%s/brood.%s", mount, below, id) >= size) path[0] = '\0';
+    return path[0] != '\0';
+}
+
+const char *cgroup_locate(const char *id)
+{
+    cgroup_find_base(NULL, id, base.path, sizeof base.path);
+    return base.path;
+}
+
+bool cgroup_is_populated(int watch)
+{
+    char text[256];
+    ssize_t size = pread(watch, text, sizeof text - 1, 0);
+    if (size <= 0) return false; /* ENODEV: it is gone */
+    text[size] = '\0';
+    return strstr(text, "populated 1") != NULL;
+}
+
+/* ---- the base ---- */
+
+/* False: `interrupt` became readable before nothing lived in it any more. */
+static bool kill_and_wait(const char *path, int watch, int interrupt)
+{
+    char file[WARDEN_CGROUP_SIZE + 32];
+    if (!cgroup_is_populated(watch)) return true;
+    log_line("processes of a former warden live in %s: killing them", path);
+    snprintf(file, sizeof file, "%s/cgroup.kill", path);
+    if (!kernel_file_write(AT_FDCWD, file, "1")) log_line("kill %s: %s", path, log_why(errno));
+    while (cgroup_is_populated(watch)) {
+        struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
+                                   {.fd = interrupt, .events = POLLIN}};
+        if (poll(polled, 2, CLEAR_COMPLAINT_MS) == 0)
+            log_line("waiting still for the processes in %s to die", path);
+        if (polled[1].revents != 0) return false;
+    }
+    return true;
+}
+
+bool cgroup_clear(const char *path, int interrupt)
+{
+    char file[WARDEN_CGROUP_SIZE + 32];
+    struct stat status;
+    if (path[0] == '\0' || stat(path, &status) != 0) return true;
+    snprintf(file, sizeof file, "%s/cgroup.events", path);
+    int watch = open(file, O_RDONLY | O_CLOEXEC);
+    if (watch < 0) return true;
+    /* Repeat if a process has entered the cgroup meanwhile. */
+    bool interrupted = false, removed = false, populated = true;
+    while (!interrupted && !removed && populated) {
+        interrupted = !kill_and_wait(path, watch, interrupt);
+        if (interrupted) break;
+        removed = kernel_tree_remove(AT_FDCWD, path);
+        int reason = errno;
+        populated = cgroup_is_populated(watch);
+        if (!removed && !populated) log_line("remove %s: %s", path, log_why(reason));
+    }
+    close(watch);
+    return !interrupted;
+}
+
+/* Whether a process can be started in this cgroup; false with errno, ECHILD: it was, but did not
+ * live. */
+static bool start_probe(int directory)
+{
+    bool shared = false;
+    int status;
+    pid_t pid = spawn_clone(directory, &shared);
+    if (pid == 0) _exit(0);
+    if (pid < 0 || waitpid(pid, &status, 0) != pid) return false;
+    errno = ECHILD;
+    return WIFEXITED(status) && WEXITSTATUS(status) == 0;
+}
+
+/* Whether a process can be started in a cgroup of the base and killed by way of it. */
+static bool try_out(const char **what)
+{
+    const struct process probe = {.identity.name = "probe", .ends_with_lease = true};
+    *what = "make a cgroup in";
+    int directory = cgroup_make(&probe);
+    if (directory < 0) return false;
+    *what = "find cgroup.kill (Linux 5.14) in";
+    bool good = faccessat(directory, "cgroup.kill", W_OK, 0) == 0;
+    if (good) {
+        *what = "start a process in";
+        good = start_probe(directory);
+        if (!good && errno == ECHILD) {
+            log_line("the kernel kills clones into a cgroup: processes enter theirs afterwards");
+            spawn_enter_cgroup_late();
+            good = start_probe(directory);
+        }
+    }
+    int saved = errno;
+    close(directory);
+    cgroup_remove(&probe);
+    errno = saved;
+    return good;
+}
+
+void cgroup_open(void)
+{
+    const char *what = "find";
+    errno = ENOENT;
+    if (base.path[0] == '\0') goto weak;
+    what = "make";
+    if (mkdir(base.path, 0755) != 0 && errno != EEXIST) goto weak;
+    what = "open";
+    base.directory = open(base.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (base.directory < 0) goto weak;
+    what = "make '" FENCED "' in";
+    if (mkdirat(base.directory, FENCED, 0755) != 0 && errno != EEXIST) goto weak;
+    if (try_out(&what)) return;
+weak:
+    log_line("containment is weak (sessions, not cgroups): %s %s: %s", what,
+             base.path[0] == '\0' ? "cgroup v2" : base.path, log_why(errno));
+    cgroup_close();
+}
+
+void cgroup_close(void)
+{
+    if (base.directory >= 0) {
+        unlinkat(base.directory, FENCED, AT_REMOVEDIR);
+        close(base.directory);
+        base.directory = -1;
+        if (rmdir(base.path) != 0) log_line("remove %s: %s", base.path, log_why(errno));
+    }
+    base.path[0] = '\0';
+}
+
+bool cgroup_is_weak(void)
+{
+    return base.directory < 0;
+}
+
+const char *cgroup_path(void)
+{
+    return base.path;
+}
+
+/* ---- controllers */
+
+/* Only if no other process shares our cgroup. */
+static bool enter_leaf(int own)
+{
+    struct lines lines;
+    char line[32];
+    bool alone = true;
+    if (!lines_open(&lines, own, "cgroup.procs")) return false;
+    while (alone && lines_next(&lines, line, sizeof line))
+        alone = atoi(line) == getpid();
+    lines_close(&lines);
+    if (!alone) {
+        errno = EBUSY;
+        return false;
+    }
+    if (mkdirat(own, OWN_LEAF, 0755) != 0 && errno != EEXIST) return false;
+    return kernel_file_write(own, OWN_LEAF "/cgroup.procs", "0");
+}
+
+bool cgroup_enable(const char *controller)
+{
+    static const char control[] = "cgroup.subtree_control";
+    char word[32], offered[256];
+    if (base.directory < 0) return false;
+    int own = openat(base.directory, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (own < 0) return false;
+    snprintf(word, sizeof word, "+%s", controller);
+    bool enabled = kernel_file_read(own, "cgroup.controllers", offered, sizeof offered) &&
+                   lists(offered, controller);
+    if (enabled && !kernel_file_write(own, control, word)) {
+        enabled = errno == EBUSY && enter_leaf(own) && kernel_file_write(own, control, word);
+        if (!enabled) log_line("no %s controller below ours: %s", controller, log_why(errno));
+    }
+    close(own);
+    return enabled && kernel_file_write(base.directory, control, word) &&
+           kernel_file_write(base.directory, FENCED "/cgroup.subtree_control", word);
+}
+
+int cgroup_open_kill(bool fenced)
+{
+    return openat(base.directory, fenced ? FENCED "/cgroup.kill" : "cgroup.kill",
+                  O_WRONLY | O_CLOEXEC);
+}
+
+int cgroup_watch_fenced(void)
+{
+    return openat(base.directory, FENCED "/cgroup.events", O_RDONLY | O_CLOEXEC);
+}
+
+/* ---- the cgroup of one start ---- */
+
+static void entry_of(char entry[static ENTRY_SIZE], const struct process *process, const char *file)
+{
+    snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s", process->ends_with_lease ? FENCED "/" : "",
+             process->identity.name, (unsigned long long)process->identity.epoch,
+             process->identity.incarnation, file);
+}
+
+int cgroup_make(const struct process *process)
+{
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, "");
+    if (!kernel_tree_make_fresh(base.directory, entry)) return -1;
+    int directory = openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) {
+        int saved = errno;
+        unlinkat(base.directory, entry, AT_REMOVEDIR);
+        errno = saved;
+    }
+    return directory;
+}
+
+int cgroup_open_directory(const struct process *process)
+{
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, "");
+    return openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+void cgroup_kill(const struct process *process)
+{
+    warden_assert(!cgroup_is_weak());
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, "/cgroup.kill");
+    if (!kernel_file_write(base.directory, entry, "1") && errno != ENOENT)
+        log_line("%s: kill its cgroup: %s", process->identity.name, log_why(errno));
+}
+
+bool cgroup_remove(const struct process *process)
+{
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, "");
+    return unlinkat(base.directory, entry, AT_REMOVEDIR) == 0 || errno == ENOENT;
+}
+
+int cgroup_watch(const struct process *process)
+{
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, "/cgroup.events");
+    return openat(base.directory, entry, O_RDONLY | O_CLOEXEC);
+}
+
+bool cgroup_read(const struct process *process, const char *file, char *text, size_t size)
+{
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, file);
+    return kernel_file_read(base.directory, entry, text, size);
+}
+
+bool cgroup_remove_tree(const struct process *process)
+{
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, "");
+    return kernel_tree_remove(base.directory, entry);
+}

@@ -1,0 +1,41 @@
+/* lease_clock.h — the arithmetic of the lease: until when what may not outlive it runs.
+ * Pure: the time comes in. All in milliseconds of CLOCK_BOOTTIME.
+ *
+ *   now ───────── stop ─────────── kill ──── end
+ *                  │<─min(shutdown,►│<─T/10─►│
+ *                  │       T/4)     │        └ by now nothing of it lives
+ *                  └ asked to end   └ killed                                             */
+#ifndef BROOD_WARDEN_LEASE_CLOCK_H
+#define BROOD_WARDEN_LEASE_CLOCK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define LEASE_CLOCK_MAX_MS 3600000u
+
+struct lease_clock {
+    uint64_t end_ms; /* 0: there is no lease */
+    uint64_t lease_ms;
+};
+
+enum lease_clock_change {
+    LEASE_CLOCK_EXTENDED,
+    LEASE_CLOCK_SAME,
+    LEASE_CLOCK_SHORTENED,
+    LEASE_CLOCK_REFUSED
+};
+/* Takes a granted renewal. An end that is earlier than the one that holds leaves everything as it
+ * is (SAME); one that lies further ahead than a whole lease is SHORTENED to that, because no
+ * renewal can have been sent in the future. REFUSED: `lease_ms` is 0 or above the maximum. */
+enum lease_clock_change lease_clock_extend(struct lease_clock *lease, uint64_t now_ms,
+                                           uint64_t end_ms, uint64_t lease_ms);
+/* When a child with that `shutdown_ms` (-1: for ever) is asked to end. */
+uint64_t lease_clock_stop_ms(const struct lease_clock *lease, int64_t shutdown_ms);
+/* When what is left is killed. */
+uint64_t lease_clock_kill_ms(const struct lease_clock *lease);
+/* When the guardian kills it, should the warden not have done so: halfway from there to the end. */
+uint64_t lease_clock_guard_ms(const struct lease_clock *lease);
+/* Whether such a child may be started now: not when it would have to be stopped at once. */
+bool lease_clock_allows(const struct lease_clock *lease, uint64_t now_ms, int64_t shutdown_ms);
+
+#endif

@@ -1,0 +1,39 @@
+/* link.h — the warden's end of the socket to the agent. Unsent messages are flags in the table, so
+ * none is lost while the socket is full or the agent is down. */
+#ifndef BROOD_WARDEN_LINK_H
+#define BROOD_WARDEN_LINK_H
+
+#include "warden/process_table.h"
+#include <stddef.h>
+
+/* Takes ownership of a new agent's socket, and sends it the whole table. */
+void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms);
+/* The agent is gone. Does nothing when there is none. */
+void link_close(void);
+bool link_is_open(void);
+
+/* Flags a message as unsent, and sends it if possible: after its predecessor's end (armed.h). */
+void link_tell(struct process *process, enum process_news news);
+/* Answers a WARDEN_START that was refused before it had a place in the table. */
+void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
+void link_tell_fenced(void);
+/* A message of that kind about how it has ended. */
+struct warden_exited link_describe_exit(const struct process *process,
+                                        enum warden_message_kind kind);
+
+/* Has the agent read all that it was sent? False when there is none. */
+bool link_is_read(void);
+/* Sends something that it can read. */
+void link_ping(void);
+
+/* Sends what is marked, as far as the socket takes it. */
+void link_flush(void);
+/* While sending is blocked the warden does not receive, which bounds what it must remember. */
+bool link_is_blocked(void);
+
+enum link_received { LINK_MESSAGE, LINK_NOTHING, LINK_GONE };
+/* The next message, whole: *message and *size are set, and good until the next call. One that is
+ * larger than any may be has a *size above WARDEN_MESSAGE_SIZE_MAX. */
+enum link_received link_receive(void **message, size_t *size);
+
+#endif

@@ -1,0 +1,290 @@
+/* protocol.h — the messages between an agent and its warden, over a SOCK_SEQPACKET socket pair: one
+ * struct per message, in the machine's byte order. Times are CLOCK_BOOTTIME in milliseconds.
+ *
+ * An upgrade replaces the agent but not the warden, whose children would die with it. So a newer
+ * agent must work with an older warden: add kinds at the end, and never change a struct. Unknown
+ * and malformed messages are logged and dropped.
+ *
+ * The agent inherits its socket as WARDEN_SOCKET_FD. Renewals use a second one, WARDEN_LEASE_FD, so
+ * that they never queue behind other messages. A process is identified by (name, epoch,
+ * incarnation); `slot` is its place in the warden's table, and the agent may leave it 0.
+ *
+ * A new agent receives HELLO, one CHILD for each entry of the table, READY, the ends that have
+ * happened (EXITED and EMPTY, or NOT_STARTED), and then events as they happen. The warden keeps an
+ * ended entry until WARDEN_FORGET, a WARDEN_START of the same name, or a full table (oldest
+ * first). */
+#ifndef BROOD_WARDEN_PROTOCOL_H
+#define BROOD_WARDEN_PROTOCOL_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define WARDEN_PROTOCOL 3u
+#define WARDEN_PROTOCOL_RUNNER 2u /* the first that knows runners */
+#define WARDEN_PROTOCOL_ARM 3u    /* the first that knows armed restarts */
+#define WARDEN_SOCKET_FD 3
+#define WARDEN_LEASE_FD 4 /* in the agent: for WARDEN_LEASE, _HANGING and _RESTARTING alone */
+#define WARDEN_NAME_SIZE 64
+#define WARDEN_MESSAGE_SIZE_MAX (96u * 1024)
+#define WARDEN_ARMED_MAX 64 /* armed restarts at a time */
+#define WARDEN_ARM_SIZE_MAX 2048
+#define WARDEN_GROUPS_MAX 64
+#define WARDEN_CGROUP_SIZE 256
+#define WARDEN_LEFT_SIZE 96
+#define WARDEN_CHANNEL_FD 3 /* in a child that has a channel: its end of it */
+
+enum warden_message_kind {
+    /* agent → warden */
+    WARDEN_START = 1, /* struct warden_start, then its strings */
+    WARDEN_SIGNAL,    /* struct warden_signal: to the main process */
+    WARDEN_STOP,      /* struct warden_stop: signal now, kill what is left after a time */
+    WARDEN_LEASE,     /* struct warden_lease */
+    WARDEN_SHUTDOWN,  /* struct warden_header: the agent is leaving; exit once no child is left,
+                       * without restarting the agent */
+    /* warden → agent */
+    WARDEN_HELLO,       /* struct warden_hello: the first message after each start of the agent */
+    WARDEN_CHILD,       /* struct warden_child + descriptors (SCM_RIGHTS): the read ends of its
+                         * stdout and stderr, and, while it lives, our end of its channel when it
+                         * has one; none at all when it has ended and all was read */
+    WARDEN_READY,       /* struct warden_header: the list is complete, and leftovers of a former
+                         * warden are gone */
+    WARDEN_STARTED,     /* struct warden_started + descriptors as above: exec has happened */
+    WARDEN_NOT_STARTED, /* struct warden_not_started */
+    WARDEN_EXITED,      /* struct warden_exited: the main process has ended; what it has left is
+                         * asked to end as well */
+    WARDEN_EMPTY,  /* struct warden_exited: nothing of it lives any more. Always the last one */
+    WARDEN_FENCED, /* struct warden_header: the lease has ended (less its margin); what may not
+                    * outlive it is being killed */
+    /* agent → warden */
+    WARDEN_FORGET, /* struct warden_forget: the end of this child has been dealt with */
+    /* warden → agent */
+    WARDEN_UNKILLABLE, /* struct warden_unkillable: it was killed, or its lease has ended, and it
+                        * lives on: stuck in the kernel. EMPTY may follow still */
+    WARDEN_NOTIFY, /* struct warden_notify + the socket of its notices (SCM_RIGHTS): after STARTED,
+                    * and after READY for those that were there before this agent */
+    /* agent → warden */
+    WARDEN_SERVING, /* struct warden_header: the agent has all that it needs. A service manager
+                     * hears of it from the warden, its main process */
+    /* warden → agent */
+    WARDEN_PING, /* struct warden_header: no answer; the warden watches whether it is read */
+    WARDEN_LOST, /* struct warden_lost: nobody read the output of this child, and it was full */
+    /* agent → warden */
+    WARDEN_HANGING, /* struct warden_header: the agent's main loop hangs: kill and restart it */
+    WARDEN_START_RUNNER, /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
+                            that the runner has for cleaning up after RUNNER_KILL */
+    WARDEN_ASK_RUNNER,   /* struct warden_ask_runner */
+    WARDEN_ARM,    /* as WARDEN_START, but only once the previous incarnation has crashed and left
+                    * nothing. No answer: if the warden cannot do it, EXITED and EMPTY come as usual. A
+                    * stop cancels it, and so does the agent's death */
+    WARDEN_DISARM, /* struct warden_forget, of the running process */
+    /* warden → agent */
+    WARDEN_RESTARTING, /* struct warden_header, before each armed restart. It wakes nobody: the
+                        * agent reads one for each RESTARTED, so what is left when the warden dies
+                        * stands for restarts that it has not heard of */
+    WARDEN_RESTARTED,  /* struct warden_exited, instead of EXITED and EMPTY: STARTED or NOT_STARTED
+                        * of the next incarnation follows. Until WARDEN_FORGET a new agent gets it
+                        * again, with the old output, before that incarnation's CHILD */
+};
+
+/* A runner (runner/) stands between the warden and a program. Instead of the program's
+ * signals it gets these requests: signal SIGRTMIN + request, with a value (sigqueue). */
+enum runner_request {
+    RUNNER_SIGNAL,    /* send the signal `value` */
+    RUNNER_READY,     /* the program has passed its readiness check */
+    RUNNER_RELOAD,    /* run the reload commands, once for each `value` */
+    RUNNER_STOP,      /* with the signal `value` */
+    RUNNER_LAST_CALL, /* the other processes are to get that signal too */
+    RUNNER_KILL,      /* the time to stop is over */
+    RUNNER_REQUESTS
+};
+
+/* What a child may use up. */
+enum warden_resource { WARDEN_MEMORY, WARDEN_CPU, WARDEN_PIDS, WARDEN_RESOURCES };
+/* The mechanism that enforces a limit. */
+enum warden_force {
+    WARDEN_UNLIMITED, /* none was asked for */
+    WARDEN_CGROUP2,   /* by a controller of its cgroup */
+    WARDEN_CGROUP1,   /* by a cgroup in that controller's own hierarchy */
+    WARDEN_RLIMIT,    /* RLIMIT_AS for each process; RLIMIT_NPROC for the user */
+    WARDEN_NO_FORCE,  /* not enforced on this machine */
+};
+/* Whether the kernel killed a process of the child because there was no memory. */
+enum warden_oom {
+    WARDEN_OOM_NONE,
+    WARDEN_OOM_LIMIT,   /* its own limit was reached */
+    WARDEN_OOM_MACHINE, /* it was not: the machine, or a cgroup above it, had none left */
+};
+
+struct warden_header {
+    uint32_t kind;
+    uint32_t size; /* of the whole message */
+};
+
+static inline struct warden_header warden_header(enum warden_message_kind kind, size_t size)
+{
+    return (struct warden_header){.kind = kind, .size = (uint32_t)size};
+}
+
+struct warden_identity {
+    char name[WARDEN_NAME_SIZE];
+    uint64_t epoch;
+    uint32_t incarnation;
+    uint32_t slot; /* 0 from the agent in WARDEN_START */
+};
+
+/* Followed by `argument_count` + `variable_count` zero-terminated strings, then the working
+ * directory ("" for "/"). Answered by STARTED or NOT_STARTED, unless this identity is already
+ * live. */
+struct warden_start {
+    struct warden_header header;
+    struct warden_identity identity;
+    uint32_t argument_count, variable_count;
+    uint32_t set_user; /* 1: become uid, gid and groups */
+    uint32_t uid, gid, group_count;
+    uint32_t groups[WARDEN_GROUPS_MAX];
+    uint32_t umask;
+    uint32_t ends_with_lease; /* 1: dies when the lease ends */
+    int64_t shutdown_ms;      /* -1: for ever (a fence still kills) */
+    int32_t stop_signal;
+    uint32_t has_nofile; /* 0: at most 1024, the usual limit */
+    uint64_t nofile;
+    uint64_t limits[WARDEN_RESOURCES]; /* bytes, thousandths of a processor, processes; 0: none */
+    uint32_t notify;  /* 1: make the abstract socket that its variable NOTIFY_SOCKET names ("@…") */
+    uint32_t channel; /* 1: it gets a stream socket as descriptor WARDEN_CHANNEL_FD */
+};
+
+struct warden_signal {
+    struct warden_header header;
+    struct warden_identity identity;
+    int32_t signal;
+    uint32_t reserved; /* explicit padding, 0 */
+};
+
+struct warden_ask_runner {
+    struct warden_header header;
+    struct warden_identity identity;
+    uint32_t request; /* RUNNER_READY or RUNNER_RELOAD */
+    int32_t value;
+};
+
+/* The signal goes to the main process first. The others get it when that has ended, or shortly
+ * before the kill. A second stop may shorten `kill_after_ms`, but does not repeat the same signal:
+ * many programs take that as an order to exit at once. */
+struct warden_stop {
+    struct warden_header header;
+    struct warden_identity identity;
+    int32_t signal;  /* 0: kill the whole cgroup at once */
+    uint32_t extend; /* 1: no signal; what is being stopped has at least kill_after_ms from now */
+    int64_t kill_after_ms; /* -1: never */
+};
+
+/* Extends the lease, to at most `lease_ms` from now. */
+struct warden_lease {
+    struct warden_header header;
+    uint64_t end_ms;   /* absolute; an earlier end is ignored */
+    uint64_t lease_ms; /* T, for the margins */
+};
+
+struct warden_forget {
+    struct warden_header header;
+    struct warden_identity identity;
+};
+
+struct warden_unkillable {
+    struct warden_header header;
+    struct warden_identity identity;
+};
+
+/* The warden keeps the socket open, so notifications queue up in it while the agent is down. */
+struct warden_notify {
+    struct warden_header header;
+    struct warden_identity identity;
+};
+
+struct warden_lost {
+    struct warden_header header;
+    struct warden_identity identity;
+    uint64_t bytes; /* discarded since the last such message */
+};
+
+struct warden_hello {
+    struct warden_header header;
+    uint32_t protocol;
+    uint32_t weak; /* 1: no cgroups, containment is weak */
+    uint64_t lease_end_ms;
+    uint32_t child_count;            /* how many WARDEN_CHILD follow */
+    uint32_t agent_starts;           /* how often an agent was started before this one */
+    char cgroup[WARDEN_CGROUP_SIZE]; /* where the children's cgroups are made; "" when weak */
+};
+
+struct warden_child {
+    struct warden_header header;
+    struct warden_identity identity;
+    int32_t pid;        /* of the main process, also when it has ended */
+    uint32_t exec_done; /* 0: exec has not happened: STARTED or NOT_STARTED follows after READY */
+    uint32_t stopping;
+    uint32_t ended; /* 1: its main process lives no more: EXITED and EMPTY follow after READY */
+    uint64_t started_ms;
+    uint8_t limits[WARDEN_RESOURCES + 1]; /* enum warden_force; the last one is 0 */
+    uint32_t reserved;
+};
+
+struct warden_started {
+    struct warden_header header;
+    struct warden_identity identity;
+    int32_t pid;
+    uint8_t limits[WARDEN_RESOURCES + 1]; /* as above */
+    uint64_t started_ms;
+};
+
+enum warden_step {
+    WARDEN_STEP_CGROUP = 1,
+    WARDEN_STEP_CLONE, /* also: no descriptors left */
+    WARDEN_STEP_USER,
+    WARDEN_STEP_DIRECTORY,
+    WARDEN_STEP_LIMITS,
+    WARDEN_STEP_EXEC,
+    WARDEN_STEP_TABLE,  /* ENOSPC: full; EEXIST: another one of that name lives; ESHUTDOWN: leaving
+                         */
+    WARDEN_STEP_NOTIFY, /* the socket of its notices */
+    WARDEN_STEP_LEASE,  /* the lease is over, or about to end */
+};
+/* Nothing of it lives; no WARDEN_EMPTY follows. */
+struct warden_not_started {
+    struct warden_header header;
+    struct warden_identity identity;
+    uint32_t step;
+    int32_t error; /* errno */
+};
+
+struct warden_exited {
+    struct warden_header header;
+    struct warden_identity identity;
+    int32_t code;     /* of exit(), or -1 */
+    int32_t signal;   /* that ended it, or 0 */
+    uint32_t fenced;  /* 1: stopped or killed because the lease ended */
+    uint32_t stopped; /* 1: a WARDEN_STOP had been asked for */
+    uint64_t ended_ms;
+    uint32_t oom;  /* enum warden_oom, of any process of it */
+    uint32_t late; /* 1: it did not end within `limit_ms` after it was asked to, and was killed */
+    int64_t limit_ms;                  /* including later changes of the limit */
+    int32_t asked;                     /* the stop signal that was sent, or 0 */
+    uint32_t left;                     /* how many processes lived when the main one had ended */
+    char left_names[WARDEN_LEFT_SIZE]; /* their names; if late, of those killed */
+};
+
+/* Processes left by a crash delay the restart, so they get little time. Of sixty idle daemons of
+ * Debian 12, all but four stopped within this. */
+#define REST_AFTER_CRASH_MS 2000
+/* For processes left by a clean exit, if shutdown_ms is unlimited. */
+#define REST_MAX_MS 30000
+
+/* The time to stop for the processes that are left when the main one has ended unasked. */
+static inline int64_t warden_rest_ms(int64_t shutdown_ms, int code)
+{
+    if (code != 0 && (shutdown_ms < 0 || shutdown_ms > REST_AFTER_CRASH_MS))
+        return REST_AFTER_CRASH_MS;
+    return shutdown_ms < 0 ? REST_MAX_MS : shutdown_ms;
+}
+
+#endif

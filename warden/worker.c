@@ -1,0 +1,196 @@
+#include "warden/worker.h"
+#include "warden/fence.h"
+#include "warden/link.h"
+#include "warden/loop.h"
+#include "warden/request_check.h"
+#include "warden/warden_log.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define DELAY_MIN_MS 100
+#define DELAY_MAX_MS 2000
+#define LIVED_MS 10000 /* a run this long resets the back-off */
+#define EXIT_NO_WORKER 127
+
+static struct {
+    char *const *arguments;
+    pid_t pid; /* 0: none lives */
+    unsigned starts;
+    uint64_t started_ms, restart_ms;
+    uint64_t delay_ms;
+    bool retired;
+} worker;
+
+/* ---------------------------------------------------------------- the lease socket */
+
+static int lease_socket = -1;
+
+/* Takes `descriptor` over: a new agent is there. */
+static void open_lease_socket(int descriptor)
+{
+    lease_socket = descriptor;
+    if (!loop_add(descriptor, EPOLLIN, SOURCE_LEASE, 0)) log_line("listen for the lease");
+}
+
+static void close_lease_socket(void)
+{
+    if (lease_socket < 0) return;
+    close(lease_socket);
+    lease_socket = -1;
+}
+
+bool worker_announce_restart(void)
+{
+    struct warden_header message = warden_header(WARDEN_RESTARTING, sizeof message);
+    return send(lease_socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
+}
+
+void worker_receive_lease(void)
+{
+    struct warden_lease message;
+    while (lease_socket >= 0) {
+        ssize_t size = recv(lease_socket, &message, sizeof message, MSG_DONTWAIT | MSG_TRUNC);
+        /* The agent died with an announcement unread. Its last renewal can still be read. */
+        if (size < 0 && errno == ECONNRESET) continue;
+        if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
+        if (size <= 0) {
+            close_lease_socket();
+            return;
+        }
+        const char *fault = (size_t)size > sizeof message
+                                ? "it is too long"
+                                : request_check(&message, (size_t)size, NULL);
+        if (fault == NULL && message.header.kind == WARDEN_LEASE) {
+            fence_extend(&message);
+        } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
+            log_line("the agent hangs: it is killed, and another one started");
+            worker_signal(SIGKILL);
+        } else {
+            log_line("a message about the lease is refused: %s",
+                     fault != NULL ? fault : "its kind");
+        }
+    }
+}
+
+/* ---------------------------------------------------------------- the process */
+
+void worker_open(char *const *arguments)
+{
+    worker.arguments = arguments;
+    worker.delay_ms = DELAY_MIN_MS;
+    worker.restart_ms = NEVER_MS;
+}
+
+/* A session of its own, so that ctrl-C reaches the warden alone, which then tells the agent. It
+ * must outlive the warden (it empties the leftover cgroups), so there is no death signal. */
+static _Noreturn void run(int socket, int lease)
+{
+    setsid();
+    /* Either may be in the other's place. */
+    int moved = fcntl(socket, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
+    int lease_moved = fcntl(lease, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
+    dup2(moved, WARDEN_SOCKET_FD);
+    dup2(lease_moved, WARDEN_LEASE_FD);
+    syscall(SYS_close_range, WARDEN_LEASE_FD + 1, ~0U, 0);
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    execvp(worker.arguments[0], worker.arguments);
+    log_line("run the agent %s: %s", worker.arguments[0], log_why(errno));
+    _exit(EXIT_NO_WORKER);
+}
+
+static bool open_sockets(int pair[2], int lease_pair[2])
+{
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_pair) == 0) return true;
+    int saved = errno;
+    close(pair[0]);
+    close(pair[1]);
+    errno = saved;
+    return false;
+}
+
+static void start_later(void)
+{
+    if (worker.retired) return;
+    worker.restart_ms = clock_boot_ms() + worker.delay_ms;
+    loop_wake_at(worker.restart_ms);
+    worker.delay_ms *= 2;
+    if (worker.delay_ms > DELAY_MAX_MS) worker.delay_ms = DELAY_MAX_MS;
+}
+
+void worker_start(void)
+{
+    warden_assert(!worker_is_alive());
+    int pair[2], lease_pair[2];
+    worker.restart_ms = NEVER_MS;
+    if (!open_sockets(pair, lease_pair)) {
+        log_line("make the sockets for the agent: %s", log_why(errno));
+        start_later();
+        return;
+    }
+    /* fork would write to the locks of malloc and stdio, and so copy their pages. We use neither.
+     */
+    pid_t pid = _Fork();
+    if (pid == 0) run(pair[1], lease_pair[1]);
+    int saved = errno;
+    close(pair[1]);
+    close(lease_pair[1]);
+    if (pid < 0) {
+        close(pair[0]);
+        close(lease_pair[0]);
+        log_line("start the agent: %s", log_why(saved));
+        start_later();
+        return;
+    }
+    worker.pid = pid;
+    worker.started_ms = clock_boot_ms();
+    log_line("the agent is started, pid %d", pid);
+    open_lease_socket(lease_pair[0]);
+    link_open(pair[0], worker.starts++, fence_lease_end_ms());
+}
+
+bool worker_is(pid_t pid)
+{
+    return pid == worker.pid;
+}
+
+void worker_on_end(int code, int signal)
+{
+    worker.pid = 0;
+    worker_receive_lease(); /* apply its last renewal */
+    close_lease_socket();
+    link_close();
+    log_line("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
+             signal != 0 ? signal : code);
+    if (clock_boot_ms() - worker.started_ms >= LIVED_MS) worker.delay_ms = DELAY_MIN_MS;
+    start_later();
+}
+
+void worker_on_tick(uint64_t now_ms)
+{
+    if (worker.restart_ms == NEVER_MS) return;
+    if (now_ms >= worker.restart_ms) worker_start();
+    else loop_wake_at(worker.restart_ms);
+}
+
+bool worker_is_alive(void)
+{
+    return worker.pid != 0;
+}
+
+void worker_signal(int number)
+{
+    if (worker.pid != 0) kill(worker.pid, number);
+}
+
+void worker_retire(void)
+{
+    worker.retired = true;
+    worker.restart_ms = NEVER_MS;
+}
