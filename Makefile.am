@@ -1,6 +1,6 @@
 # One makefile for the whole tree; each folder adds its part in a local.mk of its own.
 ACLOCAL_AMFLAGS = -I build-aux/m4
-# The same flags for every file, so that each is compiled once; tests/check_arrows says who may use what.
+# The same flags for every file, so that each is compiled once; tests/lint/check_arrows says who may use what.
 LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(UV_CFLAGS) $(CURL_CFLAGS) $(ARCHIVE_CFLAGS) \
 	$(MHD_CFLAGS) $(GNUTLS_CFLAGS) $(YAML_CFLAGS) $(LDNS_CFLAGS) $(ZLIB_CFLAGS) $(CHECK_CFLAGS)
 AM_CPPFLAGS = -MMD -MP -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \

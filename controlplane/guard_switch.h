@@ -1,7 +1,7 @@
 /* guard_switch.h — each countermeasure against libraft asks here whether it is enabled. In the
  * program that is the constant true. Only test programs are built with BROOD_GUARD_REMOVABLE: there
  * the environment variable BROOD_TEST_WITHOUT_GUARD takes one of them out, or "all", and the
- * hazard's own tests must fail then (tests/guard_removed).
+ * hazard's own tests must fail then (tests/integration/guard_removed).
  *
  * The numbers are those of docs/decisions/0002-libraft-guarded.md. */
 #ifndef BROOD_CONTROLPLANE_GUARD_SWITCH_H

@@ -15,20 +15,20 @@ include tests/unit/cli/local.mk
 include tests/unit/libbrood/local.mk
 include tests/simulation/local.mk
 include tests/integration/local.mk
-include tests/e2e/local.mk
-include tests/partitions/local.mk
-include tests/linearizability/local.mk
-include tests/web/local.mk
+include tests/system/e2e/local.mk
+include tests/system/partitions/local.mk
+include tests/system/linearizability/local.mk
+include tests/system/web/local.mk
 include tests/fuzz/local.mk
 include tests/bench/local.mk
-include tests/torture/local.mk
+include tests/system/torture/local.mk
 TESTS += $(check_PROGRAMS)
 if !HAVE_CHECK
 check-local:
 	@echo "error: Check is missing (Debian: check): no unit test was built. Install it, then configure again" >&2; exit 1
 endif
-EXTRA_DIST += tests/patience.h tests/build_again tests/guard_removed tests/manual tests/operating tests/check_arrows tests/check_argument_order tests/examples/check tests/check_purity tests/pure_symbols tests/packages/run tests/fresh/run tests/fresh/boot
-EXTRA_DIST += tests/import tests/openapi
-EXTRA_DIST += $(wildcard $(srcdir)/tests/*/*.py)
-EXTRA_DIST += tests/daemons/run
-EXTRA_DIST += tests/tree.py tests/check_references tests/check_sizes tests/check_words
+EXTRA_DIST += tests/lib/patience.h tests/lint/check_rebuild tests/integration/guard_removed tests/lint/check_manual tests/system/operating/run tests/lint/check_arrows tests/lint/check_argument_order tests/system/examples/check tests/lint/check_purity tests/lint/pure_symbols tests/system/packages/run tests/system/fresh/run tests/system/fresh/boot
+EXTRA_DIST += tests/system/import tests/system/openapi
+EXTRA_DIST += $(wildcard $(srcdir)/tests/*/*.py $(srcdir)/tests/system/*/*.py)
+EXTRA_DIST += tests/system/daemons/run
+EXTRA_DIST += tests/lint/tree.py tests/lint/check_references tests/lint/check_sizes

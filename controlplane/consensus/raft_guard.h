@@ -1,7 +1,7 @@
 /* raft_guard.h — closes libraft 0.15's known holes from outside, over its public struct raft_io.
  *
  * The holes are listed in guard_switch.h and in docs/decisions/0002-libraft-guarded.md, which
- * also says how. Each has a test that fails without the guard (tests/guard_removed).
+ * also says how. Each has a test that fails without the guard (tests/integration/guard_removed).
  *
  * Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H

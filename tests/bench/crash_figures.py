@@ -78,7 +78,7 @@ def say_times(name, times):
 def measure(bench, title, count, rounds, *options):
     cluster = bench.cluster(agents=1)
     try:
-        command = [os.path.join(bench.options.tools, "tests/e2e/witness"), cluster.testimony, *options]
+        command = [os.path.join(bench.options.tools, "tests/system/e2e/witness"), cluster.testimony, *options]
         names = [f"child-{number}" for number in range(count)]
         cluster.apply([{"name": name, "command": command, **AT_ONCE} for name in names])
         cluster.wait_all_running(count)

@@ -84,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     return 0;
 }
 
-/* The cases of tests/import, each with its .env. */
+/* The cases of tests/system/import, each with its .env. */
 void fuzz_seed(GPtrArray *corpus)
 {
     static const char *const more[] = {
@@ -96,7 +96,7 @@ void fuzz_seed(GPtrArray *corpus)
     for (size_t i = 0; i < G_N_ELEMENTS(more); i++)
         g_ptr_array_add(corpus, g_bytes_new_static(more[i], strlen(more[i])));
     g_autofree char *pattern =
-        g_strconcat(g_getenv("srcdir") ?: ".", "/tests/import/cases/*/", NULL);
+        g_strconcat(g_getenv("srcdir") ?: ".", "/tests/system/import/cases/*/", NULL);
     glob_t cases;
     if (glob(pattern, 0, NULL, &cases) != 0) g_error("nothing matches %s", pattern);
     for (char **folder = cases.gl_pathv; *folder != NULL; folder++) {

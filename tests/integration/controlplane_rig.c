@@ -1,6 +1,6 @@
 #include "tests/integration/controlplane_rig.h"
-#include "tests/patience.h"
-#include "tests/unit/ports.h"
+#include "tests/lib/patience.h"
+#include "tests/lib/ports.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <check.h>
 #include <errno.h>

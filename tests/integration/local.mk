@@ -6,7 +6,7 @@ tests_integration_test_warden_SOURCES = tests/integration/test_warden.c \
 	tests/integration/test_warden_armed.c \
 	tests/integration/test_warden_notify.c tests/integration/test_warden_output.c tests/integration/test_warden_stop.c \
 	tests/integration/test_warden.h tests/integration/warden_rig.c tests/integration/warden_rig.h \
-	tests/unit/cases.c tests/unit/cases.h
+	tests/lib/cases.c tests/lib/cases.h
 tests_integration_test_warden_LDADD = $(CHECK_LIBS)
 EXTRA_tests_integration_test_warden_DEPENDENCIES = brood-warden tests/integration/brood-warden-bare
 
@@ -25,7 +25,7 @@ tests_integration_test_supervision_LDADD = $(AGENT_LIBS) controlplane/libcontrol
 	$(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 PEER_FILES = tests/integration/peer_files.c tests/integration/peer_files.h
-SCRATCH = tests/integration/scratch.c tests/integration/scratch.h tests/unit/ports.c tests/unit/ports.h
+SCRATCH = tests/lib/scratch.c tests/lib/scratch.h tests/lib/ports.c tests/lib/ports.h
 RAFT_RIG = tests/integration/raft_rig.h tests/integration/raft_rig_member.c tests/integration/raft_rig_cluster.c \
 	$(PEER_FILES) $(SCRATCH)
 # Real raft nodes with real files: one, three, and three with strangers at their ports.
@@ -53,7 +53,7 @@ check_PROGRAMS += tests/integration/test_peer_stream
 tests_integration_test_peer_stream_SOURCES = tests/integration/test_peer_stream.c \
 	tests/integration/test_peer_stream_renewal.c tests/integration/test_peer_stream_strangers.c \
 	tests/integration/test_peer_stream_tls.c \
-	tests/integration/peer_rig.c tests/integration/peer_rig.h tests/unit/ports.c tests/unit/ports.h $(PEER_FILES)
+	tests/integration/peer_rig.c tests/integration/peer_rig.h tests/lib/ports.c tests/lib/ports.h $(PEER_FILES)
 tests_integration_test_peer_stream_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/integration/test_fixture
@@ -63,7 +63,7 @@ tests_integration_test_fixture_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 # A whole control plane of one server in one process, called by many threads.
 check_PROGRAMS += tests/integration/test_controlplane
 tests_integration_test_controlplane_SOURCES = tests/integration/test_controlplane.c tests/integration/test_controlplane_ends.c \
-	tests/integration/controlplane_rig.c tests/integration/controlplane_rig.h tests/unit/ports.c tests/unit/ports.h \
+	tests/integration/controlplane_rig.c tests/integration/controlplane_rig.h tests/lib/ports.c tests/lib/ports.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
 tests_integration_test_controlplane_LDADD = $(SERVER_LIBS) $(CHECK_LIBS) -lpthread
 endif

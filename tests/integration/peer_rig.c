@@ -1,6 +1,6 @@
 /* peer_rig.c — see the header. */
 #include "tests/integration/peer_rig.h"
-#include "tests/unit/ports.h"
+#include "tests/lib/ports.h"
 
 #include <netinet/in.h>
 #include <signal.h>

@@ -4,7 +4,7 @@
 
 #include "controlplane/peers/peer_stream.h"
 #include "tests/integration/peer_files.h"
-#include "tests/patience.h"
+#include "tests/lib/patience.h"
 
 #include <check.h>
 #include <stdbool.h>

@@ -3,9 +3,9 @@
 #include "raft_fsm/state.h"
 #include "tests/integration/peer_files.h"
 #include "tests/integration/raft_rig.h"
-#include "tests/integration/scratch.h"
-#include "tests/patience.h"
-#include "tests/unit/ports.h"
+#include "tests/lib/patience.h"
+#include "tests/lib/ports.h"
+#include "tests/lib/scratch.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* test_peer_stream_renewal.c — secrets and certificates that are replaced while the servers run. */
 #include "tests/integration/peer_rig.h"
-#include "tests/patience.h"
+#include "tests/lib/patience.h"
 
 #include <glib/gstdio.h>
 #include <string.h>

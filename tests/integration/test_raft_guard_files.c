@@ -1,8 +1,8 @@
 /* test_raft_guard_files.c — the guard against those holes of libraft that show on real files only:
  * H1, H2, H5, H6, H21. The others: tests/unit/controlplane/test_raft_guard*.c. */
 #include "tests/integration/files_rig.h"
-#include "tests/integration/scratch.h"
-#include "tests/unit/ports.h"
+#include "tests/lib/ports.h"
+#include "tests/lib/scratch.h"
 
 #include <errno.h>
 #include <glib/gstdio.h>

@@ -4,8 +4,8 @@
 #include "controlplane/consensus/raft_inspect.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "tests/integration/raft_rig.h"
-#include "tests/integration/scratch.h"
-#include "tests/unit/ports.h"
+#include "tests/lib/ports.h"
+#include "tests/lib/scratch.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

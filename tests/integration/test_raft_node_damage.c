@@ -4,8 +4,8 @@
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "tests/integration/raft_rig.h"
-#include "tests/integration/scratch.h"
-#include "tests/unit/ports.h"
+#include "tests/lib/ports.h"
+#include "tests/lib/scratch.h"
 
 #include <fcntl.h>
 #include <glib/gstdio.h>

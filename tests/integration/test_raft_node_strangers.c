@@ -2,7 +2,7 @@
  */
 #include "controlplane/peers/peer_hello.h"
 #include "tests/integration/raft_rig.h"
-#include "tests/patience.h"
+#include "tests/lib/patience.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -2,7 +2,7 @@
 #include "tests/integration/test_warden.h"
 #include "model/limits.h"
 #include "tests/integration/warden_rig.h"
-#include "tests/unit/cases.h"
+#include "tests/lib/cases.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 # tests/unit/agent
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/agent/test_agent
-tests_unit_agent_test_agent_SOURCES = tests/unit/agent/test_main.c tests/unit/cases.c tests/unit/cases.h tests/unit/busy_daemon.c tests/unit/busy_daemon.h tests/unit/agent/suites.h \
+tests_unit_agent_test_agent_SOURCES = tests/unit/agent/test_main.c tests/lib/cases.c tests/lib/cases.h tests/lib/busy_daemon.c tests/lib/busy_daemon.h tests/unit/agent/suites.h \
 	tests/unit/agent/fake_server.c tests/unit/agent/fake_server.h \
 	tests/unit/agent/test_agent_http.c tests/unit/agent/test_launch.c \
 	tests/unit/agent/test_message_request.c tests/unit/agent/test_secret_mask.c tests/unit/agent/test_session.c \

@@ -1,9 +1,9 @@
 #include "agent/agent_http.h"
 #include "base/clock.h"
 #include "client/client.h"
-#include "tests/patience.h"
+#include "tests/lib/busy_daemon.h"
+#include "tests/lib/patience.h"
 #include "tests/unit/agent/suites.h"
-#include "tests/unit/busy_daemon.h"
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>

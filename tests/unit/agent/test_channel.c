@@ -1,6 +1,6 @@
 #include "agent/messages/channel.h"
 #include "base/clock.h"
-#include "tests/patience.h"
+#include "tests/lib/patience.h"
 #include "tests/unit/agent/suites.h"
 #include <errno.h>
 #include <fcntl.h>

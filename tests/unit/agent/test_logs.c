@@ -3,7 +3,7 @@
 #include "agent/logs/logs.h"
 #include "base/clock.h"
 #include "model/limits.h"
-#include "tests/patience.h"
+#include "tests/lib/patience.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
 #include <glib/gstdio.h>

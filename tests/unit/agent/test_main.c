@@ -1,5 +1,5 @@
+#include "tests/lib/cases.h"
 #include "tests/unit/agent/suites.h"
-#include "tests/unit/cases.h"
 
 int main(void)
 {

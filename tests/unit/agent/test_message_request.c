@@ -3,7 +3,7 @@
 #include "agent/agent_http.h"
 #include "base/clock.h"
 #include "client/client.h"
-#include "tests/patience.h"
+#include "tests/lib/patience.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "client/endpoints.h"
-#include "tests/patience.h"
+#include "tests/lib/patience.h"
 #include "tests/unit/agent/fake_server.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>

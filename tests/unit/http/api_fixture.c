@@ -6,8 +6,8 @@
 #include "http/http_thread.h"
 #include "raft_fsm/era.h"
 #include "server/server.h"
-#include "tests/patience.h"
-#include "tests/unit/ports.h"
+#include "tests/lib/patience.h"
+#include "tests/lib/ports.h"
 
 #include <arpa/inet.h>
 #include <check.h>

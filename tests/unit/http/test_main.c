@@ -1,4 +1,4 @@
-#include "tests/unit/cases.h"
+#include "tests/lib/cases.h"
 #include "tests/unit/http/suites.h"
 
 int main(void)

@@ -1,4 +1,4 @@
-#include "tests/unit/busy_daemon.h"
+#include "tests/lib/busy_daemon.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 

@@ -1,0 +1,320 @@
+"""A real cluster in a directory of its own: starting, awaiting and stopping it, its API, and what its children recorded."""
+
+import http.client
+import json
+import os
+import shutil
+import signal
+import ssl
+import subprocess
+import threading
+import time
+import urllib.parse
+
+from harness import Failure, expect, expect_equal, kill_all, process_lives, processes_of, remark, wait_until
+from programs import UNREACHABLE, Agent, Program, Server, connect, exchange, fetch
+
+
+class Cluster:
+    """Servers and agents, each a child of this process. `tools` has `build`, the build directory, and `slow`, the factor by which
+    all time limits are stretched. A subclass adjusts its programs in `new_server` and `new_agent`."""
+
+    def __init__(self, tools, directory, port, servers=3, agents=0):
+        self.build, self.slow = tools.build, tools.slow
+        self.brood, self.witness = os.path.join(self.build, "brood"), os.path.join(self.build, "tests/system/e2e/witness")
+        self.directory, self.port = directory, port
+        self.data, self.testimony = os.path.join(directory, "data"), os.path.join(directory, "testimony")
+        self.server_count, self.agent_count = servers, agents
+        self.programs = {}  # by name, in the order of starting
+        self.may_overlap = set()  # names whose partition policy allows two processes at once
+        self.environment = {}  # added for the command line
+        self._local = threading.local()
+        os.makedirs(self.data, exist_ok=True)
+        os.makedirs(self.testimony, exist_ok=True)
+
+    def install(self, build):
+        """Runs copies of `build`'s programs from now on. Earlier copies are replaced by rename, as a package manager does."""
+        self.brood = os.path.join(self.directory, "bin", "brood")
+        place = os.path.dirname(self.brood)
+        os.makedirs(place, exist_ok=True)
+        for name in ("brood", "brood-warden", "brood-runner", "brood-unpack", "brood-dns.so"):
+            if not os.path.exists(os.path.join(build, name)):
+                continue  # an older build has fewer
+            shutil.copy2(os.path.join(build, name), os.path.join(place, name + ".new"))
+            os.rename(os.path.join(place, name + ".new"), os.path.join(place, name))
+
+    # ------------------------------------------------------------ starting and stopping
+
+    def new_server(self, number):
+        return Server(self, number, self.address(number), self.addresses())
+
+    def new_agent(self, node):
+        return Agent(self, node, os.path.join(self.data, f"agent-{node}"), ",".join(self.addresses()))
+
+    def new_programs(self):
+        return [*map(self.new_server, self.numbers()), *(self.new_agent(f"n{i + 1}") for i in range(self.agent_count))]
+
+    def start(self, seconds=30):
+        """Starts every program that does not run, and waits until the cluster is ready."""
+        self.programs = self.programs or {program.name: program for program in self.new_programs()}
+        for program in self.programs.values():
+            if not program.lives():
+                program.start()
+        self.wait_ready(seconds)
+
+    def ready(self):
+        """Whether all servers serve and all nodes are ready. May raise what `wait_until` counts as not yet."""
+        for number in self.numbers():
+            answer = fetch(self.address(number), "GET", "/readyz", timeout=2)
+            expect(answer.status == 200, f"server {number} is not ready: {answer}")
+        return not self.agent_count or [node["state"] for node in self.nodes(timeout=2)].count("ready") == self.agent_count
+
+    def wait_ready(self, seconds=30):
+        wait_until("all servers and agents are ready", self.ready, seconds * self.slow, 0.05)
+
+    def stop(self, signal_number=signal.SIGTERM):
+        """Ends the agents, then the servers. Fails if any process is left behind."""
+        try:
+            for program in reversed(self.programs.values()):
+                program.end(signal_number)
+        except subprocess.TimeoutExpired as error:
+            raise Failure(f"{program.name} did not end within {error.timeout:.0f} s after {signal_number.name}") from None
+        finally:
+            left = processes_of(self.directory)
+            kill_all(left)
+        expect(not left, f"processes were left behind: {left}")
+
+    # ------------------------------------------------------------ processes
+
+    def numbers(self):
+        return list(range(1, self.server_count + 1))
+
+    def server(self, number):
+        return self.programs[f"server-{number}"]
+
+    def running(self):
+        return [server for server in map(self.server, self.numbers()) if server.lives() and not server.frozen]
+
+    def pid(self, unit):
+        """From the pid file of a unit such as server-1, agent-n1 or warden-n1; None while it does not run."""
+        try:
+            with open(os.path.join(self.data, unit + ".pid"), encoding="ascii") as file:
+                pid = int(file.read())
+        except (OSError, ValueError):
+            return None
+        return pid if process_lives(pid) else None
+
+    def kill(self, unit, signal_number=signal.SIGKILL):
+        pid = wait_until(f"{unit} lives", lambda: self.pid(unit))
+        os.kill(pid, signal_number)
+        return pid
+
+    def kill_node(self, node):
+        """As a power cut of its machine, as far as its children can tell. The warden is halted first: either would replace the other."""
+        warden = self.kill(f"warden-{node}", signal.SIGSTOP)
+        self.kill(f"agent-{node}")
+        os.kill(warden, signal.SIGKILL)
+
+    def units(self):
+        return ([f"server-{i}" for i in range(1, self.server_count + 1)] +
+                [f"{kind}-n{i}" for kind in ("agent", "warden") for i in range(1, self.agent_count + 1)])
+
+    def leader(self):
+        """The number of a server that claims to lead; None while none does."""
+        for server in self.running():
+            view = server.ask("GET", "/v1/cluster?stale", timeout=1)[1]
+            if view and view["leader"] and int(view["leader"]["id"]) == server.number:
+                return server.number
+        return None
+
+    def wait_leader(self, *but, seconds=10):
+        """Waits for a leader that is none of `but`."""
+        return wait_until("there is a leader", lambda: (leader := self.leader()) not in but and leader, seconds * self.slow, 0.05)
+
+    # ------------------------------------------------------------ HTTP
+
+    def address(self, server=1):
+        return f"127.0.0.1:{self.port + 10 * (server - 1)}"
+
+    def addresses(self):
+        return [self.address(number) for number in self.numbers()]
+
+    def url(self, server=1):
+        return f"http://{self.address(server)}"
+
+    def request(self, method, path, body=None, server=1, headers=None, timeout=30, again=True):
+        """One request, as in `exchange`. A 503 `no_leader` means that nothing has happened and the client should repeat the request:
+        with `again` that is done for half a second."""
+        patience = time.monotonic() + 0.5 * self.slow
+        while True:
+            answer = self._request(method, path, body, server, headers, timeout)
+            if not again or answer.status != 503 or b'"no_leader"' not in answer.body or time.monotonic() > patience:
+                return answer
+            time.sleep(0.02)
+
+    def _request(self, method, path, body, server, headers, timeout):
+        connections = self._local.__dict__.setdefault("connections", {})
+        kept = connections.get(server)
+        if kept is not None and kept.sock is not None:
+            # The server may have closed this thread's last connection, so only what is safe to repeat is sent on it.
+            if method == "GET":
+                try:
+                    kept.sock.settimeout(timeout)
+                    return exchange(kept, method, path, body, headers)
+                except (ConnectionError, ssl.SSLError, http.client.HTTPException):
+                    pass
+            kept.close()
+        connections[server] = connect(self.address(server), timeout)
+        return exchange(connections[server], method, path, body, headers)
+
+    def get(self, path, **options):
+        return self.request("GET", path, **options)
+
+    def ask(self, method, path, body=None, status=(200,), **options):
+        """A request whose status must be one of these; returns the JSON."""
+        answer = self.request(method, path, body, **options)
+        statuses = status if isinstance(status, tuple) else (status,)
+        expect(answer.status in statuses, f"{method} {path}: expected {statuses}, got {answer}")
+        return answer.json if answer.body else None
+
+    # ------------------------------------------------------------ reading the state
+
+    def nodes(self, **options):
+        return self.ask("GET", "/v1/nodes", **options)["items"]
+
+    def node(self, name):
+        return self.ask("GET", f"/v1/nodes/{name}")
+
+    def child(self, name, **options):
+        return self.ask("GET", f"/v1/children/{name}", **options)
+
+    def children(self, query="", **options):
+        items, cursor = [], ""
+        while True:
+            more = f"&cursor={urllib.parse.quote(cursor)}" if cursor else ""
+            page = self.ask("GET", f"/v1/children?limit=1000{query and '&' + query}{more}", **options)
+            items += page["items"]
+            cursor = page["next_cursor"]
+            if not cursor:
+                return items
+
+    def events(self, after=0, query="", server=1):
+        """All events that this server has after `after`, up to what it has now."""
+        answer = fetch(self.address(server), "GET", f"/v1/events?follow=false&after={after}{query and '&' + query}", timeout=30 * self.slow)
+        expect_equal(answer.status, 200, "GET /v1/events")
+        return [json.loads(line) for line in answer.body.splitlines() if line.strip()]
+
+    # ------------------------------------------------------------ children
+
+    def has_cgroups(self):
+        return all(node["containment"] != "weak" for node in self.nodes())
+
+    def witness_spec(self, name, *options, **fields):
+        if "fork" in options and not self.has_cgroups():
+            remark("without grandchildren: only cgroups find them")
+            options = [option for option in options if option != "fork"]
+        spec = {"name": name, "command": [self.witness, self.testimony, *options]}
+        spec.update(fields)
+        return spec
+
+    def put(self, spec, wait="running", seconds=15, status=(200, 201), **options):
+        # stable_ms=0: the scenario itself checks whether the child stays up.
+        query = f"?wait={wait}&timeout_ms={int(seconds * 1000 * self.slow)}&stable_ms=0" if wait else ""
+        return self.ask("PUT", f"/v1/children/{spec['name']}{query}", spec, status,
+                        timeout=seconds * self.slow + 5, **options)
+
+    def apply(self, children, **fields):
+        return self.ask("POST", "/v1/apply", dict(fields, children=children), timeout=30 * self.slow)
+
+    def wait_all_running(self, count, seconds=30, query=""):
+        def running():
+            found = self.children("state=running" + (query and "&" + query))
+            return found if len(found) == count else None
+        return wait_until(f"{count} children run", running, seconds * self.slow, 0.1)
+
+    def wait_state(self, name, *states, seconds=10):
+        def reached():
+            child = self.child(name)
+            return child if child["state"] in states else None
+        return wait_until(f"{name} is {' or '.join(states)}", reached, seconds * self.slow)
+
+    def run(self, *arguments, timeout=30, server=1, stdin=None):
+        """The command line, against this cluster. Returns the finished process."""
+        return subprocess.run([self.brood, "--server", self.url(server), *arguments], capture_output=True, text=True,
+                              timeout=timeout * self.slow, input=stdin, env=dict(os.environ, **self.environment), check=False)
+
+    # ------------------------------------------------------------ what the children recorded (tests/system/e2e/witness.c)
+
+    def testimony_of(self, name):
+        """A list of (word, fence, pid, ns, node), in the order of writing."""
+        try:
+            with open(os.path.join(self.testimony, name), encoding="ascii") as file:
+                return [(word, int(fence), int(pid), int(ns), node) for word, fence, pid, ns, node in map(str.split, file)]
+        except FileNotFoundError:
+            return []
+
+    def testimonies(self):
+        return {name: self.testimony_of(name) for name in os.listdir(self.testimony) if not name.endswith(".lock")}
+
+    def check_testimonies(self):
+        """No name ever had two live processes, and its fencing token grew with every start."""
+        faults = []
+        for name, lines in self.testimonies().items():
+            if name in self.may_overlap:
+                continue
+            fence, pid = 0, 0
+            for word, line_fence, line_pid, _, node in lines:
+                if word == "overlap":
+                    faults.append(f"{name}: pid {line_pid} was started on {node} while another process of it lived")
+                elif word == "start":
+                    if line_fence <= fence:
+                        faults.append(f"{name}: fence {line_fence} was started after {fence}")
+                    fence, pid = line_fence, line_pid
+                elif line_pid != pid:
+                    faults.append(f"{name}: pid {line_pid} lives although {pid} was started after it")
+        expect(not faults, "; ".join(faults[:5]) + (f" and {len(faults) - 5} more" if len(faults) > 5 else ""))
+
+    def starts(self, name):
+        return [line for line in self.testimony_of(name) if line[0] == "start"]
+
+    def check_sanitizers(self):
+        for name in sorted(os.listdir(self.directory)):
+            if name.startswith("sanitizer."):
+                with open(os.path.join(self.directory, name), encoding="utf-8", errors="replace") as file:
+                    raise Failure(f"the sanitizer reported:\n{file.read()[:6000]}")
+
+
+class DevCluster(Cluster):
+    """A cluster run by `brood dev`, which restarts a server or an agent that ends, unless `restart` is off.
+    `installed`: it runs copies of the programs that `install` can replace; at first those of the build in $BROOD_FORMER, if set.
+    `election_ms` is multiplied by --slow."""
+
+    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None, restart=True, installed=False, election_ms=None):
+        super().__init__(tools, directory, port, servers, agents)
+        self.lease_ms, self.restart = lease_ms or int(3000 * self.slow), restart
+        self.timers = ["--election-ms", str(int(election_ms * self.slow))] if election_ms else []
+        if installed:
+            self.install(os.environ.get("BROOD_FORMER", self.build))
+
+    def new_programs(self):
+        return [Program(self, "dev", [
+            self.brood, "dev", "--servers", str(self.server_count), "--agents", str(self.agent_count), "--data-dir", self.data,
+            "--http-port", str(self.port), "--lease-ms", str(self.lease_ms), *self.timers, *([] if self.restart else ["--no-restart"])])]
+
+    def ready(self):
+        """Also waits until each server has written its version, so that no scenario finds that write among its events.
+        Older builds have no such field."""
+        self.programs["dev"].expect_alive()
+        return super().ready() and all(server.get("version", "?") for server in self.ask("GET", "/v1/cluster")["servers"])
+
+    def leader(self):
+        """The number of the server that leads, according to the first server that names a living one."""
+        for server in self.numbers():
+            try:
+                answer = self.get("/v1/cluster?stale", server=server, timeout=1)
+                leader = answer.json["leader"]["id"] if answer.status == 200 and answer.json["leader"] else 0
+            except (*UNREACHABLE, ValueError, KeyError):
+                continue
+            if leader and self.pid(f"server-{leader}"):
+                return int(leader)
+        raise Failure("no server knows a living leader")

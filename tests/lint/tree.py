@@ -1,0 +1,41 @@
+"""The source tree as text, for the checks that read it. Needs no git: they run in a tarball, too."""
+
+import os
+import re
+
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+NOT_SOURCE = re.compile(r"\.(?!ci$)|build(?!-aux$)|brood-|autom4te|__pycache__|corpus$")
+GENERATED = re.compile(r"Makefile\.in$|aclocal\.m4$|configure~?$|config\.h\.in~?$|"
+                       r"build-aux/(ar-lib|compile|depcomp|install-sh|missing|test-driver)$")
+
+
+def paths(*endings):
+    """Each file that somebody wrote, relative to the root; with `endings`, those that end so."""
+    for directory, folders, files in os.walk(ROOT):
+        folders[:] = sorted(name for name in folders if not NOT_SOURCE.match(name))
+        for name in sorted(files):
+            path = os.path.relpath(os.path.join(directory, name), ROOT)
+            if path.endswith(endings or "") and not GENERATED.match(path):
+                yield path
+
+
+def read(path):
+    """Its text; empty for what is no text."""
+    try:
+        with open(os.path.join(ROOT, path), encoding="utf-8") as file:
+            return file.read()
+    except UnicodeDecodeError:
+        return ""
+
+
+def place(path, match):
+    """FILE:LINE of a match in the text of `path`."""
+    return "%s:%d" % (path, match.string.count("\n", 0, match.start()) + 1)
+
+
+def verdict(count, things, faults):
+    """Prints the faults and the line that ./runtests shows; the exit code."""
+    for fault in faults:
+        print("error:", fault)
+    print(f"# detail: {count} {things}, {len(faults)} faults")
+    return 1 if faults or count == 0 else 0

@@ -1,0 +1,17 @@
+# tests/system/partitions: real programs on machines of their own (network namespaces), whose wires, clocks and disks break.
+# Run by tests/system/partitions/run, and by `make partitions`.
+noinst_PROGRAMS += tests/system/partitions/forwarder tests/system/partitions/clock.so
+tests_system_partitions_forwarder_SOURCES = tests/system/partitions/forwarder.c
+tests_system_partitions_forwarder_CFLAGS = -std=gnu11 $(WARNING_FLAGS)
+tests_system_partitions_forwarder_LDFLAGS =
+# Never with sanitizers: it is loaded before them.
+tests_system_partitions_clock_so_SOURCES = tests/system/partitions/clock.c
+tests_system_partitions_clock_so_CFLAGS = -std=gnu11 -fPIC $(WARNING_FLAGS)
+tests_system_partitions_clock_so_LDFLAGS = -shared
+
+EXTRA_DIST += tests/system/partitions/run
+
+.PHONY: partitions
+partitions: all
+	$(top_srcdir)/tests/system/partitions/run --build .
+EXTRA_DIST += tests/system/partitions/proxies
