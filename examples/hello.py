@@ -32,7 +32,13 @@ def take(line):
     if kind == "message":
         crash = isinstance(body, dict) and body.get("type") == "crash"
         if "id" in message:  # a call: the reply names its id
-            say({"type": "reply", "id": message["id"], "body": status(crashing=True) if crash else status()})
+            say(
+                {
+                    "type": "reply",
+                    "id": message["id"],
+                    "body": status(crashing=True) if crash else status(),
+                }
+            )
         if crash:
             os.abort()
     elif kind == "begin_handoff" or (kind == "resolve_conflict" and "id" in message):

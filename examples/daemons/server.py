@@ -21,7 +21,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
-with http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["BROOD_PORT_HTTP"])), Handler) as server:
+with http.server.ThreadingHTTPServer(
+    ("127.0.0.1", int(os.environ["BROOD_PORT_HTTP"])), Handler
+) as server:
     server.daemon_threads = False  # so that closing waits for them
     threading.Thread(target=server.serve_forever, daemon=True).start()
     while signal.sigwait(SIGNALS) == signal.SIGHUP:

@@ -41,10 +41,12 @@ def note(text):
 
 def busy_share(seconds=0.3):
     """The share of all processors that is busy during `seconds`."""
+
     def look():
         with open("/proc/stat", encoding="ascii") as file:
             fields = [int(field) for field in file.readline().split()[1:9]]
         return sum(fields), fields[3] + fields[4]
+
     before = look()
     time.sleep(seconds)
     after = look()
@@ -54,7 +56,9 @@ def busy_share(seconds=0.3):
 def note_machine():
     """Prints the load, because figures from a busy machine are worth little."""
     load = os.getloadavg()
-    note(f"machine: {os.cpu_count()} processors, load {load[0]:.2f} {load[1]:.2f}, {busy_share():.0%} busy before this begins")
+    note(
+        f"machine: {os.cpu_count()} processors, load {load[0]:.2f} {load[1]:.2f}, {busy_share():.0%} busy before this begins"
+    )
 
 
 def median(values):
@@ -65,7 +69,11 @@ class Table:
     """Collects several values per cell; prints one combined figure for each cell, then the table."""
 
     def __init__(self, title, columns):
-        self.title, self.columns, self.rows = title, columns, {}  # columns: name → (unit, how several values become one)
+        self.title, self.columns, self.rows = (
+            title,
+            columns,
+            {},
+        )  # columns: name → (unit, how several values become one)
 
     def add(self, row, **values):
         cells = self.rows.setdefault(row, {})
@@ -80,7 +88,13 @@ class Table:
                 value = combine(cells[name]) if cells.get(name) else None
                 if value is not None:
                     say(re.sub(r"[^a-z0-9]+", "_", f"{self.title}_{row}_{name}"), value, unit)
-                line.append("-" if value is None else f"{value:.4g}" if isinstance(value, float) and value < 1000 else f"{value:.0f}")
+                line.append(
+                    "-"
+                    if value is None
+                    else f"{value:.4g}"
+                    if isinstance(value, float) and value < 1000
+                    else f"{value:.0f}"
+                )
             lines.append(line)
         note_table(lines)
 
@@ -88,7 +102,14 @@ class Table:
 def note_table(lines):
     widths = [max(len(line[i]) for line in lines) for i in range(len(lines[0]))]
     for line in lines:
-        note("| " + " | ".join(cell.ljust(widths[i]) if i == 0 else cell.rjust(widths[i]) for i, cell in enumerate(line)) + " |")
+        note(
+            "| "
+            + " | ".join(
+                cell.ljust(widths[i]) if i == 0 else cell.rjust(widths[i])
+                for i, cell in enumerate(line)
+            )
+            + " |"
+        )
 
 
 def note_verdicts(title, rows):
@@ -115,7 +136,10 @@ def percentile(values, share):
 def cluster_ask(address, method, path, body=None, timeout=10):
     """(status, JSON or text); a connection of its own. OSError when nobody answers."""
     answer = fetch(address, method, path, body, timeout)
-    return answer.status, answer.json if "json" in answer.headers.get("Content-Type", "") else answer.text
+    return (
+        answer.status,
+        answer.json if "json" in answer.headers.get("Content-Type", "") else answer.text,
+    )
 
 
 class Bench:
@@ -137,9 +161,23 @@ class Bench:
         return made
 
     def wrk(self, name, url, connections, script=None, **environment):
-        command = ["wrk", "-t1", f"-c{connections}", f"-d{self.seconds}s", "--timeout", "5s", "--latency"]
+        command = [
+            "wrk",
+            "-t1",
+            f"-c{connections}",
+            f"-d{self.seconds}s",
+            "--timeout",
+            "5s",
+            "--latency",
+        ]
         command += ["-s", os.path.join(HERE, script)] if script else []
-        done = subprocess.run(command + [url], capture_output=True, text=True, env=dict(os.environ, **environment), check=False)
+        done = subprocess.run(
+            command + [url],
+            capture_output=True,
+            text=True,
+            env=dict(os.environ, **environment),
+            check=False,
+        )
         rate = re.search(r"Requests/sec:\s+([\d.]+)", done.stdout)
         if not rate:
             note(f"{name}: wrk said {done.stdout[-200:]} {done.stderr[-200:]}")
@@ -160,8 +198,15 @@ class Bench:
 def apply_nowhere(cluster, count, prefix="k", server=None):
     server = server or cluster.leader()
     for start in range(0, count, 1000):
-        children = [{"name": f"{prefix}{i:05}", "command": ["/usr/bin/app", "--port", "8080"], "env": {"MODE": "prod", "COUNT": "0"},
-                     **NOWHERE} for i in range(start, min(count, start + 1000))]
+        children = [
+            {
+                "name": f"{prefix}{i:05}",
+                "command": ["/usr/bin/app", "--port", "8080"],
+                "env": {"MODE": "prod", "COUNT": "0"},
+                **NOWHERE,
+            }
+            for i in range(start, min(count, start + 1000))
+        ]
         cluster.ask("POST", "/v1/apply", {"children": children}, server=server)
 
 

@@ -23,6 +23,7 @@ def peaks_kib(cluster):
     def peak(unit):
         with open(f"/proc/{cluster.pid(unit)}/status", encoding="ascii") as file:
             return int(re.search(r"VmHWM:\s+(\d+)", file.read()).group(1))
+
     return [peak(unit) for unit in cluster.units()]
 
 
@@ -38,16 +39,37 @@ def push(cluster, path):
 
 def run_on_each_node(cluster, blob):
     name = "b" + blob[:8]
-    cluster.apply([{"name": name, "count": 3, "command": ["sleep", "1000"], "artifacts": [{"blob": blob, "to": "file"}],
-                    "groups": [name], "placement": {"apart_from": [f"group:{name}"]}}])
+    cluster.apply(
+        [
+            {
+                "name": name,
+                "count": 3,
+                "command": ["sleep", "1000"],
+                "artifacts": [{"blob": blob, "to": "file"}],
+                "groups": [name],
+                "placement": {"apart_from": [f"group:{name}"]},
+            }
+        ]
+    )
     for number in range(3):
         cluster.ask("GET", f"/v1/names/{name}-{number}?wait=running")
 
 
 def curl_thrice(cluster, blob, then):
     """Each into a file of its own; `then` is a command for that file."""
-    shells = [subprocess.Popen(["sh", "-c", f'curl -sf -o "$1" "$0" && {then}', f"{cluster.url(number)}/v1/blobs/{blob}/content",
-                                f"{cluster.directory}/curl/{number}"], stdout=subprocess.DEVNULL) for number in (1, 2, 3)]
+    shells = [
+        subprocess.Popen(
+            [
+                "sh",
+                "-c",
+                f'curl -sf -o "$1" "$0" && {then}',
+                f"{cluster.url(number)}/v1/blobs/{blob}/content",
+                f"{cluster.directory}/curl/{number}",
+            ],
+            stdout=subprocess.DEVNULL,
+        )
+        for number in (1, 2, 3)
+    ]
     expect(all(shell.wait() == 0 for shell in shells), "curl failed")
 
 
@@ -57,7 +79,10 @@ def measure_times(cluster, path):
     times["blob_push"], blob = timed(push, cluster, path)
     times["blob_push_again"] = timed(push, cluster, path)[0]
     times["blob_to_three_nodes"] = timed(run_on_each_node, cluster, blob)[0]
-    for name, then in (("blob_by_curl", "true"), ("blob_by_curl_checked_and_synced", 'openssl sha256 "$1" && sync "$1"')):
+    for name, then in (
+        ("blob_by_curl", "true"),
+        ("blob_by_curl_checked_and_synced", 'openssl sha256 "$1" && sync "$1"'),
+    ):
         os.mkdir(f"{cluster.directory}/curl")
         times[name] = timed(curl_thrice, cluster, blob, then)[0]
         shutil.rmtree(f"{cluster.directory}/curl")
@@ -67,10 +92,21 @@ def measure_times(cluster, path):
 def measure_p99(bench, cluster, path):
     """Of 1,000 writes a second: from the push until the children run, and for as long without."""
     build(path)
-    writers = Load(bench.options.tools, cluster.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 600)
+    writers = Load(
+        bench.options.tools, cluster.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 600
+    )
     took_ms = timed(lambda: run_on_each_node(cluster, push(cluster, path)))[0]
     beside = writers.finish(end=True)["p99"]
-    writers = Load(bench.options.tools, cluster.addresses(), "--clients", 64, "--rate", 1000, "--seconds", max(1, round(took_ms / 1000)))
+    writers = Load(
+        bench.options.tools,
+        cluster.addresses(),
+        "--clients",
+        64,
+        "--rate",
+        1000,
+        "--seconds",
+        max(1, round(took_ms / 1000)),
+    )
     return {"put_p99_without_blobs": writers.finish()["p99"], "put_p99_beside_blobs": beside}
 
 
@@ -86,7 +122,11 @@ def blob_figures(bench):
     try:
         before = peaks_kib(cluster)
         say_medians([measure_times(cluster, path) for _ in range(bench.options.repeats)])
-        say("blob_memory_growth", max(now - then for now, then in zip(peaks_kib(cluster), before)) / 1024, "MiB")
+        say(
+            "blob_memory_growth",
+            max(now - then for now, then in zip(peaks_kib(cluster), before)) / 1024,
+            "MiB",
+        )
         say_medians([measure_p99(bench, cluster, path) for _ in range(bench.options.repeats)])
     finally:
         cluster.stop()

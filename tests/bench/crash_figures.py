@@ -18,12 +18,16 @@ from spawns import own_cgroup, spawns
 AT_ONCE = {"backoff": {"initial_ms": 0}, "restart_limit": {"max": 1000, "within_ms": 1000}}
 PAUSE_S = 0.04  # before each kill
 # A service that takes a quarter of a second to start. So at each kill about five others want a processor.
-PYTHON = [sys.executable, "-Ic", """
+PYTHON = [
+    sys.executable,
+    "-Ic",
+    """
 import time
 end = time.monotonic() + 0.25
 import json, logging, socket
 while time.monotonic() < end: pass
-time.sleep(1000)"""]
+time.sleep(1000)""",
+]
 
 
 class Watch:
@@ -33,7 +37,9 @@ class Watch:
         self.connection = http.client.HTTPConnection(cluster.address(cluster.leader()), timeout=10)
 
     def ask(self, name, index=None):
-        self.connection.request("GET", f"/v1/children/{name}" + (f"?index={index}&wait_ms=30000" if index else ""))
+        self.connection.request(
+            "GET", f"/v1/children/{name}" + (f"?index={index}&wait_ms=30000" if index else "")
+        )
 
     def await_running(self, name, unless_pid=None):
         """After `ask`. Returns the index, and when the answer arrived."""
@@ -52,7 +58,9 @@ def kill_in_turn(cluster, names, rounds, watch=None):
     killed, visible = [], []
 
     def start_of(name, number):
-        return wait_until(f"{name} has started", lambda: cluster.starts(name)[number:], 10, PAUSE_S)[0]
+        return wait_until(
+            f"{name} has started", lambda: cluster.starts(name)[number:], 10, PAUSE_S
+        )[0]
 
     for number, name in itertools.product(range(rounds), names):
         time.sleep(PAUSE_S / 2)
@@ -67,7 +75,9 @@ def kill_in_turn(cluster, names, rounds, watch=None):
             visible.append((watch.await_running(name, pid)[1] - began_ns) / 1e6)
         killed.append((name, number, began_ns))
     time.sleep(PAUSE_S)
-    return [(start_of(name, number + 1)[3] - began_ns) / 1e6 for name, number, began_ns in killed], visible
+    return [
+        (start_of(name, number + 1)[3] - began_ns) / 1e6 for name, number, began_ns in killed
+    ], visible
 
 
 def say_times(name, times):
@@ -78,7 +88,11 @@ def say_times(name, times):
 def measure(bench, title, count, rounds, *options):
     cluster = bench.cluster(agents=1)
     try:
-        command = [os.path.join(bench.options.tools, "tests/system/e2e/witness"), cluster.testimony, *options]
+        command = [
+            os.path.join(bench.options.tools, "tests/system/e2e/witness"),
+            cluster.testimony,
+            *options,
+        ]
         names = [f"child-{number}" for number in range(count)]
         cluster.apply([{"name": name, "command": command, **AT_ONCE} for name in names])
         cluster.wait_all_running(count)
@@ -91,7 +105,11 @@ def measure(bench, title, count, rounds, *options):
             names = [f"bare-{number}" for number in range(count)]
             with contextlib.ExitStack() as parents:
                 for name in names:
-                    parents.enter_context(spawns(bench, "again", rounds + 1, *command, environment={"BROOD_NAME": name}))
+                    parents.enter_context(
+                        spawns(
+                            bench, "again", rounds + 1, *command, environment={"BROOD_NAME": name}
+                        )
+                    )
                 say_times(f"{title}_to_bare_spawn", kill_in_turn(cluster, names, rounds)[0])
     finally:
         cluster.stop()

@@ -19,14 +19,35 @@ def grpc_rate(bench, etcd, connections, streams):
     """Puts a second, with `streams` at a time on each connection."""
     leader, body = etcd.address(etcd.leader()), os.path.join(etcd.directory, "put.grpc")
     with open(body, "wb") as file:
-        file.write(struct.pack(">?I", False, len(PUT_REQUEST)) + PUT_REQUEST)  # not compressed; its size
+        file.write(
+            struct.pack(">?I", False, len(PUT_REQUEST)) + PUT_REQUEST
+        )  # not compressed; its size
 
     def revision():
-        return int(cluster_ask(leader, "POST", "/v3/kv/range", {"key": "AA=="})[1]["header"]["revision"])
+        return int(
+            cluster_ask(leader, "POST", "/v3/kv/range", {"key": "AA=="})[1]["header"]["revision"]
+        )
+
     before = revision()
-    done = subprocess.run(["h2load", f"-c{connections}", f"-m{streams}", f"-D{bench.seconds}", "-d", body, "-H", "te: trailers",
-                           "-H", "content-type: application/grpc", f"http://{leader}/etcdserverpb.KV/Put"],
-                          capture_output=True, text=True, timeout=bench.seconds + 30, check=False)
+    done = subprocess.run(
+        [
+            "h2load",
+            f"-c{connections}",
+            f"-m{streams}",
+            f"-D{bench.seconds}",
+            "-d",
+            body,
+            "-H",
+            "te: trailers",
+            "-H",
+            "content-type: application/grpc",
+            f"http://{leader}/etcdserverpb.KV/Put",
+        ],
+        capture_output=True,
+        text=True,
+        timeout=bench.seconds + 30,
+        check=False,
+    )
     answered, stored = re.search(r"(\d+) succeeded, 0 failed", done.stdout), revision() - before
     # gRPC answers an error with status 200 too.
     if not answered or not 0 < int(answered[1]) <= stored:

@@ -27,13 +27,22 @@ def own_network():
             yield isolated
         finally:
             if isolated:
-                expect(ctypes.CDLL(None).setns(former.fileno(), 0) == 0, "cannot return to the former network")
+                expect(
+                    ctypes.CDLL(None).setns(former.fileno(), 0) == 0,
+                    "cannot return to the former network",
+                )
 
 
 def contenders(bench, isolated):
     """name → (what makes the cluster, the signal for its leader)."""
-    found = {f"brood {how}": (lambda: Servers(bench), number)
-             for how, number in (("killed", signal.SIGKILL), ("stalled", signal.SIGSTOP), ("shut down", signal.SIGTERM))}
+    found = {
+        f"brood {how}": (lambda: Servers(bench), number)
+        for how, number in (
+            ("killed", signal.SIGKILL),
+            ("stalled", signal.SIGSTOP),
+            ("shut down", signal.SIGTERM),
+        )
+    }
     if isolated:
         found["brood silent"] = (lambda: Servers(bench), MACHINE_LOST)
     else:
@@ -42,7 +51,10 @@ def contenders(bench, isolated):
         return found
     if shutil.which("etcd"):
         found["etcd killed"] = (lambda: Etcd(bench), signal.SIGKILL)
-        found["etcd killed at 300/30 ms"] = (lambda: Etcd(bench, "--election-timeout", "300", "--heartbeat-interval", "30"), signal.SIGKILL)
+        found["etcd killed at 300/30 ms"] = (
+            lambda: Etcd(bench, "--election-timeout", "300", "--heartbeat-interval", "30"),
+            signal.SIGKILL,
+        )
     else:
         note("etcd is not installed (Debian: etcd-server): not compared")
     return found
@@ -56,8 +68,13 @@ def ended(server, signal_number):
         yield
         return
     server.process.send_signal(signal.SIGSTOP)
-    call("nft", "-f", "-", input="table ip lost { chain input { type filter hook input priority 0; "
-                                 f"tcp dport {server.port}-{server.port + 1} drop; }}; }}\n")
+    call(
+        "nft",
+        "-f",
+        "-",
+        input="table ip lost { chain input { type filter hook input priority 0; "
+        f"tcp dport {server.port}-{server.port + 1} drop; }}; }}\n",
+    )
     try:
         yield
     finally:
@@ -72,8 +89,18 @@ def kill_leader(bench, members, dice, signal_number):
     others = [members.address(number) for number in members.numbers() if number != leader]
     began = time.monotonic()
     with ended(members.server(leader), signal_number):
-        found = Load(bench.options.tools, others, "--until-first", "--rate", 200, "--clients", 2048, "--seconds", 20,
-                     *(["--etcd"] if isinstance(members, Etcd) else [])).finish()
+        found = Load(
+            bench.options.tools,
+            others,
+            "--until-first",
+            "--rate",
+            200,
+            "--clients",
+            2048,
+            "--seconds",
+            20,
+            *(["--etcd"] if isinstance(members, Etcd) else []),
+        ).finish()
     members.server(leader).end()
     members.start()
     return (found["first"] - began) * 1000 if "first" in found else None
@@ -83,7 +110,9 @@ def shut_leader_down(bench, members):
     """The longest that one of 1,000 writes a second takes meanwhile, in milliseconds with its retries; None when one failed."""
     leader = members.server(members.leader())
     time.sleep(SETTLE_S)
-    writers = Load(bench.options.tools, members.addresses(), "--rate", 1000, "--clients", 256, "--seconds", 20)
+    writers = Load(
+        bench.options.tools, members.addresses(), "--rate", 1000, "--clients", 256, "--seconds", 20
+    )
     time.sleep(0.1)
     leader.end(signal.SIGTERM)
     found = writers.finish(end=True)
@@ -101,16 +130,32 @@ def failover_figures(bench):
 def measure(bench, candidates):
     dice, kills = random.Random(1), bench.options.kills
     took, lost = {}, {}
-    table = Table("failover", {"p50": ("ms", max), "p99": ("ms", max), "max": ("ms", max), "kills": ("kills", max),
-                               "never": ("kills", max)})
+    table = Table(
+        "failover",
+        {
+            "p50": ("ms", max),
+            "p99": ("ms", max),
+            "max": ("ms", max),
+            "kills": ("kills", max),
+            "never": ("kills", max),
+        },
+    )
     for start in range(0, kills, KILLS_AT_ONCE):
         for name, (make, signal_number) in candidates.items():
             members = make()
             try:
                 members.start()
-                for _ in range(min(SLOW_KILLS_AT_ONCE if name == "etcd killed" else KILLS_AT_ONCE, kills - start)):
-                    one = (shut_leader_down(bench, members) if signal_number == signal.SIGTERM else
-                           kill_leader(bench, members, dice, signal_number))
+                for _ in range(
+                    min(
+                        SLOW_KILLS_AT_ONCE if name == "etcd killed" else KILLS_AT_ONCE,
+                        kills - start,
+                    )
+                ):
+                    one = (
+                        shut_leader_down(bench, members)
+                        if signal_number == signal.SIGTERM
+                        else kill_leader(bench, members, dice, signal_number)
+                    )
                     if one is None:
                         lost[name] = lost.get(name, 0) + 1
                     else:
@@ -121,6 +166,12 @@ def measure(bench, candidates):
     for name in candidates:
         values = took.get(name, [])
         if values:
-            table.add(name, p50=percentile(values, 0.5), p99=percentile(values, 0.99), max=max(values), kills=len(values),
-                      never=lost.get(name, 0))
+            table.add(
+                name,
+                p50=percentile(values, 0.5),
+                p99=percentile(values, 0.99),
+                max=max(values),
+                kills=len(values),
+                never=lost.get(name, 0),
+            )
     table.show()

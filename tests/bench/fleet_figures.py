@@ -24,7 +24,11 @@ async def reader(fleet, server, name):
     client, index = fleet.client(), 0
     await fleet.loop.sleep(random.uniform(0, 2))
     while True:
-        status, head, _ = await client.ask(server, "GET", f"/v1/names/{name}?index={index}&wait_ms=4000" + ("&stale" if index else ""))
+        status, head, _ = await client.ask(
+            server,
+            "GET",
+            f"/v1/names/{name}?index={index}&wait_ms=4000" + ("&stale" if index else ""),
+        )
         if status == 200:
             index = int(INDEX.search(head)[1])
         else:
@@ -37,7 +41,11 @@ class Dashboard:
     def __init__(self, fleet, server, index):
         self.fleet, self.server, self.client, self.changed = fleet, server, fleet.client(), set()
         self.child_query = "" if fleet.early_build else f"?stale&min_index={index}"
-        fleet.loop.start(self.client.ask(server, "GET", f"/v1/events?after={index}", seconds=3600, on_bytes=self.on_events))
+        fleet.loop.start(
+            self.client.ask(
+                server, "GET", f"/v1/events?after={index}", seconds=3600, on_bytes=self.on_events
+            )
+        )
         fleet.loop.start(self.poll())
 
     def on_events(self, text):
@@ -60,7 +68,9 @@ class Dashboard:
         while self.changed:
             await self.fleet.loop.sleep(0.12)
             for name in list(self.changed):
-                await self.client.ask(self.server, "GET", f"/v1/children/{name.decode()}{self.child_query}")
+                await self.client.ask(
+                    self.server, "GET", f"/v1/children/{name.decode()}{self.child_query}"
+                )
                 self.changed.remove(name)
 
 
@@ -84,25 +94,38 @@ def spent_ms(cluster):
 
 def place(fleet, count):
     """The seconds until all of `count` children have reached their agents. Waits for their reports too."""
+
     async def apply_all():
         client = fleet.client()
         for part in range(count // 1000):
-            manifest = {"supervisor": f"part{part}", "children": [{"name": f"part{part}", "count": 1000, "command": SLEEP}]}
-            while (await client.ask(fleet.leader, "POST", "/v1/apply", json.dumps(manifest)))[0] in (0, 503, 504):
+            manifest = {
+                "supervisor": f"part{part}",
+                "children": [{"name": f"part{part}", "count": 1000, "command": SLEEP}],
+            }
+            while (await client.ask(fleet.leader, "POST", "/v1/apply", json.dumps(manifest)))[
+                0
+            ] in (0, 503, 504):
                 await fleet.loop.sleep(0.1)
 
     began = time.monotonic()
     fleet.loop.start(apply_all())
-    wait_until("all children run", lambda: min(len(fleet.arrived), fleet.reported) >= count, 40 + count / 1000, 0.1)
+    wait_until(
+        "all children run",
+        lambda: min(len(fleet.arrived), fleet.reported) >= count,
+        40 + count / 1000,
+        0.1,
+    )
     return max(fleet.arrived.values()) - began
 
 
 def say_rest(name, cluster, seconds):
     """The median of three periods. At rest a snapshot is taken once in minutes, but the first is due about when all is placed."""
+
     def period():
         before = spent_ms(cluster)
         time.sleep(seconds)
         return (spent_ms(cluster) - before) / seconds
+
     say(f"{name}_servers_at_rest", median([period() for _ in range(3)]), "ms/s")
 
 
@@ -113,7 +136,12 @@ def say_put_to_agent(name, fleet, count, gap_s):
     async def put(number):
         await fleet.loop.sleep(random.uniform(0.1, count * gap_s))
         sent[f"{name}-{number}"] = time.monotonic()
-        await client.ask(fleet.server_of(number), "PUT", f"/v1/children/{name}-{number}", json.dumps({"command": SLEEP}))
+        await client.ask(
+            fleet.server_of(number),
+            "PUT",
+            f"/v1/children/{name}-{number}",
+            json.dumps({"command": SLEEP}),
+        )
 
     for number in range(count):
         fleet.loop.start(put(number))
@@ -158,10 +186,19 @@ def placing_figures(bench):
         before, own = spent_ms(cluster), time.process_time()
         say("fleet_placed", count / place(fleet, count), "1/s")
         say("fleet_placing_servers_work_a_child", (spent_ms(cluster) - before) * 1000 / count, "us")
-        note(f"the simulated agents took {(time.process_time() - own) * 1e6 / count:.0f} us a child")
-        metrics = "".join(cluster.get("/metrics", server=server).text for server in cluster.numbers())
+        note(
+            f"the simulated agents took {(time.process_time() - own) * 1e6 / count:.0f} us a child"
+        )
+        metrics = "".join(
+            cluster.get("/metrics", server=server).text for server in cluster.numbers()
+        )
         for turn in ("longest_turn", "longest_turn_processor"):
-            say(f"fleet_placing_{turn}", 1000 * max(map(float, re.findall(rf"^brood_loop_{turn}_seconds (\S+)", metrics, re.M))), "ms")
+            say(
+                f"fleet_placing_{turn}",
+                1000
+                * max(map(float, re.findall(rf"^brood_loop_{turn}_seconds (\S+)", metrics, re.M))),
+                "ms",
+            )
         say_errors("fleet_placing", fleet)
 
 
@@ -176,9 +213,18 @@ def large_fleet_figures(bench):
         say_put_to_agent("fleet_3000", fleet, 101, 0.025)
         leader = f"server-{cluster.leader()}"
         say("fleet_3000_leader_rss", memory_kib(cluster.pid(leader))[0] / 1024, "MiB")
-        say("fleet_3000_leader_descriptors", len(os.listdir(f"/proc/{cluster.pid(leader)}/fd")), "descriptors")
+        say(
+            "fleet_3000_leader_descriptors",
+            len(os.listdir(f"/proc/{cluster.pid(leader)}/fd")),
+            "descriptors",
+        )
         say_errors("fleet_3000", fleet)
         cluster.kill(leader)
         killed = time.monotonic()
-        wait_until("the next leader has renewed each lease", lambda: min(agent.granted for agent in fleet.agents) > killed, 30, 0.2)
+        wait_until(
+            "the next leader has renewed each lease",
+            lambda: min(agent.granted for agent in fleet.agents) > killed,
+            30,
+            0.2,
+        )
         say("fleet_3000_leases_lost_with_the_leader", len(fleet.ran_out), "leases")

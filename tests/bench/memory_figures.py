@@ -30,10 +30,23 @@ def measure_agent(bench):
         time.sleep(REST_S)
         empty = say_memory(pid, "agent_{}_0_children", "KiB")
         measure_command(bench.options.brood, "--server", cluster.url(1), "ps")
-        cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"], "env": {"LANG": "C"}}])
+        cluster.apply(
+            [
+                {
+                    "name": "many",
+                    "count": 1000,
+                    "command": ["/bin/sleep", "100000"],
+                    "env": {"LANG": "C"},
+                }
+            ]
+        )
         cluster.wait_all_running(1000, 60)
         time.sleep(REST_S)
-        say("agent_bytes_a_child", (say_memory(pid, "agent_{}_1000_children", "KiB") - empty) * 1024 / 1000, "B")
+        say(
+            "agent_bytes_a_child",
+            (say_memory(pid, "agent_{}_1000_children", "KiB") - empty) * 1024 / 1000,
+            "B",
+        )
     finally:
         cluster.stop()
 
@@ -41,10 +54,16 @@ def measure_agent(bench):
 def measure_command(*command):
     usages, silent = [], [(os.POSIX_SPAWN_OPEN, fd, os.devnull, os.O_WRONLY, 0) for fd in (1, 2)]
     for _ in range(30):
-        _, status, usage = os.wait4(os.posix_spawn(command[0], command, os.environ, file_actions=silent), 0)
+        _, status, usage = os.wait4(
+            os.posix_spawn(command[0], command, os.environ, file_actions=silent), 0
+        )
         expect(status == 0, f"{command} has failed")
         usages.append(usage)
-    say("command_processor", median([usage.ru_utime + usage.ru_stime for usage in usages]) * 1000, "ms")
+    say(
+        "command_processor",
+        median([usage.ru_utime + usage.ru_stime for usage in usages]) * 1000,
+        "ms",
+    )
 
 
 def measure_servers(bench):
@@ -52,11 +71,17 @@ def measure_servers(bench):
     try:
         for prefix, added, total in (("k", 10000, 10000), ("l", 90000, 100000)):
             apply_nowhere(cluster, added, prefix)
-            wait_until("the leader has looked at all", lambda: cluster.child(f"{prefix}{added - 1:05}")["reason"], 60)
+            wait_until(
+                "the leader has looked at all",
+                lambda: cluster.child(f"{prefix}{added - 1:05}")["reason"],
+                60,
+            )
             time.sleep(REST_S)
             leader = cluster.leader()
             for role, server in (("leader", leader), ("follower", 1 + leader % 3)):
-                say_memory(cluster.pid(f"server-{server}"), f"server_{{}}_{total}_specs_{role}", "MiB")
+                say_memory(
+                    cluster.pid(f"server-{server}"), f"server_{{}}_{total}_specs_{role}", "MiB"
+                )
     finally:
         cluster.stop()
 

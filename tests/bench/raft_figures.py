@@ -8,13 +8,22 @@ from harness import Failure, wait_until
 from servers import Servers
 from writer import Load
 
-STREAM = {"rate": ("1/s", median), "p50": ("ms", median), "p99": ("ms", median), "max": ("ms", max), "longest_gap": ("ms", max),
-          "retried": ("writes", sum), "failed": ("writes", sum)}
+STREAM = {
+    "rate": ("1/s", median),
+    "p50": ("ms", median),
+    "p99": ("ms", median),
+    "max": ("ms", max),
+    "longest_gap": ("ms", max),
+    "retried": ("writes", sum),
+    "failed": ("writes", sum),
+}
 
 
 def stream(bench, servers, clients, rate=None, seconds=None):
     """One run of the writers; fails when a write was refused, or never answered."""
-    arguments = ["--clients", clients, "--seconds", seconds or bench.seconds] + (["--rate", rate] if rate else [])
+    arguments = ["--clients", clients, "--seconds", seconds or bench.seconds] + (
+        ["--rate", rate] if rate else []
+    )
     found = Load(bench.options.tools, servers.addresses(), *arguments).finish()
     found["retried"] = found["retried_503"] + found["retried_504"] + found["retried_broken"]
     found["failed"] += found["unanswered"]
@@ -63,8 +72,12 @@ def transport_figures(bench):
                     pids = [server.process.pid for server in servers.running()]
                     before = sum(map(cpu_ns, pids))
                     found = stream(bench, servers, clients)
-                    found["processor"] = (sum(map(cpu_ns, pids)) - before) / 1000 / found["acknowledged"]
-                    table.add(f"{peers} {clients} writers", **{name: found[name] for name in columns})
+                    found["processor"] = (
+                        (sum(map(cpu_ns, pids)) - before) / 1000 / found["acknowledged"]
+                    )
+                    table.add(
+                        f"{peers} {clients} writers", **{name: found[name] for name in columns}
+                    )
             finally:
                 servers.stop()
         note(f"transport: {repeat + 1} of {bench.options.repeats} repeats")
@@ -74,17 +87,35 @@ def transport_figures(bench):
 
 # ---------------------------------------------------------------- servers that come and go
 
+
 def join(servers, number):
     servers.join(number)
-    servers.wait_voters([*servers.roles(), number] if number not in servers.roles() else servers.roles())
+    servers.wait_voters(
+        [*servers.roles(), number] if number not in servers.roles() else servers.roles()
+    )
 
 
 def replace_follower(bench, servers, number):
     """The command line's way: the new one is started by itself, then one command does the rest."""
     old = next(other for other in sorted(servers.roles()) if other != servers.leader())
     servers.join(number)
-    done = subprocess.run([bench.options.brood, "--server", f"http://{servers.address(servers.leader())}", "cluster", "replace", str(old),
-                           str(number), "--timeout", "60s"], capture_output=True, text=True, timeout=90, check=False)
+    done = subprocess.run(
+        [
+            bench.options.brood,
+            "--server",
+            f"http://{servers.address(servers.leader())}",
+            "cluster",
+            "replace",
+            str(old),
+            str(number),
+            "--timeout",
+            "60s",
+        ],
+        capture_output=True,
+        text=True,
+        timeout=90,
+        check=False,
+    )
     if done.returncode != 0:
         raise Failure(f"brood cluster replace {old} {number}: {done.stderr}")
     servers.wait_removed(old)
@@ -94,7 +125,13 @@ def remove(servers, number):
     others = [other for other in servers.roles() if other != number]
 
     def taken():
-        return cluster_ask(servers.address(servers.leader()), "DELETE", f"/v1/cluster/servers/{number}")[0] == 202
+        return (
+            cluster_ask(
+                servers.address(servers.leader()), "DELETE", f"/v1/cluster/servers/{number}"
+            )[0]
+            == 202
+        )
+
     wait_until(f"the removal of server {number} is begun", taken, 30, 0.05)
     servers.wait_removed(number)
     servers.wait_voters(others)
@@ -108,24 +145,49 @@ def gaps_within(gaps, begin, end):
 @group
 def membership_figures(bench):
     """Servers join, are replaced and leave under a steady stream of writes: the longest time without an acknowledgement at each step."""
-    table = Table("membership", {"took": ("s", median), "longest_gap": ("ms", max), "gaps_over_20_ms": ("gaps", sum)})
-    total = Table("membership_writes", {**STREAM, "retried_503": ("writes", sum), "retried_504": ("writes", sum),
-                                        "retried_broken": ("writes", sum)})
+    table = Table(
+        "membership",
+        {"took": ("s", median), "longest_gap": ("ms", max), "gaps_over_20_ms": ("gaps", sum)},
+    )
+    total = Table(
+        "membership_writes",
+        {
+            **STREAM,
+            "retried_503": ("writes", sum),
+            "retried_504": ("writes", sum),
+            "retried_broken": ("writes", sum),
+        },
+    )
     for _ in range(bench.options.repeats):
         servers = Servers(bench)
         try:
             servers.start()
             servers.fill()
             every = [servers.address(number) for number in range(1, 6)]
-            writers = Load(bench.options.tools, every, "--clients", 512, "--rate", bench.options.rate, "--seconds", 600, "--gaps", 20)
-            steps = {"no change": lambda: time.sleep(bench.seconds),
-                     "join a fourth": lambda: join(servers, 4),
-                     "replace a follower": lambda: replace_follower(bench, servers, 5),
-                     "remove a follower": lambda: remove(servers, next(n for n in sorted(servers.roles()) if n != servers.leader())),
-                     "hand over": lambda: hand_over(servers),
-                     "join it again as a sixth": lambda: join(servers, 6),
-                     "remove the leader": lambda: remove(servers, servers.leader()),
-                     "no change, three servers": lambda: time.sleep(bench.seconds)}
+            writers = Load(
+                bench.options.tools,
+                every,
+                "--clients",
+                512,
+                "--rate",
+                bench.options.rate,
+                "--seconds",
+                600,
+                "--gaps",
+                20,
+            )
+            steps = {
+                "no change": lambda: time.sleep(bench.seconds),
+                "join a fourth": lambda: join(servers, 4),
+                "replace a follower": lambda: replace_follower(bench, servers, 5),
+                "remove a follower": lambda: remove(
+                    servers, next(n for n in sorted(servers.roles()) if n != servers.leader())
+                ),
+                "hand over": lambda: hand_over(servers),
+                "join it again as a sixth": lambda: join(servers, 6),
+                "remove the leader": lambda: remove(servers, servers.leader()),
+                "no change, three servers": lambda: time.sleep(bench.seconds),
+            }
             spans = {}
             for name, step in steps.items():
                 time.sleep(0.5)
@@ -136,10 +198,17 @@ def membership_figures(bench):
             found = writers.finish(end=True)
             for name, (began, ended) in spans.items():
                 lengths = gaps_within(writers.gaps, began, ended + 0.5)
-                table.add(name, took=ended - began, longest_gap=max(lengths, default=20.0), gaps_over_20_ms=len(lengths))
+                table.add(
+                    name,
+                    took=ended - began,
+                    longest_gap=max(lengths, default=20.0),
+                    gaps_over_20_ms=len(lengths),
+                )
             found["retried"] = found["retried_503"] + found["retried_504"] + found["retried_broken"]
             found["failed"] += found["unanswered"]
-            total.add(f"{bench.options.rate} a second", **{name: found[name] for name in total.columns})
+            total.add(
+                f"{bench.options.rate} a second", **{name: found[name] for name in total.columns}
+            )
         finally:
             servers.stop()
     table.show()
@@ -158,11 +227,20 @@ def hand_over(servers):
 
 # ---------------------------------------------------------------- elections that nobody asked for
 
+
 @named_only
 def election_figures(bench):
     """Elections that nobody caused, under 64 writers on all processors, at each setting of election and heartbeat."""
-    table = Table("elections", {"elections": ("unasked", max), "rate": ("1/s", median), "p99": ("ms", median),
-                                "longest_gap": ("ms", max), "failed": ("writes", sum)})
+    table = Table(
+        "elections",
+        {
+            "elections": ("unasked", max),
+            "rate": ("1/s", median),
+            "p99": ("ms", median),
+            "longest_gap": ("ms", max),
+            "failed": ("writes", sum),
+        },
+    )
     for election_ms, heartbeat_ms in ((150, 15), (200, 20), (300, 30)):
         servers = Servers(bench, "hmac", election_ms, heartbeat_ms)
         try:
@@ -171,7 +249,9 @@ def election_figures(bench):
             before = servers.server(1).metrics("brood_raft_term")[0]
             found = stream(bench, servers, 64, seconds=60 * bench.options.minutes)
             found["elections"] = servers.server(1).metrics("brood_raft_term")[0] - before
-            table.add(f"{election_ms}/{heartbeat_ms} ms", **{name: found[name] for name in table.columns})
+            table.add(
+                f"{election_ms}/{heartbeat_ms} ms", **{name: found[name] for name in table.columns}
+            )
         finally:
             servers.stop()
     note(f"{bench.options.minutes:g} minutes each")

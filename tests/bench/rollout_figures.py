@@ -13,8 +13,13 @@ WRITES = 50
 
 def spec(number, release):
     """A release changes it in two places."""
-    return {"name": f"k{number:05}", "command": [f"/srv/app/1.{release}/run", "--port", "8080"], "env": {"MODE": "prod"},
-            "meta": {"version": f"1.{release}"}, **NOWHERE}
+    return {
+        "name": f"k{number:05}",
+        "command": [f"/srv/app/1.{release}/run", "--port", "8080"],
+        "env": {"MODE": "prod"},
+        "meta": {"version": f"1.{release}"},
+        **NOWHERE,
+    }
 
 
 def revision(cluster):
@@ -27,7 +32,9 @@ def measure_writes(cluster, name, method, path, bodies):
     before = cpu_ns(pid)
     for body in bodies:
         began = time.monotonic()
-        answer = cluster.request(method, path, body, server=leader, headers={"Content-Type": "application/json"})
+        answer = cluster.request(
+            method, path, body, server=leader, headers={"Content-Type": "application/json"}
+        )
         times.append(time.monotonic() - began)
         expect_equal(answer.status, 200, name)
     say(f"{name}_p50", median(times) * 1000, "ms")
@@ -40,20 +47,47 @@ def measure_one_change(cluster):
     for step in cluster.apply([spec(0, 0), *others])["plan"]:
         cluster.ask("POST", f"/v1/children/{step['name']}/stop", status=(200, 202))
     before = revision(cluster)
-    measure_writes(cluster, "apply_1_of_1000", "POST", "/v1/apply",
-                   [json.dumps({"children": [spec(0, 1 + i), *others]}).encode() for i in range(WRITES)])
+    measure_writes(
+        cluster,
+        "apply_1_of_1000",
+        "POST",
+        "/v1/apply",
+        [json.dumps({"children": [spec(0, 1 + i), *others]}).encode() for i in range(WRITES)],
+    )
     say("apply_1_of_1000_entries", (revision(cluster) - before) / WRITES, "entries")
-    say("apply_1_of_1000_touched", sum(child["modify_index"] > before for child in cluster.children()), "children")
-    measure_writes(cluster, "put_1_of_1000", "PUT", "/v1/children/k00000", [json.dumps(spec(0, i)).encode() for i in range(WRITES)])
+    say(
+        "apply_1_of_1000_touched",
+        sum(child["modify_index"] > before for child in cluster.children()),
+        "children",
+    )
+    measure_writes(
+        cluster,
+        "put_1_of_1000",
+        "PUT",
+        "/v1/children/k00000",
+        [json.dumps(spec(0, i)).encode() for i in range(WRITES)],
+    )
 
 
 def measure_entries(cluster):
     for changed in (0, 5, 20):
-        children = [{"name": f"web-{i}", "command": ["/bin/sleep", f"10000{changed * (i < changed)}"]} for i in range(20)]
+        children = [
+            {"name": f"web-{i}", "command": ["/bin/sleep", f"10000{changed * (i < changed)}"]}
+            for i in range(20)
+        ]
         before = revision(cluster)
-        cluster.ask("POST", "/v1/apply?wait=running", {"update": {"stable_ms": 1}, "children": children}, timeout=120)
+        cluster.ask(
+            "POST",
+            "/v1/apply?wait=running",
+            {"update": {"stable_ms": 1}, "children": children},
+            timeout=120,
+        )
         if changed:
-            say(f"rollout_{changed}_of_20_entries_each", (revision(cluster) - before) / changed, "entries")
+            say(
+                f"rollout_{changed}_of_20_entries_each",
+                (revision(cluster) - before) / changed,
+                "entries",
+            )
 
 
 class ShortLog(Cluster):
@@ -73,19 +107,36 @@ def measure_generations(cluster):
             cluster.apply([spec(number, release) for number in range(start, start + 1000)])
         wait_until("the last child has its reason", lambda: cluster.child("k09999")["reason"], 60)
         if release % 20 == 0:
-            say(f"server_rss_10000_specs_{release}_releases", memory_kib(server.process.pid)[0] / 1024, "MiB")
-            say(f"snapshot_10000_specs_{release}_releases", len(cluster.get("/v1/cluster/snapshot").body) / 2**20, "MiB")
+            say(
+                f"server_rss_10000_specs_{release}_releases",
+                memory_kib(server.process.pid)[0] / 1024,
+                "MiB",
+            )
+            say(
+                f"snapshot_10000_specs_{release}_releases",
+                len(cluster.get("/v1/cluster/snapshot").body) / 2**20,
+                "MiB",
+            )
             server.end(signal.SIGTERM)
             cluster.start(120)
-            say(f"server_rss_10000_specs_{release}_releases_restarted", memory_kib(server.process.pid)[0] / 1024, "MiB")
-    expect_equal(len(cluster.ask("GET", "/v1/children/k00000/generations")["items"]), 21, "kept generations")
+            say(
+                f"server_rss_10000_specs_{release}_releases_restarted",
+                memory_kib(server.process.pid)[0] / 1024,
+                "MiB",
+            )
+    expect_equal(
+        len(cluster.ask("GET", "/v1/children/k00000/generations")["items"]), 21, "kept generations"
+    )
 
 
 @group
 def rollout_figures(bench):
     """An apply that changes one child of 1000, beside a PUT; log entries of a rollout; memory for 20 generations of 10000 specs."""
-    for kind, servers, agents, measure in ((Cluster, 3, 0, measure_one_change), (Cluster, 1, 1, measure_entries),
-                                           (ShortLog, 1, 0, measure_generations)):
+    for kind, servers, agents, measure in (
+        (Cluster, 3, 0, measure_one_change),
+        (Cluster, 1, 1, measure_entries),
+        (ShortLog, 1, 0, measure_generations),
+    ):
         cluster = kind(bench.options, bench.directory(), free_port(), servers, agents)
         try:
             cluster.start()

@@ -33,13 +33,20 @@ class Servers(Members):
     """brood's. `peers`: "plain" (neither secret nor TLS), "hmac" or "tls"."""
 
     def __init__(self, bench, peers="hmac", election_ms=None, heartbeat_ms=None):
-        super().__init__(bench, ["--election-ms", str(election_ms), "--heartbeat-ms", str(heartbeat_ms)] if election_ms else [])
+        super().__init__(
+            bench,
+            ["--election-ms", str(election_ms), "--heartbeat-ms", str(heartbeat_ms)]
+            if election_ms
+            else [],
+        )
         self.peers, self.desk = peers, Desk(self.directory, range(1, 7))  # also for three that join
         self.help = subprocess.check_output([self.brood, "server", "--help"], text=True)
 
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags = self.flags + self.desk.flags(number, secret=self.peers == "hmac", tls=self.peers == "tls")
+        server.flags = self.flags + self.desk.flags(
+            number, secret=self.peers == "hmac", tls=self.peers == "tls"
+        )
         if "--insecure" not in self.help:  # a build from before closed clusters
             server.flags.remove("--insecure")
         server.options.clear()
@@ -61,14 +68,26 @@ class Servers(Members):
         return {int(server["id"]): server["role"] for server in view["servers"]} if view else {}
 
     def wait_voters(self, numbers, seconds=60):
-        wait_until(f"the voters are {sorted(numbers)}", lambda: self.roles() == {number: "voter" for number in numbers}, seconds, 0.02)
+        wait_until(
+            f"the voters are {sorted(numbers)}",
+            lambda: self.roles() == {number: "voter" for number in numbers},
+            seconds,
+            0.02,
+        )
 
     def fill(self, count=10000):
         """Specs that are placed nowhere, like those of the writers."""
         leader = self.address(self.leader())
         for start in range(0, count, 1000):
-            children = [{"name": f"k{i:05}", "command": ["/usr/bin/app", "--port", "8080"], "env": {"MODE": "prod", "COUNT": "none"},
-                         **NOWHERE} for i in range(start, start + 1000)]
+            children = [
+                {
+                    "name": f"k{i:05}",
+                    "command": ["/usr/bin/app", "--port", "8080"],
+                    "env": {"MODE": "prod", "COUNT": "none"},
+                    **NOWHERE,
+                }
+                for i in range(start, start + 1000)
+            ]
             status, answer = cluster_ask(leader, "POST", "/v1/apply", {"children": children}, 30)
             if status != 200:
                 raise OSError(f"POST /v1/apply: {status} {answer}")
@@ -82,11 +101,32 @@ class Etcd(Members):
 
     def new_server(self, number):
         peers = {other: f"http://127.0.0.1:{self.port + other}" for other in self.numbers()}
-        server = Program(self, f"server-{number}", [
-            "etcd", "--name", f"m{number}", "--data-dir", os.path.join(self.data, f"m{number}"), "--log-level", "error",
-            "--listen-client-urls", self.url(number), "--advertise-client-urls", self.url(number), "--listen-peer-urls", peers[number],
-            "--initial-advertise-peer-urls", peers[number], "--initial-cluster-state", "new",
-            "--initial-cluster", ",".join(f"m{other}={url}" for other, url in peers.items()), *self.flags])
+        server = Program(
+            self,
+            f"server-{number}",
+            [
+                "etcd",
+                "--name",
+                f"m{number}",
+                "--data-dir",
+                os.path.join(self.data, f"m{number}"),
+                "--log-level",
+                "error",
+                "--listen-client-urls",
+                self.url(number),
+                "--advertise-client-urls",
+                self.url(number),
+                "--listen-peer-urls",
+                peers[number],
+                "--initial-advertise-peer-urls",
+                peers[number],
+                "--initial-cluster-state",
+                "new",
+                "--initial-cluster",
+                ",".join(f"m{other}={url}" for other, url in peers.items()),
+                *self.flags,
+            ],
+        )
         server.options.clear()
         return server
 
@@ -94,14 +134,20 @@ class Etcd(Members):
         def ask():
             for number in self.numbers():
                 try:
-                    answer = cluster_ask(self.address(number), "POST", "/v3/maintenance/status", {}, 2)[1]
+                    answer = cluster_ask(
+                        self.address(number), "POST", "/v3/maintenance/status", {}, 2
+                    )[1]
                     if answer["header"]["member_id"] == answer["leader"]:
                         return number
                 except (OSError, KeyError, TypeError):
                     continue
             return 0
+
         return wait_until("an etcd leads", ask, 30)
 
     def ready(self):
         key = base64.b64encode(b"ready").decode()
-        return all(cluster_ask(address, "POST", "/v3/kv/put", {"key": key, "value": key}, 2)[0] == 200 for address in self.addresses())
+        return all(
+            cluster_ask(address, "POST", "/v3/kv/put", {"key": key, "value": key}, 2)[0] == 200
+            for address in self.addresses()
+        )

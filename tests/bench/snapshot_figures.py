@@ -23,9 +23,18 @@ def timed(command):
 def fill(servers):
     address = servers.address(servers.leader())
     for start in range(0, CHILDREN, 1000):
-        children = [{"name": f"c{i:06}", "command": ["/usr/bin/app", "--port", "8080"], "env": {"MODE": "prod"}, **NOWHERE}
-                    for i in range(start, start + 1000)]
-        status, answer = cluster_ask(address, "POST", "/v1/apply", {"children": children}, timeout=60)
+        children = [
+            {
+                "name": f"c{i:06}",
+                "command": ["/usr/bin/app", "--port", "8080"],
+                "env": {"MODE": "prod"},
+                **NOWHERE,
+            }
+            for i in range(start, start + 1000)
+        ]
+        status, answer = cluster_ask(
+            address, "POST", "/v1/apply", {"children": children}, timeout=60
+        )
         if status != 200:
             raise OSError(f"apply: {answer}")
 
@@ -34,13 +43,32 @@ def restore(bench, file):
     """Milliseconds from the restore command to the first linearizable read."""
     directory, port = bench.directory(), free_port()
     address = f"127.0.0.1:{port}"
-    where = ["--data-dir", f"{directory}/data", "--id", "9", "--http", address, "--raft", f"127.0.0.1:{port + 1}"]
+    where = [
+        "--data-dir",
+        f"{directory}/data",
+        "--id",
+        "9",
+        "--http",
+        address,
+        "--raft",
+        f"127.0.0.1:{port + 1}",
+    ]
     began = time.monotonic()
     timed([bench.options.brood, "snapshot", "restore", file, *where])
     with open(f"{directory}/log", "ab") as log:
-        server = subprocess.Popen([bench.options.brood, "server", *where], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        server = subprocess.Popen(
+            [bench.options.brood, "server", *where],
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+        )
     try:
-        wait_until("it serves", lambda: cluster_ask(address, "GET", "/v1/children?consistent&limit=1")[0] == 200, 60, 0.01)
+        wait_until(
+            "it serves",
+            lambda: cluster_ask(address, "GET", "/v1/children?consistent&limit=1")[0] == 200,
+            60,
+            0.01,
+        )
         return (time.monotonic() - began) * 1000
     finally:
         server.kill()
@@ -59,19 +87,48 @@ def snapshot_figures(bench):
         quiet, beside, saves = [], [], []
         for _ in range(bench.options.repeats):
             for figures in (quiet, beside):
-                writers = Load(bench.options.tools, servers.addresses(), "--clients", 64, "--rate", 1000, "--seconds", 3 * bench.seconds)
+                writers = Load(
+                    bench.options.tools,
+                    servers.addresses(),
+                    "--clients",
+                    64,
+                    "--rate",
+                    1000,
+                    "--seconds",
+                    3 * bench.seconds,
+                )
                 while figures is beside and writers.process.poll() is None:
-                    saves.append(timed([bench.options.brood, "-s", f"http://{address}", "snapshot", "save", file]))
+                    saves.append(
+                        timed(
+                            [
+                                bench.options.brood,
+                                "-s",
+                                f"http://{address}",
+                                "snapshot",
+                                "save",
+                                file,
+                            ]
+                        )
+                    )
                     time.sleep(1)
                 figures.append(writers.finish()["p99"])
-        copies = [timed(["dd", f"if={file}", f"of={file}.copy", "bs=1M", "conv=fsync", "status=none"]) for _ in range(5)]
+        copies = [
+            timed(["dd", f"if={file}", f"of={file}.copy", "bs=1M", "conv=fsync", "status=none"])
+            for _ in range(5)
+        ]
         note(f"p99 without: {quiet}, beside snapshots: {beside}; {len(saves)} were saved")
         say("snapshot_size_100000", os.path.getsize(file) / 1048576, "MiB")
         say("put_p99_without_snapshot", median(quiet), "ms")
         say("put_p99_beside_snapshots", median(beside), "ms")
         say("snapshot_save", median(saves), "ms")
         say("snapshot_copied_and_stored", median(copies), "ms")
-        say("snapshot_copied", median([timed(["cp", file, f"{file}.copy"]) for _ in range(5)]), "ms")
+        say(
+            "snapshot_copied", median([timed(["cp", file, f"{file}.copy"]) for _ in range(5)]), "ms"
+        )
     finally:
         servers.stop()
-    say("snapshot_restored_and_serving", median([restore(bench, file) for _ in range(bench.options.repeats)]), "ms")
+    say(
+        "snapshot_restored_and_serving",
+        median([restore(bench, file) for _ in range(bench.options.repeats)]),
+        "ms",
+    )

@@ -24,21 +24,33 @@ def bare_rate(bench, parents):
 def start_all(cluster, label):
     """Returns the seconds until the apply is acknowledged, and until all run."""
     leader = cluster.leader()
-    pids = {kind: [cluster.pid(f"{prefix}{number}") for number in cluster.numbers()]
-            for kind, prefix in (("server", "server-"), ("agent", "agent-n"), ("warden", "warden-n"))}
+    pids = {
+        kind: [cluster.pid(f"{prefix}{number}") for number in cluster.numbers()]
+        for kind, prefix in (("server", "server-"), ("agent", "agent-n"), ("warden", "warden-n"))
+    }
     before = {kind: sum(map(cpu_ns, pids[kind])) for kind in pids}
     began = time.monotonic()
-    manifest = {"children": [{"name": "many", "count": COUNT, "command": COMMAND, "env": ENVIRONMENT}]}
+    manifest = {
+        "children": [{"name": "many", "count": COUNT, "command": COMMAND, "env": ENVIRONMENT}]
+    }
     answer = cluster.request("POST", "/v1/apply", manifest, server=leader)
-    applied = time.monotonic() - began  # with its last byte; to parse it would take Python 2 to 14 ms among the busy servers
+    applied = (
+        time.monotonic() - began
+    )  # with its last byte; to parse it would take Python 2 to 14 ms among the busy servers
     expect(answer.status == 200, f"the apply: {answer}")
     # To list the children again and again would take a sixth of the processor time.
     all_run = re.compile(rf'^brood_children{{state="running"}} {COUNT}$', re.M)
-    wait_until("all run", lambda: all_run.search(cluster.get("/metrics", server=leader).text), 60, 0.025)
+    wait_until(
+        "all run", lambda: all_run.search(cluster.get("/metrics", server=leader).text), 60, 0.025
+    )
     took = time.monotonic() - began
     say(f"start_rate_{label}", COUNT / took, "1/s")
     for kind in pids:
-        say(f"start_{kind}_processor_{label}", (sum(map(cpu_ns, pids[kind])) - before[kind]) / COUNT / 1000, "us")
+        say(
+            f"start_{kind}_processor_{label}",
+            (sum(map(cpu_ns, pids[kind])) - before[kind]) / COUNT / 1000,
+            "us",
+        )
     return applied, took
 
 
@@ -70,4 +82,8 @@ def start_figures(bench):
     if not own_cgroup():
         note("no cgroups can be made here: starts are not compared with their bound")
     elif not bench.former:
-        say("start_rate_bare", max(bare_rate(bench, parents) for parents in {1, os.cpu_count()}), "1/s")
+        say(
+            "start_rate_bare",
+            max(bare_rate(bench, parents) for parents in {1, os.cpu_count()}),
+            "1/s",
+        )

@@ -24,12 +24,19 @@ def steady_load(name, bench, cluster, connections, path, *options):
     leader = cluster.wait_leader()
 
     def look():
-        counts = re.findall(r'^brood_http_requests_total{.*/v1/.*"2..".*} (\d+)$', cluster.get("/metrics", server=leader).text, re.M)
+        counts = re.findall(
+            r'^brood_http_requests_total{.*/v1/.*"2..".*} (\d+)$',
+            cluster.get("/metrics", server=leader).text,
+            re.M,
+        )
         return sum(map(int, counts)), time.monotonic(), spent_ms(cluster)
 
     warm = look()[0] + 20 * connections
-    with subprocess.Popen(["wrk", "-t1", f"-c{connections}", "-d1h", *options, cluster.url(leader) + path],
-                          stdout=subprocess.DEVNULL, env=dict(os.environ, KEYS="1000")) as wrk:
+    with subprocess.Popen(
+        ["wrk", "-t1", f"-c{connections}", "-d1h", *options, cluster.url(leader) + path],
+        stdout=subprocess.DEVNULL,
+        env=dict(os.environ, KEYS="1000"),
+    ) as wrk:
         try:
             wait_until("all connections are in use", lambda: look()[0] > warm, 60, 0.2)
             before = look()
@@ -48,11 +55,15 @@ def handshakes(cluster):
             began = time.monotonic()
             with socket.create_connection(("127.0.0.1", cluster.port)) as plain:
                 plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                with cluster.context.wrap_socket(plain, server_hostname="localhost", session=session) as stream:
+                with cluster.context.wrap_socket(
+                    plain, server_hostname="localhost", session=session
+                ) as stream:
                     stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
                     stream.recv(1000)
                     took.append(1000 * (time.monotonic() - began))
-                    expect(stream.session_reused == (session is not None), "a session was not resumed")
+                    expect(
+                        stream.session_reused == (session is not None), "a session was not resumed"
+                    )
                     session = stream.session if kind == "resumed" else None
         say(f"tls_first_answer_{kind}_p50", median(took), "ms")
         say(f"tls_first_answer_{kind}_work", (spent_ms(cluster) - before) / len(took), "ms")
@@ -60,12 +71,21 @@ def handshakes(cluster):
 
 def agents_at_rest(kind, cluster):
     def context_of(name):
-        return cluster.authority.context(*cluster.authority.issue("agent", name)) if kind == "tls" else None
+        return (
+            cluster.authority.context(*cluster.authority.issue("agent", name))
+            if kind == "tls"
+            else None
+        )
 
     # Its one thread needs some 15 ms for the handshakes of an agent. Any faster, and it would miss its own renewals.
     fleet = Fleet(cluster, NODES, context_of, start_s=NODES * 0.03 if kind == "tls" else 2)
     try:
-        wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == NODES, 120, 0.5)
+        wait_until(
+            "all nodes are ready",
+            lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == NODES,
+            120,
+            0.5,
+        )
         time.sleep(5)  # for the last handshakes
         before = spent_ms(cluster)
         time.sleep(10)  # two long polls of each agent
@@ -84,11 +104,18 @@ def tls_figures(bench):
         closed.start()
         for cluster in clusters.values():
             apply_nowhere(cluster, 1000)
-        for what, path, *options in (("put", "", "-s", f"{HERE}/put.lua"), ("lookup", "/v1/names/k00001?stale")):
+        for what, path, *options in (
+            ("put", "", "-s", f"{HERE}/put.lua"),
+            ("lookup", "/v1/names/k00001?stale"),
+        ):
             for count in (1, 64, 256):
                 for kind, cluster in clusters.items():
-                    token = ["-H", f"Authorization: Bearer {closed.token}"] if cluster is closed else []
-                    steady_load(f"{kind}_{what}_c{count}", bench, cluster, count, path, *options, *token)
+                    token = (
+                        ["-H", f"Authorization: Bearer {closed.token}"] if cluster is closed else []
+                    )
+                    steady_load(
+                        f"{kind}_{what}_c{count}", bench, cluster, count, path, *options, *token
+                    )
         handshakes(closed)
         for kind, cluster in clusters.items():
             agents_at_rest(kind, cluster)

@@ -18,7 +18,11 @@ class Figure:
         return statistics.median(self.values)
 
     def __str__(self):
-        spread = f" ({short(min(self.values))} to {short(max(self.values))})" if len(set(self.values)) > 1 else ""
+        spread = (
+            f" ({short(min(self.values))} to {short(max(self.values))})"
+            if len(set(self.values)) > 1
+            else ""
+        )
         return short(self.median()) + spread
 
 
@@ -45,9 +49,17 @@ def compare(now, former):
 def beside_former(now, former):
     """The rows of a table, with its head first and a verdict last in each."""
     return [["figure", "unit", "now", "former", "ratio", ""]] + [
-        [name, figure.unit, str(figure), str(former[name]), f"{figure.median() / former[name].median():.2f}" if former[name].median() else "",
-         compare(figure, former[name])]
-        for name, figure in now.items() if name in former and figure.unit not in NOT_COMPARED]
+        [
+            name,
+            figure.unit,
+            str(figure),
+            str(former[name]),
+            f"{figure.median() / former[name].median():.2f}" if former[name].median() else "",
+            compare(figure, former[name]),
+        ]
+        for name, figure in now.items()
+        if name in former and figure.unit not in NOT_COMPARED
+    ]
 
 
 def beside_targets(now, former, targets):
@@ -61,12 +73,26 @@ def beside_targets(now, former, targets):
     for name, relation, limit, *of in map(str.split, targets):
         if name not in now:
             continue
-        row = [name, now[name].unit, str(now[name]), str(former.get(name, "")), " × ".join([f"{relation} {limit}", *of])]
-        bound = Figure("", [1]) if not of else former.get(name) if of == ["former"] else now.get(of[0])
+        row = [
+            name,
+            now[name].unit,
+            str(now[name]),
+            str(former.get(name, "")),
+            " × ".join([f"{relation} {limit}", *of]),
+        ]
+        bound = (
+            Figure("", [1]) if not of else former.get(name) if of == ["former"] else now.get(of[0])
+        )
         if bound is None or bound.median() == 0:
             rows.append([*row, "", "", "not measured"])
             continue
         ratio = now[name].median() / bound.median()
         reached = {"<=": ratio <= float(limit), ">=": ratio >= float(limit)}[relation]
-        rows.append([*row, *((short(bound.median()), f"{ratio:.2f}") if of else ("", "")), "ok" if reached else "MISSED"])
+        rows.append(
+            [
+                *row,
+                *((short(bound.median()), f"{ratio:.2f}") if of else ("", "")),
+                "ok" if reached else "MISSED",
+            ]
+        )
     return rows

@@ -76,10 +76,14 @@ class Connection:
         self.socket = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if context:
-            self.socket = context.wrap_socket(self.socket, server_hostname=host, do_handshake_on_connect=False)
+            self.socket = context.wrap_socket(
+                self.socket, server_hostname=host, do_handshake_on_connect=False
+            )
         self.socket.connect_ex((host, int(port)))
         self.input = self.output = b""
-        self.asker = self.path = self.sent = self.answer = self.on_bytes = None  # of the request under way
+        self.asker = (
+            self.path
+        ) = self.sent = self.answer = self.on_bytes = None  # of the request under way
         loop.connections[self.socket.fileno()] = self
         loop.epoll.register(self.socket, self.events)
 
@@ -87,7 +91,7 @@ class Connection:
         wants_input = False
         try:
             if self.output:
-                self.output = self.output[self.socket.send(self.output):]
+                self.output = self.output[self.socket.send(self.output) :]
             elif received := self.socket.recv(65536):
                 (self.on_bytes or self.take)(received)
             else:
@@ -124,7 +128,12 @@ class Client:
     """Keeps its connections, and opens another when all are busy, as libcurl does. Failures are appended to `errors`."""
 
     def __init__(self, loop, errors, context=None):
-        self.loop, self.errors, self.context, self.idle = loop, errors, context, collections.defaultdict(list)
+        self.loop, self.errors, self.context, self.idle = (
+            loop,
+            errors,
+            context,
+            collections.defaultdict(list),
+        )
 
     def send(self, address, method, path, body="", on_bytes=None):
         """Returns the connection, for `finish`. `on_bytes` gets a stream of events as it comes."""
@@ -132,10 +141,18 @@ class Client:
         while idle and idle[-1].socket.fileno() < 0:
             idle.pop()
         call = idle.pop() if idle else Connection(self.loop, address, self.context)
-        call.asker, call.path, call.sent, call.answer, call.on_bytes = self.loop.current, path, monotonic(), None, on_bytes
-        call.output = (f"{method} {path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n"
-                       f"Accept: {'text/event-stream' if on_bytes else 'application/json'}\r\n"
-                       f"Content-Length: {len(body)}\r\n\r\n{body}").encode("ascii")
+        call.asker, call.path, call.sent, call.answer, call.on_bytes = (
+            self.loop.current,
+            path,
+            monotonic(),
+            None,
+            on_bytes,
+        )
+        call.output = (
+            f"{method} {path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n"
+            f"Accept: {'text/event-stream' if on_bytes else 'application/json'}\r\n"
+            f"Content-Length: {len(body)}\r\n\r\n{body}"
+        ).encode("ascii")
         call.proceed()
         return call
 

@@ -45,23 +45,39 @@ class ClosedCluster(Cluster):
         super().__init__(tools, directory, port, servers, agents)
         self.lease_ms = lease_ms or int(3000 * self.slow)
         self.authority = Authority(self.brood, os.path.join(directory, "tls"))
-        self.token, self.token_file = secrets.token_hex(32), os.path.join(self.authority.directory, "admin.token")
-        with open(os.open(self.token_file, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
+        self.token, self.token_file = secrets.token_hex(32), os.path.join(
+            self.authority.directory, "admin.token"
+        )
+        with open(
+            os.open(self.token_file, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii"
+        ) as file:
             file.write(self.token + "\n")
         self.context = self.authority.context()
         self.environment = {"BROOD_CACERT": self.authority.ca, "BROOD_TOKEN": self.token}
 
     def new_server(self, number):
         server = super().new_server(number)
-        server.arguments += [*self.authority.flags("server", number), "--lease-ms", str(self.lease_ms),
-                             "--admin-token-file", self.token_file, "--pid-file", f"{self.data}/server-{number}.pid"]
+        server.arguments += [
+            *self.authority.flags("server", number),
+            "--lease-ms",
+            str(self.lease_ms),
+            "--admin-token-file",
+            self.token_file,
+            "--pid-file",
+            f"{self.data}/server-{number}.pid",
+        ]
         programs.CLOSED[server.http] = self
         return server
 
     def new_agent(self, node):
         agent = super().new_agent(node)
-        agent.arguments += [*self.authority.flags("agent", node), "--agent-pid-file", f"{self.data}/agent-{node}.pid",
-                            "--warden-pid-file", f"{self.data}/warden-{node}.pid"]
+        agent.arguments += [
+            *self.authority.flags("agent", node),
+            "--agent-pid-file",
+            f"{self.data}/agent-{node}.pid",
+            "--warden-pid-file",
+            f"{self.data}/warden-{node}.pid",
+        ]
         return agent
 
     def use_token(self, token):

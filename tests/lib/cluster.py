@@ -11,19 +11,33 @@ import threading
 import time
 import urllib.parse
 
-from harness import Failure, expect, expect_equal, kill_all, process_lives, processes_of, remark, wait_until
+from harness import (
+    Failure,
+    expect,
+    expect_equal,
+    kill_all,
+    process_lives,
+    processes_of,
+    remark,
+    wait_until,
+)
 from programs import UNREACHABLE, Agent, Program, Server, connect, exchange, fetch
 
 
 class Cluster:
     """Servers and agents, each a child of this process. `tools` has `build`, the build directory, and `slow`, the factor by which
-    all time limits are stretched. A subclass adjusts its programs in `new_server` and `new_agent`."""
+    all time limits are stretched. A subclass adjusts its programs in `new_server` and `new_agent`.
+    """
 
     def __init__(self, tools, directory, port, servers=3, agents=0):
         self.build, self.slow = tools.build, tools.slow
-        self.brood, self.witness = os.path.join(self.build, "brood"), os.path.join(self.build, "tests/system/e2e/witness")
+        self.brood, self.witness = os.path.join(self.build, "brood"), os.path.join(
+            self.build, "tests/system/e2e/witness"
+        )
         self.directory, self.port = directory, port
-        self.data, self.testimony = os.path.join(directory, "data"), os.path.join(directory, "testimony")
+        self.data, self.testimony = os.path.join(directory, "data"), os.path.join(
+            directory, "testimony"
+        )
         self.server_count, self.agent_count = servers, agents
         self.programs = {}  # by name, in the order of starting
         self.may_overlap = set()  # names whose partition policy allows two processes at once
@@ -49,10 +63,15 @@ class Cluster:
         return Server(self, number, self.address(number), self.addresses())
 
     def new_agent(self, node):
-        return Agent(self, node, os.path.join(self.data, f"agent-{node}"), ",".join(self.addresses()))
+        return Agent(
+            self, node, os.path.join(self.data, f"agent-{node}"), ",".join(self.addresses())
+        )
 
     def new_programs(self):
-        return [*map(self.new_server, self.numbers()), *(self.new_agent(f"n{i + 1}") for i in range(self.agent_count))]
+        return [
+            *map(self.new_server, self.numbers()),
+            *(self.new_agent(f"n{i + 1}") for i in range(self.agent_count)),
+        ]
 
     def start(self, seconds=30):
         """Starts every program that does not run, and waits until the cluster is ready."""
@@ -67,7 +86,10 @@ class Cluster:
         for number in self.numbers():
             answer = fetch(self.address(number), "GET", "/readyz", timeout=2)
             expect(answer.status == 200, f"server {number} is not ready: {answer}")
-        return not self.agent_count or [node["state"] for node in self.nodes(timeout=2)].count("ready") == self.agent_count
+        return (
+            not self.agent_count
+            or [node["state"] for node in self.nodes(timeout=2)].count("ready") == self.agent_count
+        )
 
     def wait_ready(self, seconds=30):
         wait_until("all servers and agents are ready", self.ready, seconds * self.slow, 0.05)
@@ -78,7 +100,9 @@ class Cluster:
             for program in reversed(self.programs.values()):
                 program.end(signal_number)
         except subprocess.TimeoutExpired as error:
-            raise Failure(f"{program.name} did not end within {error.timeout:.0f} s after {signal_number.name}") from None
+            raise Failure(
+                f"{program.name} did not end within {error.timeout:.0f} s after {signal_number.name}"
+            ) from None
         finally:
             left = processes_of(self.directory)
             kill_all(left)
@@ -93,7 +117,11 @@ class Cluster:
         return self.programs[f"server-{number}"]
 
     def running(self):
-        return [server for server in map(self.server, self.numbers()) if server.lives() and not server.frozen]
+        return [
+            server
+            for server in map(self.server, self.numbers())
+            if server.lives() and not server.frozen
+        ]
 
     def pid(self, unit):
         """From the pid file of a unit such as server-1, agent-n1 or warden-n1; None while it does not run."""
@@ -116,8 +144,9 @@ class Cluster:
         os.kill(warden, signal.SIGKILL)
 
     def units(self):
-        return ([f"server-{i}" for i in range(1, self.server_count + 1)] +
-                [f"{kind}-n{i}" for kind in ("agent", "warden") for i in range(1, self.agent_count + 1)])
+        return [f"server-{i}" for i in range(1, self.server_count + 1)] + [
+            f"{kind}-n{i}" for kind in ("agent", "warden") for i in range(1, self.agent_count + 1)
+        ]
 
     def leader(self):
         """The number of a server that claims to lead; None while none does."""
@@ -129,7 +158,12 @@ class Cluster:
 
     def wait_leader(self, *but, seconds=10):
         """Waits for a leader that is none of `but`."""
-        return wait_until("there is a leader", lambda: (leader := self.leader()) not in but and leader, seconds * self.slow, 0.05)
+        return wait_until(
+            "there is a leader",
+            lambda: (leader := self.leader()) not in but and leader,
+            seconds * self.slow,
+            0.05,
+        )
 
     # ------------------------------------------------------------ HTTP
 
@@ -148,7 +182,12 @@ class Cluster:
         patience = time.monotonic() + 0.5 * self.slow
         while True:
             answer = self._request(method, path, body, server, headers, timeout)
-            if not again or answer.status != 503 or b'"no_leader"' not in answer.body or time.monotonic() > patience:
+            if (
+                not again
+                or answer.status != 503
+                or b'"no_leader"' not in answer.body
+                or time.monotonic() > patience
+            ):
                 return answer
             time.sleep(0.02)
 
@@ -192,7 +231,9 @@ class Cluster:
         items, cursor = [], ""
         while True:
             more = f"&cursor={urllib.parse.quote(cursor)}" if cursor else ""
-            page = self.ask("GET", f"/v1/children?limit=1000{query and '&' + query}{more}", **options)
+            page = self.ask(
+                "GET", f"/v1/children?limit=1000{query and '&' + query}{more}", **options
+            )
             items += page["items"]
             cursor = page["next_cursor"]
             if not cursor:
@@ -200,7 +241,12 @@ class Cluster:
 
     def events(self, after=0, query="", server=1):
         """All events that this server has after `after`, up to what it has now."""
-        answer = fetch(self.address(server), "GET", f"/v1/events?follow=false&after={after}{query and '&' + query}", timeout=30 * self.slow)
+        answer = fetch(
+            self.address(server),
+            "GET",
+            f"/v1/events?follow=false&after={after}{query and '&' + query}",
+            timeout=30 * self.slow,
+        )
         expect_equal(answer.status, 200, "GET /v1/events")
         return [json.loads(line) for line in answer.body.splitlines() if line.strip()]
 
@@ -219,29 +265,48 @@ class Cluster:
 
     def put(self, spec, wait="running", seconds=15, status=(200, 201), **options):
         # stable_ms=0: the scenario itself checks whether the child stays up.
-        query = f"?wait={wait}&timeout_ms={int(seconds * 1000 * self.slow)}&stable_ms=0" if wait else ""
-        return self.ask("PUT", f"/v1/children/{spec['name']}{query}", spec, status,
-                        timeout=seconds * self.slow + 5, **options)
+        query = (
+            f"?wait={wait}&timeout_ms={int(seconds * 1000 * self.slow)}&stable_ms=0" if wait else ""
+        )
+        return self.ask(
+            "PUT",
+            f"/v1/children/{spec['name']}{query}",
+            spec,
+            status,
+            timeout=seconds * self.slow + 5,
+            **options,
+        )
 
     def apply(self, children, **fields):
-        return self.ask("POST", "/v1/apply", dict(fields, children=children), timeout=30 * self.slow)
+        return self.ask(
+            "POST", "/v1/apply", dict(fields, children=children), timeout=30 * self.slow
+        )
 
     def wait_all_running(self, count, seconds=30, query=""):
         def running():
             found = self.children("state=running" + (query and "&" + query))
             return found if len(found) == count else None
+
         return wait_until(f"{count} children run", running, seconds * self.slow, 0.1)
 
     def wait_state(self, name, *states, seconds=10):
         def reached():
             child = self.child(name)
             return child if child["state"] in states else None
+
         return wait_until(f"{name} is {' or '.join(states)}", reached, seconds * self.slow)
 
     def run(self, *arguments, timeout=30, server=1, stdin=None):
         """The command line, against this cluster. Returns the finished process."""
-        return subprocess.run([self.brood, "--server", self.url(server), *arguments], capture_output=True, text=True,
-                              timeout=timeout * self.slow, input=stdin, env=dict(os.environ, **self.environment), check=False)
+        return subprocess.run(
+            [self.brood, "--server", self.url(server), *arguments],
+            capture_output=True,
+            text=True,
+            timeout=timeout * self.slow,
+            input=stdin,
+            env=dict(os.environ, **self.environment),
+            check=False,
+        )
 
     # ------------------------------------------------------------ what the children recorded (tests/system/e2e/witness.c)
 
@@ -249,12 +314,19 @@ class Cluster:
         """A list of (word, fence, pid, ns, node), in the order of writing."""
         try:
             with open(os.path.join(self.testimony, name), encoding="ascii") as file:
-                return [(word, int(fence), int(pid), int(ns), node) for word, fence, pid, ns, node in map(str.split, file)]
+                return [
+                    (word, int(fence), int(pid), int(ns), node)
+                    for word, fence, pid, ns, node in map(str.split, file)
+                ]
         except FileNotFoundError:
             return []
 
     def testimonies(self):
-        return {name: self.testimony_of(name) for name in os.listdir(self.testimony) if not name.endswith(".lock")}
+        return {
+            name: self.testimony_of(name)
+            for name in os.listdir(self.testimony)
+            if not name.endswith(".lock")
+        }
 
     def check_testimonies(self):
         """No name ever had two live processes, and its fencing token grew with every start."""
@@ -265,14 +337,21 @@ class Cluster:
             fence, pid = 0, 0
             for word, line_fence, line_pid, _, node in lines:
                 if word == "overlap":
-                    faults.append(f"{name}: pid {line_pid} was started on {node} while another process of it lived")
+                    faults.append(
+                        f"{name}: pid {line_pid} was started on {node} while another process of it lived"
+                    )
                 elif word == "start":
                     if line_fence <= fence:
                         faults.append(f"{name}: fence {line_fence} was started after {fence}")
                     fence, pid = line_fence, line_pid
                 elif line_pid != pid:
-                    faults.append(f"{name}: pid {line_pid} lives although {pid} was started after it")
-        expect(not faults, "; ".join(faults[:5]) + (f" and {len(faults) - 5} more" if len(faults) > 5 else ""))
+                    faults.append(
+                        f"{name}: pid {line_pid} lives although {pid} was started after it"
+                    )
+        expect(
+            not faults,
+            "; ".join(faults[:5]) + (f" and {len(faults) - 5} more" if len(faults) > 5 else ""),
+        )
 
     def starts(self, name):
         return [line for line in self.testimony_of(name) if line[0] == "start"]
@@ -280,7 +359,9 @@ class Cluster:
     def check_sanitizers(self):
         for name in sorted(os.listdir(self.directory)):
             if name.startswith("sanitizer."):
-                with open(os.path.join(self.directory, name), encoding="utf-8", errors="replace") as file:
+                with open(
+                    os.path.join(self.directory, name), encoding="utf-8", errors="replace"
+                ) as file:
                     raise Failure(f"the sanitizer reported:\n{file.read()[:6000]}")
 
 
@@ -289,7 +370,18 @@ class DevCluster(Cluster):
     `installed`: it runs copies of the programs that `install` can replace; at first those of the build in $BROOD_FORMER, if set.
     `election_ms` is multiplied by --slow."""
 
-    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None, restart=True, installed=False, election_ms=None):
+    def __init__(
+        self,
+        tools,
+        directory,
+        port,
+        servers=3,
+        agents=3,
+        lease_ms=None,
+        restart=True,
+        installed=False,
+        election_ms=None,
+    ):
         super().__init__(tools, directory, port, servers, agents)
         self.lease_ms, self.restart = lease_ms or int(3000 * self.slow), restart
         self.timers = ["--election-ms", str(int(election_ms * self.slow))] if election_ms else []
@@ -297,22 +389,47 @@ class DevCluster(Cluster):
             self.install(os.environ.get("BROOD_FORMER", self.build))
 
     def new_programs(self):
-        return [Program(self, "dev", [
-            self.brood, "dev", "--servers", str(self.server_count), "--agents", str(self.agent_count), "--data-dir", self.data,
-            "--http-port", str(self.port), "--lease-ms", str(self.lease_ms), *self.timers, *([] if self.restart else ["--no-restart"])])]
+        return [
+            Program(
+                self,
+                "dev",
+                [
+                    self.brood,
+                    "dev",
+                    "--servers",
+                    str(self.server_count),
+                    "--agents",
+                    str(self.agent_count),
+                    "--data-dir",
+                    self.data,
+                    "--http-port",
+                    str(self.port),
+                    "--lease-ms",
+                    str(self.lease_ms),
+                    *self.timers,
+                    *([] if self.restart else ["--no-restart"]),
+                ],
+            )
+        ]
 
     def ready(self):
         """Also waits until each server has written its version, so that no scenario finds that write among its events.
         Older builds have no such field."""
         self.programs["dev"].expect_alive()
-        return super().ready() and all(server.get("version", "?") for server in self.ask("GET", "/v1/cluster")["servers"])
+        return super().ready() and all(
+            server.get("version", "?") for server in self.ask("GET", "/v1/cluster")["servers"]
+        )
 
     def leader(self):
         """The number of the server that leads, according to the first server that names a living one."""
         for server in self.numbers():
             try:
                 answer = self.get("/v1/cluster?stale", server=server, timeout=1)
-                leader = answer.json["leader"]["id"] if answer.status == 200 and answer.json["leader"] else 0
+                leader = (
+                    answer.json["leader"]["id"]
+                    if answer.status == 200 and answer.json["leader"]
+                    else 0
+                )
             except (*UNREACHABLE, ValueError, KeyError):
                 continue
             if leader and self.pid(f"server-{leader}"):

@@ -5,7 +5,9 @@ import re
 
 from harness import call, expect
 
-PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "certificates.md")
+PAGE = os.path.join(
+    os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "certificates.md"
+)
 
 
 def commands(name):
@@ -52,7 +54,11 @@ class Desk:
     def put(self, server, name, text):
         """Replaces the file atomically."""
         path = os.path.join(self.place(server), name)
-        with open(os.open(path + ".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
+        with open(
+            os.open(path + ".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600),
+            "w",
+            encoding="ascii",
+        ) as file:
             file.write(text)
         os.rename(path + ".new", path)
 
@@ -65,5 +71,19 @@ class Desk:
     def flags(self, server, secret=True, tls=True):
         """These protect Raft alone; closed.py has a cluster whose API is protected too."""
         place = self.place(server)
-        return (["--insecure"] + (["--peer-secret-file", f"{place}/peer-secret"] if secret else []) +
-                (["--tls-cert", f"{place}/server.pem", "--tls-key", f"{place}/server.key", "--tls-ca", f"{place}/ca.pem"] if tls else []))
+        return (
+            ["--insecure"]
+            + (["--peer-secret-file", f"{place}/peer-secret"] if secret else [])
+            + (
+                [
+                    "--tls-cert",
+                    f"{place}/server.pem",
+                    "--tls-key",
+                    f"{place}/server.key",
+                    "--tls-ca",
+                    f"{place}/ca.pem",
+                ]
+                if tls
+                else []
+            )
+        )

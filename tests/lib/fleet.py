@@ -26,7 +26,9 @@ class Agent:
         self.fleet, self.name, self.path = fleet, f"f{number}", f"/v1/agents/f{number}"
         self.client = fleet.client(fleet.context_of(self.name))
         self.renewer = self.client if fleet.early_build else fleet.client(self.client.context)
-        self.renews_at = self.polls_at = self.reports_at = fleet.server_of(0 if fleet.early_build else number)
+        self.renews_at = self.polls_at = self.reports_at = fleet.server_of(
+            0 if fleet.early_build else number
+        )
         self.session = self.min_index = self.sequence = 0
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
         self.running, self.unreported, self.loop = {}, [], fleet.loop
@@ -40,21 +42,46 @@ class Agent:
             self.fleet.ran_out.add(self.name)  # by the leader's count
 
     async def register(self):
-        body = json.dumps({
-            "id": self.name, "boot_id": self.name, "address": "127.0.0.1", "http": "127.0.0.1:9", "instance": self.name,
-            "machine": self.name, "uptime_ms": 10 ** 9, **({} if self.fleet.early_build else {"spec_level": 1}),
-            "children": [{"name": name, "epoch": epoch} for name, epoch in self.running.items()]})
-        while (answer := await self.client.ask(self.reports_at, "PUT", self.path, body, 5))[0] != 200:
+        body = json.dumps(
+            {
+                "id": self.name,
+                "boot_id": self.name,
+                "address": "127.0.0.1",
+                "http": "127.0.0.1:9",
+                "instance": self.name,
+                "machine": self.name,
+                "uptime_ms": 10**9,
+                **({} if self.fleet.early_build else {"spec_level": 1}),
+                "children": [
+                    {"name": name, "epoch": epoch} for name, epoch in self.running.items()
+                ],
+            }
+        )
+        while (answer := await self.client.ask(self.reports_at, "PUT", self.path, body, 5))[
+            0
+        ] != 200:
             self.reports_at = self.fleet.after(self.reports_at)
             await self.loop.sleep(TRY_AGAIN)
         answer = json.loads(answer[2])
-        self.session, self.min_index, self.lease, self.granted = answer["session"], answer["index"], answer["lease_ms"] / 1000, monotonic()
+        self.session, self.min_index, self.lease, self.granted = (
+            answer["session"],
+            answer["index"],
+            answer["lease_ms"] / 1000,
+            monotonic(),
+        )
 
     async def renew(self):
         """A slow request is sent to the next server as well, and the first answer counts."""
         calls = []
-        for server, patience in ((self.renews_at, self.lease / 20), (self.fleet.after(self.renews_at), self.lease / 10)):
-            calls.append(self.renewer.send(server, "POST", self.path + "/lease", f'{{"session":{self.session}}}'))
+        for server, patience in (
+            (self.renews_at, self.lease / 20),
+            (self.fleet.after(self.renews_at), self.lease / 10),
+        ):
+            calls.append(
+                self.renewer.send(
+                    server, "POST", self.path + "/lease", f'{{"session":{self.session}}}'
+                )
+            )
             if not calls[-1].answer:
                 await self.loop.sleep(patience)
             if calls[0].answer:
@@ -79,7 +106,11 @@ class Agent:
             self.fleet.longest_s = max(self.fleet.longest_s, monotonic() - self.granted)
             if monotonic() - self.granted > self.lease:
                 self.fleet.ran_out.add(self.name)
-            self.granted, self.reports_at, self.renews_at = sent, server, json.loads(body).get("leader") or server
+            self.granted, self.reports_at, self.renews_at = (
+                sent,
+                server,
+                json.loads(body).get("leader") or server,
+            )
             sooner = 0 if self.fleet.early_build else (sent - self.phase * period) % period
             await self.loop.sleep(sent + period - sooner - monotonic())
 
@@ -88,11 +119,15 @@ class Agent:
         while self.session == own_session:
             asked = self.min_index
             path = f"{self.path}/assignments?index={index}&wait_ms={int(self.lease * 500)}&min_index={asked}"
-            status, _, body = await self.client.ask(self.polls_at, "GET", path, "", self.lease * 0.7)
+            status, _, body = await self.client.ask(
+                self.polls_at, "GET", path, "", self.lease * 0.7
+            )
             shown, session = map(int, HEAD.match(body).groups()) if status == 200 else (0, 0)
             if asked <= shown < self.min_index and not self.fleet.early_build:
                 continue
-            if session != own_session or index != shown < self.min_index:  # an answer older than the last report is not taken
+            if (
+                session != own_session or index != shown < self.min_index
+            ):  # an answer older than the last report is not taken
                 self.polls_at = self.fleet.after(self.polls_at)
                 await self.loop.sleep(TRY_AGAIN)
                 continue
@@ -106,7 +141,9 @@ class Agent:
             self.fleet.arrived.setdefault(name, monotonic())
         else:
             self.running.pop(name, None)
-        self.unreported.append(f'{{"name":"{name}","epoch":{epoch},"incarnation":1,{RUNNING if up else STOPPED}}}')
+        self.unreported.append(
+            f'{{"name":"{name}","epoch":{epoch},"incarnation":1,{RUNNING if up else STOPPED}}}'
+        )
         if len(self.unreported) == 1:
             self.loop.start(self.report())
 
@@ -114,11 +151,13 @@ class Agent:
         while self.unreported:
             self.sequence, batch = self.sequence + 1, self.unreported[:REPORT_CHILDREN]
             body = f'{{"session":{self.session},"sequence":{self.sequence},"children":[{",".join(batch)}]}}'
-            status, _, answer = await self.client.ask(self.reports_at, "POST", self.path + "/reports", body, 2)
+            status, _, answer = await self.client.ask(
+                self.reports_at, "POST", self.path + "/reports", body, 2
+            )
             if status == 200:
                 self.min_index = max(self.min_index, json.loads(answer)["index"])
                 self.fleet.reported += len(batch)
-                del self.unreported[:len(batch)]
+                del self.unreported[: len(batch)]
             else:
                 self.reports_at = self.fleet.after(self.reports_at)
                 await self.loop.sleep(TRY_AGAIN)
@@ -128,7 +167,9 @@ class Fleet:
     """Runs until `end` in a thread of its own. The agents start within `start_s`."""
 
     def __init__(self, cluster, count, context_of=lambda name: None, start_s=2):
-        resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
+        resource.setrlimit(
+            resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2
+        )
         self.context_of = context_of  # a node's SSLContext, for a closed cluster
         # The agents of a build from before spec levels all stay with the first server of their list. Mostly that is a follower.
         self.early_build = "spec_level" not in cluster.get("/openapi.json").text
@@ -153,7 +194,12 @@ class Fleet:
         return Client(self.loop, self.errors, context)
 
     def wait_registered(self):
-        wait_until("all agents have registered", lambda: all(agent.session for agent in self.agents), 120, 0.2)
+        wait_until(
+            "all agents have registered",
+            lambda: all(agent.session for agent in self.agents),
+            120,
+            0.2,
+        )
 
     def end(self):
         expect(self.thread.is_alive(), "the fleet itself has failed")

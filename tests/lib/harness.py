@@ -44,7 +44,10 @@ def wait_until(what, question, seconds=10.0, every=0.02):
         time.sleep(every)
 
 
-FIRST_PORT, LAST_PORT = 26000, 31000  # below the ephemeral ports, which a client's connection could occupy
+FIRST_PORT, LAST_PORT = (
+    26000,
+    31000,
+)  # below the ephemeral ports, which a client's connection could occupy
 BLOCK = 60  # ports: for a cluster, and for what a test starts beside it
 RESERVATIONS = collections.deque(maxlen=8)  # of the last blocks that this process took
 
@@ -89,7 +92,10 @@ def isolate_mounts():
     """Moves this process into a new mount namespace, so that its mounts go when it ends. Returns False where that is not allowed."""
     libc = ctypes.CDLL(None, use_errno=True)
     CLONE_NEWNS, MS_REC, MS_PRIVATE = 0x20000, 0x4000, 0x40000
-    return libc.unshare(CLONE_NEWNS) == 0 and libc.mount(b"none", b"/", None, MS_REC | MS_PRIVATE, None) == 0
+    return (
+        libc.unshare(CLONE_NEWNS) == 0
+        and libc.mount(b"none", b"/", None, MS_REC | MS_PRIVATE, None) == 0
+    )
 
 
 def process_lives(pid):
@@ -129,7 +135,9 @@ def kill_all(pids, signal_number=signal.SIGKILL):
 
 def call(*command, **options):
     """Runs a command that must succeed, and returns its output."""
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, **options)
+    done = subprocess.run(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, **options
+    )
     expect(done.returncode == 0, f"{' '.join(command)}:\n{done.stdout[-3000:]}")
     return done.stdout
 
@@ -142,9 +150,17 @@ def scenario(seconds=60, timed=False, heavy=False, **settings):
     closed=True: with TLS and tokens (closed.py).
     seconds: its time limit. timed: it measures time, so only one more of its kind runs beside it.
     heavy: it loads all processors or the disk, so no other scenario does, even with --together."""
+
     def mark(function):
-        SCENARIOS[function.__name__] = {"function": function, "timed": timed, "heavy": heavy, "seconds": seconds, "cluster": settings}
+        SCENARIOS[function.__name__] = {
+            "function": function,
+            "timed": timed,
+            "heavy": heavy,
+            "seconds": seconds,
+            "cluster": settings,
+        }
         return function
+
     return mark
 
 

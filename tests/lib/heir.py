@@ -21,7 +21,10 @@ stopped = False
 
 
 def testify(word):
-    os.write(testimony, f"{word} {fence} {os.getpid()} {time.clock_gettime_ns(time.CLOCK_MONOTONIC)} {node}\n".encode())
+    os.write(
+        testimony,
+        f"{word} {fence} {os.getpid()} {time.clock_gettime_ns(time.CLOCK_MONOTONIC)} {node}\n".encode(),
+    )
 
 
 def tell(word, value):
@@ -36,7 +39,7 @@ def on_terminate(*_):
 def say(message):
     data = (json.dumps(message) + "\n").encode()
     while data:
-        data = data[os.write(channel, data):]
+        data = data[os.write(channel, data) :]
 
 
 lock = os.open(os.path.join(sys.argv[1], name + ".lock"), os.O_WRONLY | os.O_CREAT, 0o644)
@@ -71,11 +74,20 @@ while not stopped:
                 tell("resolved", message["state"]["count"])
             elif message["type"] in ("begin_handoff", "resolve_conflict"):
                 tell("asked", count)
-                due = (time.monotonic() + float(options.get("answer-after", 0)) / 1000, message["id"])
+                due = (
+                    time.monotonic() + float(options.get("answer-after", 0)) / 1000,
+                    message["id"],
+                )
     if due is not None and time.monotonic() >= due[0]:
         if answer in ("resume", "leave"):
             tell("handed", count)
-            say({"type": "resume", "id": due[1], "state": {"count": count, "pad": "\"" * int(options.get("size", 0))}})
+            say(
+                {
+                    "type": "resume",
+                    "id": due[1],
+                    "state": {"count": count, "pad": '"' * int(options.get("size", 0))},
+                }
+            )
             if answer == "leave":
                 break
         elif answer != "nothing":

@@ -42,7 +42,9 @@ def connect(address, timeout=10):
     """A connection for `exchange`. To a closed cluster it has TLS, and the admin's token."""
     if address not in CLOSED:
         return http.client.HTTPConnection(address, timeout=timeout)
-    connection = http.client.HTTPSConnection(address, timeout=timeout, context=CLOSED[address].context)
+    connection = http.client.HTTPSConnection(
+        address, timeout=timeout, context=CLOSED[address].context
+    )
     connection.usual_headers = {"Authorization": f"Bearer {CLOSED[address].token}"}
     return connection
 
@@ -53,7 +55,11 @@ def exchange(connection, method, path, body=None, headers=None):
     headers = {name: value for name, value in headers.items() if value is not None}
     if body is not None:
         headers.setdefault("Content-Type", "application/json")
-        body = body if isinstance(body, bytes) else (body if isinstance(body, str) else json.dumps(body)).encode()
+        body = (
+            body
+            if isinstance(body, bytes)
+            else (body if isinstance(body, str) else json.dumps(body)).encode()
+        )
     try:
         connection.request(method, path, body, headers)
         response = connection.getresponse()
@@ -85,12 +91,24 @@ class Program:
 
     def start(self):
         report = os.path.join(self.cluster.directory, "sanitizer")
-        environment = dict(os.environ, **self.environment, UBSAN_OPTIONS=f"log_path={report}:print_stacktrace=1")
-        environment["ASAN_OPTIONS"] = f"log_path={report}:abort_on_error=0:verify_asan_link_order=0:" + os.environ.get("ASAN_OPTIONS", "")
+        environment = dict(
+            os.environ, **self.environment, UBSAN_OPTIONS=f"log_path={report}:print_stacktrace=1"
+        )
+        environment[
+            "ASAN_OPTIONS"
+        ] = f"log_path={report}:abort_on_error=0:verify_asan_link_order=0:" + os.environ.get(
+            "ASAN_OPTIONS", ""
+        )
         environment.pop("BROOD_ADDR", None)
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen([*self.wrapper, *self.arguments, *self.flags], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            env=environment, **self.options)
+            self.process = subprocess.Popen(
+                [*self.wrapper, *self.arguments, *self.flags],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=environment,
+                **self.options,
+            )
         self.frozen, self.runs = False, self.runs + 1
         return self
 
@@ -126,8 +144,14 @@ class Program:
 
     def thread(self, name):
         """The folder in /proc of its first thread of that name."""
-        return min((task for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir() if (task / "comm").read_text() == f"{name}\n"),
-                   key=lambda task: int(task.name))
+        return min(
+            (
+                task
+                for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir()
+                if (task / "comm").read_text() == f"{name}\n"
+            ),
+            key=lambda task: int(task.name),
+        )
 
     def thread_use(self, name):
         """(seconds on a processor, times that it was given one)"""
@@ -141,7 +165,10 @@ class Program:
         libc = ctypes.CDLL(None, use_errno=True)
         thread = int(self.thread(name).name)
         for request in (PTRACE_SEIZE, PTRACE_INTERRUPT):
-            expect(libc.ptrace(request, thread, None, None) == 0, f"halt the thread '{name}': {os.strerror(ctypes.get_errno())}")
+            expect(
+                libc.ptrace(request, thread, None, None) == 0,
+                f"halt the thread '{name}': {os.strerror(ctypes.get_errno())}",
+            )
         os.waitpid(thread, WALL)
         try:
             yield
@@ -166,9 +193,25 @@ class Server(Program):
         host, _, port = address.partition(":")
         self.number, self.port, self.directory = number, int(port), os.path.join(cluster.data, name)
         self.http, self.raft = address, f"{host}:{self.port + 1}"
-        super().__init__(cluster, name, [
-            cluster.brood, "server", "--id", str(number), "--data-dir", self.directory, "--http", self.http, "--raft", self.raft,
-            "--join", ",".join(join), *(["--bootstrap-expect", str(len(join))] if address in join else [])])
+        super().__init__(
+            cluster,
+            name,
+            [
+                cluster.brood,
+                "server",
+                "--id",
+                str(number),
+                "--data-dir",
+                self.directory,
+                "--http",
+                self.http,
+                "--raft",
+                self.raft,
+                "--join",
+                ",".join(join),
+                *(["--bootstrap-expect", str(len(join))] if address in join else []),
+            ],
+        )
 
     def get(self, path, timeout=5):
         return fetch(self.http, "GET", path, timeout=timeout)
@@ -183,7 +226,11 @@ class Server(Program):
 
     def put(self, name, timeout=3):
         """Writes a child that fits no node. Returns whether the write was acknowledged."""
-        spec = {"name": name, "command": ["/bin/true"], "placement": {"require": ["planet == mars"]}}
+        spec = {
+            "name": name,
+            "command": ["/bin/true"],
+            "placement": {"require": ["planet == mars"]},
+        }
         return self.ask("PUT", f"/v1/children/{name}", spec, timeout)[0] in (200, 201)
 
     def metrics(self, *names):
@@ -197,5 +244,8 @@ class Agent(Program):
     """`brood agent` for the node `node`. The process that is started becomes the warden."""
 
     def __init__(self, cluster, node, directory, servers):
-        super().__init__(cluster, os.path.basename(directory),
-                         [cluster.brood, "agent", "--name", node, "--servers", servers, "--data-dir", directory])
+        super().__init__(
+            cluster,
+            os.path.basename(directory),
+            [cluster.brood, "agent", "--name", node, "--servers", servers, "--data-dir", directory],
+        )

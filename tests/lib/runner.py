@@ -18,10 +18,20 @@ import harness
 
 def parser(description):
     """With the options that a Cluster takes as `tools`."""
-    made = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    made.add_argument("--build", type=os.path.abspath, default=os.path.join(os.path.dirname(__file__), "..", "..", "build"))
-    made.add_argument("--slow", type=float, default=1.0, help="the factor by which time limits are stretched")
-    made.add_argument("--keep", action="store_true", help="keep logs and data even when nothing failed")
+    made = argparse.ArgumentParser(
+        description=description, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    made.add_argument(
+        "--build",
+        type=os.path.abspath,
+        default=os.path.join(os.path.dirname(__file__), "..", "..", "build"),
+    )
+    made.add_argument(
+        "--slow", type=float, default=1.0, help="the factor by which time limits are stretched"
+    )
+    made.add_argument(
+        "--keep", action="store_true", help="keep logs and data even when nothing failed"
+    )
     return made
 
 
@@ -38,7 +48,11 @@ def load_scenarios(pattern, words=()):
     """Imports the files that match `pattern`. Returns the scenarios whose name contains one of `words`; all, without words."""
     for path in sorted(glob.glob(pattern)):
         importlib.import_module(os.path.basename(path)[:-3])
-    return [name for name in harness.SCENARIOS if not words or any(word.replace(" ", "_") in name for word in words)]
+    return [
+        name
+        for name in harness.SCENARIOS
+        if not words or any(word.replace(" ", "_") in name for word in words)
+    ]
 
 
 def judge(cluster, function):
@@ -47,12 +61,19 @@ def judge(cluster, function):
     try:
         cluster.start()
         function(cluster)
-    except (Exception, KeyboardInterrupt, SystemExit) as error:  # the cluster must be stopped in any case
+    except (
+        Exception,
+        KeyboardInterrupt,
+        SystemExit,
+    ) as error:  # the cluster must be stopped in any case
         failed = True
         if isinstance(error, harness.Failure):
             print(f"FAILED {error}")
             where = traceback.extract_tb(error.__traceback__)
-            print("".join(f"    {frame.name}:{frame.lineno}: {frame.line}\n" for frame in where[1:4]), end="")
+            print(
+                "".join(f"    {frame.name}:{frame.lineno}: {frame.line}\n" for frame in where[1:4]),
+                end="",
+            )
         else:
             traceback.print_exc(file=sys.stdout)
     for check in (cluster.stop, cluster.check_testimonies, cluster.check_sanitizers):
@@ -75,7 +96,8 @@ def conclude(held, directory, keep):
 
 class Job:
     """Calls `run(name, directory)` in a forked process, which may enter namespaces and is killed after `limit` seconds.
-    `run` returns whether the scenario held. With `through` its output is shown at once instead of being collected."""
+    `run` returns whether the scenario held. With `through` its output is shown at once instead of being collected.
+    """
 
     def __init__(self, run, name, limit, through=False):
         self.name, self.directory = name, tempfile.mkdtemp(prefix="brood-test-")
@@ -90,6 +112,7 @@ class Job:
                 os.dup2(self.output.fileno(), 2)
             faulthandler.dump_traceback_later(limit - 5)  # shows where it hangs
             sys.exit(0 if run(name, self.directory) else 1)
+
         self.process = multiprocessing.get_context("fork").Process(target=child)
         self.process.start()
 
@@ -117,7 +140,13 @@ class Job:
         held = self.process.exitcode == 0
         with self.output:
             self.output.seek(0)
-            show(self.name, held, took, self.output.read() + (f"FAILED it did not end within {took:.0f} s" if late else ""), self.directory)
+            show(
+                self.name,
+                held,
+                took,
+                self.output.read() + (f"FAILED it did not end within {took:.0f} s" if late else ""),
+                self.directory,
+            )
         conclude(held, self.directory, keep)
         return held
 
@@ -125,9 +154,14 @@ class Job:
 def show(name, held, took, output, directory):
     lines = output.splitlines()
     # The first reason for a failure goes into the scenario's own line, which is all that a summary keeps.
-    remarks = [line[7:] for line in lines if line.startswith("REMARK " if held else "FAILED ")][:None if held else 1]
-    print(f"{'ok    ' if held else 'FAILED'} {took:6.1f} s  {name.replace('_', ' ')}"
-          + (f"  [{'; '.join(remarks)}]" if remarks else ""), flush=True)
+    remarks = [line[7:] for line in lines if line.startswith("REMARK " if held else "FAILED ")][
+        : None if held else 1
+    ]
+    print(
+        f"{'ok    ' if held else 'FAILED'} {took:6.1f} s  {name.replace('_', ' ')}"
+        + (f"  [{'; '.join(remarks)}]" if remarks else ""),
+        flush=True,
+    )
     for line in lines:
         if line.startswith("TABLE "):
             print(f"       {line[6:]}", flush=True)
@@ -156,7 +190,9 @@ class Processors:
             return False
         with open("/proc/stat", encoding="ascii") as file:
             ticks = [int(word) for word in file.readline().split()[1:9]]
-        niced = ticks[1] if os.getpriority(os.PRIO_PROCESS, 0) <= 0 else 0  # under `nice`, that time is our own
+        niced = (
+            ticks[1] if os.getpriority(os.PRIO_PROCESS, 0) <= 0 else 0
+        )  # under `nice`, that time is our own
         spare, total = niced + ticks[3], sum(ticks)
         room = spare - self.spare > (total - self.total) / 4
         self.at, self.spare, self.total = time.monotonic(), spare, total
@@ -171,7 +207,9 @@ def interrupt_once(*_):
 
 def run_all(run, options, batches, clean_up=lambda directory: None):
     """Runs one batch (names, least, most) after the other. It has a Job for each name, the longest time limit first: `least` at a time,
-    and up to `most` while the processors have room. Returns the exit code. When interrupted it leaves nothing behind."""
+    and up to `most` while the processors have room. Returns the exit code. When interrupted it leaves nothing behind.
+    """
+
     def limit(name):
         return harness.SCENARIOS[name]["seconds"] * options.slow + 60
 
@@ -182,11 +220,17 @@ def run_all(run, options, batches, clean_up=lambda directory: None):
         for names, least, most in batches:
             waiting = sorted(names, key=limit, reverse=True)
             while waiting or jobs:
-                while waiting and (len(jobs) < max(1, least) or (processors.have_room() and len(jobs) < most)):
+                while waiting and (
+                    len(jobs) < max(1, least) or (processors.have_room() and len(jobs) < most)
+                ):
                     name = waiting.pop(0)
                     jobs.append(Job(run, name, limit(name)))
-                ended = multiprocessing.connection.wait([job.process.sentinel for job in jobs], Processors.PERIOD_S)
-                for job in [job for job in jobs if job.process.sentinel in ended or job.left() == 0]:
+                ended = multiprocessing.connection.wait(
+                    [job.process.sentinel for job in jobs], Processors.PERIOD_S
+                )
+                for job in [
+                    job for job in jobs if job.process.sentinel in ended or job.left() == 0
+                ]:
                     held.append(job.finish(options.keep, clean_up))
                     jobs.remove(job)
     finally:

@@ -9,7 +9,9 @@ import time
 
 from harness import expect, expect_equal
 
-NOWHERE = {"placement": {"require": ["planet == mars"]}}  # a spec that no node fits: writes without processes
+NOWHERE = {
+    "placement": {"require": ["planet == mars"]}
+}  # a spec that no node fits: writes without processes
 
 
 class Writer(threading.Thread):
@@ -17,7 +19,12 @@ class Writer(threading.Thread):
 
     def __init__(self, cluster, prefix, rate, servers=(1, 2, 3)):
         super().__init__(daemon=True)
-        self.cluster, self.prefix, self.pause, self.servers = cluster, prefix, 1.0 / rate, list(servers)
+        self.cluster, self.prefix, self.pause, self.servers = (
+            cluster,
+            prefix,
+            1.0 / rate,
+            list(servers),
+        )
         self.acknowledged = []  # (name, when)
         self.ending = threading.Event()
         self.refused = None
@@ -28,11 +35,21 @@ class Writer(threading.Thread):
         begun = time.monotonic()
         while not self.ending.is_set():
             name = f"{self.prefix}-{number}"
-            spec = {"name": name, "command": ["/bin/true"], "env": {"NUMBER": str(number)}, **NOWHERE}
+            spec = {
+                "name": name,
+                "command": ["/bin/true"],
+                "env": {"NUMBER": str(number)},
+                **NOWHERE,
+            }
             while not self.ending.is_set():
                 try:
-                    answer = self.cluster.request("PUT", f"/v1/children/{name}", spec,
-                                                  server=self.servers[server % len(self.servers)], timeout=1.0)
+                    answer = self.cluster.request(
+                        "PUT",
+                        f"/v1/children/{name}",
+                        spec,
+                        server=self.servers[server % len(self.servers)],
+                        timeout=1.0,
+                    )
                     if answer.status in (200, 201):
                         self.acknowledged.append((name, time.monotonic()))
                         break
@@ -60,10 +77,15 @@ class Writer(threading.Thread):
 
     def check(self):
         """Each acknowledged name is there as it was written, and was made once."""
-        there = {child["spec"]["name"]: child for child in self.cluster.children(f"prefix={self.prefix}-")}
+        there = {
+            child["spec"]["name"]: child
+            for child in self.cluster.children(f"prefix={self.prefix}-")
+        }
         for name, _ in self.acknowledged:
             expect(name in there, f"{name} was acknowledged and is not there")
-            expect_equal(there[name]["spec"]["env"]["NUMBER"], name.rpartition("-")[2], f"what {name} holds")
+            expect_equal(
+                there[name]["spec"]["env"]["NUMBER"], name.rpartition("-")[2], f"what {name} holds"
+            )
             expect_equal(there[name]["generation"], 1, f"generation of {name}")
 
 
@@ -72,7 +94,9 @@ class Load:
 
     def __init__(self, build, addresses, *arguments):
         program = os.path.join(build, "tests/bench/writers")
-        self.process = subprocess.Popen([program, *map(str, arguments), *addresses], stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(
+            [program, *map(str, arguments), *addresses], stdout=subprocess.PIPE, text=True
+        )
         atexit.register(self.process.kill)
         self.gaps, self.refused = [], []
 

@@ -5,8 +5,10 @@ import re
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 NOT_SOURCE = re.compile(r"\.(?!ci$)|build(?!-aux$)|brood-|autom4te|__pycache__|corpus$")
-GENERATED = re.compile(r"Makefile\.in$|aclocal\.m4$|configure~?$|config\.h\.in~?$|"
-                       r"build-aux/(ar-lib|compile|depcomp|install-sh|missing|test-driver)$")
+GENERATED = re.compile(
+    r"Makefile\.in$|aclocal\.m4$|configure~?$|config\.h\.in~?$|"
+    r"build-aux/(ar-lib|compile|depcomp|install-sh|missing|test-driver)$"
+)
 
 
 def paths(*endings):

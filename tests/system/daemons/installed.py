@@ -10,9 +10,28 @@ from machine import Machine, libc, mirror
 # Each conflicts with another of them, so it is installed only on the machine that tries it.
 RIVALS = ["exim4-base", "ntpsec", "openntpd", "proftpd-core", "syslog-ng-core"]
 # The programs of packages that hold only a unit, those of the recipes, and clients.
-BESIDES = ["nginx", "postgresql", "strongswan-charon", "gunicorn", "nodejs", "mosquitto-clients", "libfcgi-bin", "curl", "iproute2", "procps"]
-NO_SERVICES = "printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d"
-DROPPED = {"CAP_SYS_MODULE": 16, "CAP_SYS_RAWIO": 17, "CAP_SYS_BOOT": 22, "CAP_SYS_TIME": 25, "CAP_SYSLOG": 34}
+BESIDES = [
+    "nginx",
+    "postgresql",
+    "strongswan-charon",
+    "gunicorn",
+    "nodejs",
+    "mosquitto-clients",
+    "libfcgi-bin",
+    "curl",
+    "iproute2",
+    "procps",
+]
+NO_SERVICES = (
+    "printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d"
+)
+DROPPED = {
+    "CAP_SYS_MODULE": 16,
+    "CAP_SYS_RAWIO": 17,
+    "CAP_SYS_BOOT": 22,
+    "CAP_SYS_TIME": 25,
+    "CAP_SYSLOG": 34,
+}
 PR_CAPBSET_DROP = 24
 
 
@@ -27,23 +46,43 @@ class ConfinedMachine(Machine):
     def boot(self, packages):
         super().boot(packages)
         self.packages = packages
-        self.do("""mount --bind /proc/sys/net /proc/sys/net
+        self.do(
+            """mount --bind /proc/sys/net /proc/sys/net
             mount --rbind /proc/sys /proc/sys
             for place in /proc/sys /sys; do mount -o remount,bind,ro $place; done
-            test ! -w /proc/sys/vm/swappiness""")
+            test ! -w /proc/sys/vm/swappiness"""
+        )
         held = int(self.do("grep CapPrm /proc/self/status").split()[1], 16)
-        expect(not any(held >> number & 1 for number in DROPPED.values()), f"root has the capabilities {held:x}")
+        expect(
+            not any(held >> number & 1 for number in DROPPED.values()),
+            f"root has the capabilities {held:x}",
+        )
 
     def do(self, script, check=True, stdin=""):
         """Runs it as root, up to the first failure, and returns its output."""
-        done = self.run("root", f"set -e\n{script}", input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
-        expect(done.returncode == 0 or not check, f"{script}: exit code {done.returncode}: {done.stdout[-3000:]}")
+        done = self.run(
+            "root",
+            f"set -e\n{script}",
+            input=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+        )
+        expect(
+            done.returncode == 0 or not check,
+            f"{script}: exit code {done.returncode}: {done.stdout[-3000:]}",
+        )
         return done.stdout
 
     def add(self, packages):
         with open(f"{self.packages}/turn", "w", encoding="utf-8") as turn:
-            fcntl.flock(turn, fcntl.LOCK_EX)  # the machines share their downloads, and apt does not wait for that lock
-            self.do(f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends {' '.join(packages)}")
+            fcntl.flock(
+                turn, fcntl.LOCK_EX
+            )  # the machines share their downloads, and apt does not wait for that lock
+            self.do(
+                f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends {' '.join(packages)}"
+            )
 
 
 def new_machine(directory, packages):
@@ -54,7 +93,13 @@ def new_machine(directory, packages):
         try:
             first.do(f"{NO_SERVICES} && apt-get -qq update")
             first.add([package for package in packages if package not in RIVALS] + BESIDES)
-            call("cp", "--archive", "--one-file-system", f"/proc/{first.first}/root/.", f"{base}.unfinished")
+            call(
+                "cp",
+                "--archive",
+                "--one-file-system",
+                f"/proc/{first.first}/root/.",
+                f"{base}.unfinished",
+            )
             os.rename(f"{base}.unfinished", base)
         finally:
             first.close()

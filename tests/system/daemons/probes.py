@@ -18,6 +18,7 @@ def tcp(port, request, pattern, kind=socket.SOCK_STREAM):
                 expect(more, f"port {port} answered {answer[:300]!r}")
                 answer += more.decode("latin-1")
         return True
+
     return probe
 
 
@@ -34,6 +35,7 @@ def shell(script, pattern=""):
         answer = machine.do("timeout 60 bash -e", stdin=script)
         expect(re.search(pattern, answer), f"{script}: {answer[:300]!r}")
         return True
+
     return probe
 
 

@@ -12,7 +12,17 @@ from probes import answers, http, shell, tcp
 from trial import PATIENCE_S
 
 RECIPES = pathlib.Path(__file__).resolve().parents[3] / "examples/daemons"
-HEADINGS = ["recipe", "version", "start", "reload", "crash", "move", "stop", "ends by", "a write survives"]
+HEADINGS = [
+    "recipe",
+    "version",
+    "start",
+    "reload",
+    "crash",
+    "move",
+    "stop",
+    "ends by",
+    "a write survives",
+]
 
 
 @dataclasses.dataclass
@@ -26,7 +36,9 @@ class Case:
     checked_file: str = None  # a reload must fail if this has a mistake
     write: object = None  # word → a probe that stores it
     read: object = None  # word → a probe that finds it
-    durable: bool = True  # whether the packaged configuration promises that a write survives a crash
+    durable: bool = (
+        True  # whether the packaged configuration promises that a write survives a crash
+    )
 
 
 def psql(statement, pattern=""):
@@ -38,44 +50,114 @@ def stomp(frame, pattern):
 
 
 def php(pattern):
-    return shell("REQUEST_METHOD=GET SCRIPT_FILENAME=/srv/app/a.php cgi-fcgi -bind -connect /run/php/php8.2-fpm.sock", pattern)
+    return shell(
+        "REQUEST_METHOD=GET SCRIPT_FILENAME=/srv/app/a.php cgi-fcgi -bind -connect /run/php/php8.2-fpm.sock",
+        pattern,
+    )
 
 
 def greeter(package, port, path, setup, **more):
     """It answers "hello" because the file at `path` says so."""
-    return Case(package, port, http(port, pattern="hello|welcome"), f"{setup} >>{path}", f"sed -i s/hello/welcome/ {path}", http(port, pattern="welcome"), **more)
+    return Case(
+        package,
+        port,
+        http(port, pattern="hello|welcome"),
+        f"{setup} >>{path}",
+        f"sed -i s/hello/welcome/ {path}",
+        http(port, pattern="welcome"),
+        **more,
+    )
 
 
 CASES = {
-    "gunicorn": greeter("gunicorn", 8000, "/srv/app/app.py", """echo 'def app(_, start): start("200 OK", []); return [b"hello"]'""",
-                        checked_file="/srv/app/app.py"),
-    "haproxy": greeter("haproxy", 80, "/etc/haproxy/haproxy.cfg",
-                       "printf '%s\n' global 'hard-stop-after 10s' 'frontend a' 'bind :80' 'http-request return content-type text/plain string hello'",
-                       checked_file="/etc/haproxy/haproxy.cfg"),
-    "mariadb": Case("mariadb-server", 3306, shell("mariadb -e 'create database if not exists a; create table if not exists a.a (word text)'"),
-                    change="""mariadb -e "insert into mysql.global_priv values ('localhost', 'ann', '{}')" """, changed=shell("mariadb -u ann -e 'do 1'"),
-                    write=lambda word: shell(f"""mariadb -e 'insert into a.a values ("{word}")'"""), read=lambda word: shell("mariadb -e 'select * from a.a'", word)),
-    "mosquitto": Case("mosquitto", 1883, shell("mosquitto_pub -q 1 -t a -m b"),
-                      change="echo log_type all >/etc/mosquitto/conf.d/a.conf", changed=shell("mosquitto_pub -q 1 -t a -m b; grep PUBLISH /var/log/mosquitto/*"),
-                      write=lambda word: shell(f"mosquitto_pub -q 1 -r -t kept -m {word}"), read=lambda word: shell("mosquitto_sub -t kept -C 1", word), durable=False),
-    "nginx": greeter("nginx", 80, "/etc/nginx/conf.d/a.conf", "echo 'server { listen 80; server_name localhost; return 200 hello; }'",
-                     checked_file="/etc/nginx/conf.d/a.conf"),
+    "gunicorn": greeter(
+        "gunicorn",
+        8000,
+        "/srv/app/app.py",
+        """echo 'def app(_, start): start("200 OK", []); return [b"hello"]'""",
+        checked_file="/srv/app/app.py",
+    ),
+    "haproxy": greeter(
+        "haproxy",
+        80,
+        "/etc/haproxy/haproxy.cfg",
+        "printf '%s\n' global 'hard-stop-after 10s' 'frontend a' 'bind :80' 'http-request return content-type text/plain string hello'",
+        checked_file="/etc/haproxy/haproxy.cfg",
+    ),
+    "mariadb": Case(
+        "mariadb-server",
+        3306,
+        shell(
+            "mariadb -e 'create database if not exists a; create table if not exists a.a (word text)'"
+        ),
+        change="""mariadb -e "insert into mysql.global_priv values ('localhost', 'ann', '{}')" """,
+        changed=shell("mariadb -u ann -e 'do 1'"),
+        write=lambda word: shell(f"""mariadb -e 'insert into a.a values ("{word}")'"""),
+        read=lambda word: shell("mariadb -e 'select * from a.a'", word),
+    ),
+    "mosquitto": Case(
+        "mosquitto",
+        1883,
+        shell("mosquitto_pub -q 1 -t a -m b"),
+        change="echo log_type all >/etc/mosquitto/conf.d/a.conf",
+        changed=shell("mosquitto_pub -q 1 -t a -m b; grep PUBLISH /var/log/mosquitto/*"),
+        write=lambda word: shell(f"mosquitto_pub -q 1 -r -t kept -m {word}"),
+        read=lambda word: shell("mosquitto_sub -t kept -C 1", word),
+        durable=False,
+    ),
+    "nginx": greeter(
+        "nginx",
+        80,
+        "/etc/nginx/conf.d/a.conf",
+        "echo 'server { listen 80; server_name localhost; return 200 hello; }'",
+        checked_file="/etc/nginx/conf.d/a.conf",
+    ),
     "node": greeter("nodejs", 3000, "/srv/app/greeting", "echo hello"),
-    "php-fpm": Case("php8.2-fpm", "run/php/php8.2-fpm.sock", php("42"),
-                    """echo '<?= 6 * 7, getenv("WORD");' >/srv/app/a.php; sed -i '/^.global/a process_control_timeout = 10s' /etc/php/8.2/fpm/php-fpm.conf""",
-                    "echo 'env[WORD] = welcome' >>/etc/php/8.2/fpm/pool.d/www.conf", php("welcome"), "/etc/php/8.2/fpm/pool.d/www.conf"),
-    "postgresql": Case("postgresql-15", 5432, psql("create table if not exists a (word text)"),
-                       change="echo work_mem=7MB >/etc/postgresql/15/main/conf.d/a.conf", changed=psql("show work_mem", "7MB"),
-                       write=lambda word: psql(f"insert into a values ($${word}$$)"), read=lambda word: psql("table a", word)),
-    "prometheus": Case("prometheus", 9090, http(9090, "/api/v1/query?query=6*7", '"42"'),
-                       change="sed -i s/example/welcome/ /etc/prometheus/prometheus.yml", changed=http(9090, "/api/v1/status/config", "welcome"),
-                       checked_file="/etc/prometheus/prometheus.yml"),
+    "php-fpm": Case(
+        "php8.2-fpm",
+        "run/php/php8.2-fpm.sock",
+        php("42"),
+        """echo '<?= 6 * 7, getenv("WORD");' >/srv/app/a.php; sed -i '/^.global/a process_control_timeout = 10s' /etc/php/8.2/fpm/php-fpm.conf""",
+        "echo 'env[WORD] = welcome' >>/etc/php/8.2/fpm/pool.d/www.conf",
+        php("welcome"),
+        "/etc/php/8.2/fpm/pool.d/www.conf",
+    ),
+    "postgresql": Case(
+        "postgresql-15",
+        5432,
+        psql("create table if not exists a (word text)"),
+        change="echo work_mem=7MB >/etc/postgresql/15/main/conf.d/a.conf",
+        changed=psql("show work_mem", "7MB"),
+        write=lambda word: psql(f"insert into a values ($${word}$$)"),
+        read=lambda word: psql("table a", word),
+    ),
+    "prometheus": Case(
+        "prometheus",
+        9090,
+        http(9090, "/api/v1/query?query=6*7", '"42"'),
+        change="sed -i s/example/welcome/ /etc/prometheus/prometheus.yml",
+        changed=http(9090, "/api/v1/status/config", "welcome"),
+        checked_file="/etc/prometheus/prometheus.yml",
+    ),
     "python": greeter("python3", 8001, "/srv/app/greeting", "echo hello"),
-    "rabbitmq": Case("rabbitmq-server", 5672, tcp(5672, "AMQP\0\0\x09\1", "RabbitMQ"), "echo '[rabbitmq_stomp].' >/etc/rabbitmq/enabled_plugins",
-                     write=lambda word: stomp(f"SEND\ndestination:/queue/a\npersistent:true\nreceipt:1\n\n{word}", "RECEIPT"),
-                     read=lambda word: stomp("SUBSCRIBE\ndestination:/queue/a\n\n", word)),
-    "redis": Case("redis-server", 6379, tcp(6379, "INCR visits\r\n", "^:"),
-                  write=lambda word: tcp(6379, f"SET a {word}\r\n", "OK"), read=lambda word: tcp(6379, "GET a\r\n", word), durable=False),
+    "rabbitmq": Case(
+        "rabbitmq-server",
+        5672,
+        tcp(5672, "AMQP\0\0\x09\1", "RabbitMQ"),
+        "echo '[rabbitmq_stomp].' >/etc/rabbitmq/enabled_plugins",
+        write=lambda word: stomp(
+            f"SEND\ndestination:/queue/a\npersistent:true\nreceipt:1\n\n{word}", "RECEIPT"
+        ),
+        read=lambda word: stomp("SUBSCRIBE\ndestination:/queue/a\n\n", word),
+    ),
+    "redis": Case(
+        "redis-server",
+        6379,
+        tcp(6379, "INCR visits\r\n", "^:"),
+        write=lambda word: tcp(6379, f"SET a {word}\r\n", "OK"),
+        read=lambda word: tcp(6379, "GET a\r\n", word),
+        durable=False,
+    ),
     "tomcat": Case("tomcat10", 8080, http(8080, pattern="It works")),
 }
 assert list(CASES) == sorted(path.stem for path in RECIPES.glob("*.yaml"))
@@ -86,7 +168,12 @@ def next_process(trial, case, row, step):
     """Times the body until another process is ready. That must then answer at the first try."""
     before, began = trial.name and trial.child()["pid"], time.monotonic()
     yield
-    wait_until(f"it is ready after the {step}", lambda: (child := trial.child())["ready"] and child["pid"] != before, PATIENCE_S, 0.05)
+    wait_until(
+        f"it is ready after the {step}",
+        lambda: (child := trial.child())["ready"] and child["pid"] != before,
+        PATIENCE_S,
+        0.05,
+    )
     row[step] = f"{time.monotonic() - began:.1f} s"
     case.probe(trial.machine)
 
@@ -98,7 +185,9 @@ def reload(trial, case):
         machine.do(refused)
         return "has none"
     if case.checked_file:
-        said = machine.do(f"echo 'a mistake = (' >>{case.checked_file}; {refused}; sed -i '$d' {case.checked_file}")
+        said = machine.do(
+            f"echo 'a mistake = (' >>{case.checked_file}; {refused}; sed -i '$d' {case.checked_file}"
+        )
         expect("reload command 1" in said, said)
         case.probe(machine)
     machine.do(case.change)
@@ -133,7 +222,9 @@ def attempt(trial, name, row):
 
     shutil.copytree(RECIPES, trial.root / "srv/app")
     trial.boot(case.setup, 2, f"--label {name}-data=yes")
-    row.update(recipe=f"[{name}](../examples/daemons/{name}.yaml)", version=trial.version(case.package))
+    row.update(
+        recipe=f"[{name}](../examples/daemons/{name}.yaml)", version=trial.version(case.package)
+    )
     with next_process(trial, case, row, "start"):
         trial.apply(f"/srv/app/{name}.yaml")
     row["reload"] = reload(trial, case)
@@ -141,7 +232,11 @@ def attempt(trial, name, row):
     expect_equal(first["last_exit"], None, "an end before the crash")
     with surviving("crash", case.write and case.durable), next_process(trial, case, row, "crash"):
         machine.do(f"kill -KILL {first['pid']}")
-    expect_equal((trial.child()["restarts"], trial.child()["last_exit"]["signal"]), (1, "SIGKILL"), "restarts and the last end")
+    expect_equal(
+        (trial.child()["restarts"], trial.child()["last_exit"]["signal"]),
+        (1, "SIGKILL"),
+        "restarts and the last end",
+    )
     with surviving("move", case.write), next_process(trial, case, row, "move"):
         machine.do(f"brood move {name}")
     expect(trial.child()["node"] != first["node"], "it has not moved")

@@ -21,7 +21,9 @@ BOOT = """systemd-tmpfiles --create --prefix /run --prefix /var/run
 
 
 def get(path):
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:4700/v1/{path}", timeout=PATIENCE_S) as answer:
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+        f"http://127.0.0.1:4700/v1/{path}", timeout=PATIENCE_S
+    ) as answer:
         return json.load(answer)
 
 
@@ -33,32 +35,47 @@ class Trial:
         self.root = pathlib.Path(f"/proc/{machine.first}/root")
         for program in ("brood", "brood-warden", "brood-runner"):
             shutil.copy(build / program, self.root / "usr/local/bin")
-        for library in map(pathlib.Path, re.findall(r"=> (/\S+)", call("ldd", str(build / "brood")))):
+        for library in map(
+            pathlib.Path, re.findall(r"=> (/\S+)", call("ldd", str(build / "brood")))
+        ):
             if not any(self.root.glob(f"usr/lib/*-linux-*/{library.name}")):
                 shutil.copy(library, self.root / "usr/lib")
         with open(f"/proc/{machine.first}/ns/net", "rb") as network:
-            expect(libc.setns(network.fileno(), CLONE_NEWNET) == 0, "the machine's network cannot be entered")
+            expect(
+                libc.setns(network.fileno(), CLONE_NEWNET) == 0,
+                "the machine's network cannot be entered",
+            )
 
     def boot(self, setup, nodes=1, agent_options=""):
         self.machine.leave_mirror()
-        self.machine.do(f"""{BOOT}
+        self.machine.do(
+            f"""{BOOT}
             {setup}
             exec >/var/log/brood 2>&1
-            setsid -f brood server --id 1 --http 127.0.0.1:4700 --raft 127.0.0.1:4701 --bootstrap-expect 1 --data-dir /srv/server""")
+            setsid -f brood server --id 1 --http 127.0.0.1:4700 --raft 127.0.0.1:4701 --bootstrap-expect 1 --data-dir /srv/server"""
+        )
         wait_until("the server answers", lambda: get("nodes"), PATIENCE_S)
-        self.machine.do(f"""for n in $(seq {nodes}); do
+        self.machine.do(
+            f"""for n in $(seq {nodes}); do
             setsid -f brood agent --name n$n --servers http://127.0.0.1:4700 --data-dir /srv/n$n {agent_options}
-            done >>/var/log/brood 2>&1""")
-        wait_until("the nodes are ready", lambda: [node["state"] for node in get("nodes")["items"]] == ["ready"] * nodes, PATIENCE_S)
+            done >>/var/log/brood 2>&1"""
+        )
+        wait_until(
+            "the nodes are ready",
+            lambda: [node["state"] for node in get("nodes")["items"]] == ["ready"] * nodes,
+            PATIENCE_S,
+        )
         self.processes_before = set(self.machine.processes())
 
     def version(self, package):
         """Upstream's part of it."""
-        return re.match(r"(?:\d+:)?([^-+~]+)", self.machine.do(f"dpkg-query -W -f '${{Version}}' {package}"))[1]
+        return re.match(
+            r"(?:\d+:)?([^-+~]+)", self.machine.do(f"dpkg-query -W -f '${{Version}}' {package}")
+        )[1]
 
     def apply(self, path):
         self.machine.do(f"brood apply -f {path}")
-        self.name, = (child["name"] for child in get("children")["items"])
+        (self.name,) = (child["name"] for child in get("children")["items"])
 
     def child(self):
         return get(f"children/{self.name}")
@@ -68,17 +85,29 @@ class Trial:
         deadline = time.monotonic() + seconds
         while True:
             child = self.child()
-            if child["ready"] or child["last_exit"] or child["failure"] or time.monotonic() > deadline:
+            if (
+                child["ready"]
+                or child["last_exit"]
+                or child["failure"]
+                or time.monotonic() > deadline
+            ):
                 return child
             time.sleep(0.05)
 
     def ended(self):
-        return wait_until("it has ended", lambda: (child := self.child())["last_exit"] and child, PATIENCE_S, 0.05)
+        return wait_until(
+            "it has ended", lambda: (child := self.child())["last_exit"] and child, PATIENCE_S, 0.05
+        )
 
     def await_answer(self, probe):
         """From the process that runs now."""
         before = self.child()["last_exit"]
-        wait_until("it answers", lambda: self.child()["last_exit"] != before or probe(self.machine), PATIENCE_S, 0.2)
+        wait_until(
+            "it answers",
+            lambda: self.child()["last_exit"] != before or probe(self.machine),
+            PATIENCE_S,
+            0.2,
+        )
         expect(self.child()["last_exit"] == before, f"it has ended: {self.child()['reason']}")
 
     def stop(self):
@@ -91,8 +120,28 @@ class Trial:
         left = set(self.machine.processes()) - self.processes_before
         expect(not left, f"left running: {left}")
         spec, end = child["spec"], child["last_exit"]["signal"] or child["last_exit"]["code"]
-        return end, seconds, end in [0, "SIGHUP", "SIGINT", "SIGTERM", "SIGPIPE", *spec["success_exit_codes"], *spec["success_signals"]]
+        return (
+            end,
+            seconds,
+            end
+            in [
+                0,
+                "SIGHUP",
+                "SIGINT",
+                "SIGTERM",
+                "SIGPIPE",
+                *spec["success_exit_codes"],
+                *spec["success_signals"],
+            ],
+        )
 
     def diagnosis(self):
-        logs = f"brood ps; brood logs {self.name} 2>&1 | tail -n 12" if self.name else "tail /var/log/brood"
-        return self.machine.do(rf"set +e; {logs}; sed 's/<[0-9]*>/\n/g' /var/log/received | grep -av ' su\[' | tail", check=False)
+        logs = (
+            f"brood ps; brood logs {self.name} 2>&1 | tail -n 12"
+            if self.name
+            else "tail /var/log/brood"
+        )
+        return self.machine.do(
+            rf"set +e; {logs}; sed 's/<[0-9]*>/\n/g' /var/log/received | grep -av ' su\[' | tail",
+            check=False,
+        )

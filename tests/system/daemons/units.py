@@ -10,8 +10,20 @@ from harness import expect, expect_equal
 from installed import RIVALS
 from probes import answers, http, shell, tcp, udp
 
-HEADINGS = ["package", "version", "lost", "unconfined", "answers", "ready", "reloads", "ends by", "remarks"]
-STEADY_S = float(os.environ.get("BROOD_STEADY_S", 1))  # it must live through this long after its start, and after a reload
+HEADINGS = [
+    "package",
+    "version",
+    "lost",
+    "unconfined",
+    "answers",
+    "ready",
+    "reloads",
+    "ends by",
+    "remarks",
+]
+STEADY_S = float(
+    os.environ.get("BROOD_STEADY_S", 1)
+)  # it must live through this long after its start, and after a reload
 
 
 @dataclasses.dataclass
@@ -31,23 +43,44 @@ class Case:
 DNS = udp(53, "id\0\0\0\1\0\0\0\0\0\0\7version\4bind\0\0\x10\0\3", "^id[\x80-\x87]")
 FTP = tcp(21, "", "^220 ")
 SSH = tcp(22, "", "^SSH-2.0")
-SYSLOG = shell("logger mark$$; for _ in {1..20}; do grep -q mark$$ /var/log/syslog && exit; sleep 0.05; done; exit 1")
-XMPP = tcp(5222, "<stream:stream to='localhost' xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams' version='1.0'>", "<stream:features")
+SYSLOG = shell(
+    "logger mark$$; for _ in {1..20}; do grep -q mark$$ /var/log/syslog && exit; sleep 0.05; done; exit 1"
+)
+XMPP = tcp(
+    5222,
+    "<stream:stream to='localhost' xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams' version='1.0'>",
+    "<stream:features",
+)
 SNAKEOIL = "/etc/ssl/certs/ssl-cert-snakeoil.pem", "/etc/ssl/private/ssl-cert-snakeoil.key"
 
 CASES = {
     "apache2": Case(http(80)),
     "apt-cacher-ng": Case(http(3142, "/acng-report.html")),
-    "avahi-daemon": Case(shell("dbus-send --system --print-reply --dest=org.freedesktop.DBus / org.freedesktop.DBus.GetNameOwner string:org.freedesktop.Avahi"),
-                         setup="mkdir -p /run/dbus; dbus-daemon --system", remark="given a running D-Bus"),
+    "avahi-daemon": Case(
+        shell(
+            "dbus-send --system --print-reply --dest=org.freedesktop.DBus / org.freedesktop.DBus.GetNameOwner string:org.freedesktop.Avahi"
+        ),
+        setup="mkdir -p /run/dbus; dbus-daemon --system",
+        remark="given a running D-Bus",
+    ),
     "beanstalkd": Case(tcp(11300, "use tube\r\n", "^USING")),
     "bind9": Case(DNS, "named"),
-    "chrony": Case(shell("chronyc -n tracking", "Stratum"), setup="""echo 'DAEMON_OPTS="-F 1 -x"' >/etc/default/chrony""",
-                   remark="given `-x`, to leave the clock alone"),
-    "clamav-daemon": Case(shell("echo PING | socat -t 5 - UNIX:/run/clamav/clamd.ctl", "PONG"),
-                          setup="echo $(echo | md5sum | cut -c-32):1:newline >/var/lib/clamav/one.hdb", remark="given one signature"),
-    "collectd-core": Case(shell("echo LISTVAL | socat -t 5 - UNIX:/run/collectd-unixsock", "load"), "collectd",
-                          "printf 'LoadPlugin %s\n' load unixsock >/etc/collectd/collectd.conf", "given two plugins"),
+    "chrony": Case(
+        shell("chronyc -n tracking", "Stratum"),
+        setup="""echo 'DAEMON_OPTS="-F 1 -x"' >/etc/default/chrony""",
+        remark="given `-x`, to leave the clock alone",
+    ),
+    "clamav-daemon": Case(
+        shell("echo PING | socat -t 5 - UNIX:/run/clamav/clamd.ctl", "PONG"),
+        setup="echo $(echo | md5sum | cut -c-32):1:newline >/var/lib/clamav/one.hdb",
+        remark="given one signature",
+    ),
+    "collectd-core": Case(
+        shell("echo LISTVAL | socat -t 5 - UNIX:/run/collectd-unixsock", "load"),
+        "collectd",
+        "printf 'LoadPlugin %s\n' load unixsock >/etc/collectd/collectd.conf",
+        "given two plugins",
+    ),
     "corosync": Case(shell("corosync-cfgtool -s", "Local node ID")),
     "coturn": Case(udp(3478, "\0\1\0\0\x21\x12\xa4\x42transaction.", "^\1\1.*transaction")),
     "cups-daemon": Case(http(631, pattern="Server: CUPS"), "cups"),
@@ -55,20 +88,53 @@ CASES = {
     "docker-registry": Case(http(5000)),
     "dovecot-core": Case(shell("doveadm service status", "name: anvil"), "dovecot"),
     "dropbear": Case(SSH, ends_cleanly=False, remark="1 is its answer to SIGTERM"),
-    "ejabberd": Case(XMPP, outcome="no start", says="Abstract NOTIFY_SOCKET", runs_without=("ready", "health"),
-                     remark="it refuses an abstract `NOTIFY_SOCKET`; runs without `ready` and `health`"),
+    "ejabberd": Case(
+        XMPP,
+        outcome="no start",
+        says="Abstract NOTIFY_SOCKET",
+        runs_without=("ready", "health"),
+        remark="it refuses an abstract `NOTIFY_SOCKET`; runs without `ready` and `health`",
+    ),
     "etcd-server": Case(http(2379, "/health"), "etcd"),
     "exim4-base": Case(None, remark="its only unit is a daily job, which completes", outcome="job"),
-    "fail2ban": Case(shell("fail2ban-client status sshd", "Currently banned"), setup="touch /var/log/auth.log", remark="given an `auth.log`"),
-    "freeradius": Case(udp(1812, "\x0c\1\0\x26" + "a" * 16 + "\x50\x12" + bytes.fromhex("0dc943737e1ee80640f4451971e2e4ef").decode("latin-1"), "^\2\1")),  # Status-Server
+    "fail2ban": Case(
+        shell("fail2ban-client status sshd", "Currently banned"),
+        setup="touch /var/log/auth.log",
+        remark="given an `auth.log`",
+    ),
+    "freeradius": Case(
+        udp(
+            1812,
+            "\x0c\1\0\x26"
+            + "a" * 16
+            + "\x50\x12"
+            + bytes.fromhex("0dc943737e1ee80640f4451971e2e4ef").decode("latin-1"),
+            "^\2\1",
+        )
+    ),  # Status-Server
     "gearman-job-server": Case(tcp(4730, "version\n", "^OK")),
-    "gpsd": Case(tcp(2947, "", '"class":"VERSION"'), setup="echo GPSD_OPTIONS=-F/run/gpsd.sock >/etc/default/gpsd", remark="given `-F` in place of its socket unit"),
-    "haproxy": Case(shell("echo show info | socat -t 5 - UNIX:/run/haproxy/admin.sock", "Name: HAProxy")),
+    "gpsd": Case(
+        tcp(2947, "", '"class":"VERSION"'),
+        setup="echo GPSD_OPTIONS=-F/run/gpsd.sock >/etc/default/gpsd",
+        remark="given `-F` in place of its socket unit",
+    ),
+    "haproxy": Case(
+        shell("echo show info | socat -t 5 - UNIX:/run/haproxy/admin.sock", "Name: HAProxy")
+    ),
     "influxdb": Case(http(8086, "/ping")),
-    "kea-dhcp4-server": Case(shell("""echo '{"command": "status-get"}' | socat -t 5 - UNIX:/run/kea/kea4-ctrl-socket""", "uptime")),
-    "keepalived": Case(shell("ip address show eth0", "10.0.0.9"), outcome="never ready", runs_without=("ready",),
-                       setup="printf '%s\n' 'vrrp_instance a {' 'interface eth0' 'virtual_router_id 1' 'virtual_ipaddress {' 10.0.0.9 } } >/etc/keepalived/keepalived.conf",
-                       remark="given an address. It says `READY=1` only to systemd; runs without `ready`"),
+    "kea-dhcp4-server": Case(
+        shell(
+            """echo '{"command": "status-get"}' | socat -t 5 - UNIX:/run/kea/kea4-ctrl-socket""",
+            "uptime",
+        )
+    ),
+    "keepalived": Case(
+        shell("ip address show eth0", "10.0.0.9"),
+        outcome="never ready",
+        runs_without=("ready",),
+        setup="printf '%s\n' 'vrrp_instance a {' 'interface eth0' 'virtual_router_id 1' 'virtual_ipaddress {' 10.0.0.9 } } >/etc/keepalived/keepalived.conf",
+        remark="given an address. It says `READY=1` only to systemd; runs without `ready`",
+    ),
     "knot": Case(shell("knotc status", "Running")),
     "lighttpd": Case(http(80)),
     "mariadb-server": Case(shell("mariadb -e 'select 6 * 7'", "42"), "mariadb"),
@@ -81,19 +147,36 @@ CASES = {
     "ngircd": Case(tcp(6667, "NICK ann\r\nUSER ann 0 * :Ann\r\n", " 001 ann")),
     "nginx-common": Case(http(80), "nginx"),
     "nsd": Case(DNS),
-    "ntpsec": Case(None, remark="the test withholds `CAP_SYS_TIME`", outcome="no start", says="cap_set_proc() failed"),
+    "ntpsec": Case(
+        None,
+        remark="the test withholds `CAP_SYS_TIME`",
+        outcome="no start",
+        says="cap_set_proc() failed",
+    ),
     "openntpd": Case(shell("ntpctl -s status", "clock"), remark="it cannot set the clock here"),
     "openssh-server": Case(SSH, "ssh"),
-    "openvpn": Case(tcp(7505, "state\n", "END"), "openvpn-server@one",
-                    "printf '%s\n' 'dev null' 'management 127.0.0.1 7505' >/etc/openvpn/server/one.conf", "given a tunnel without a device"),
-    "pdns-server": Case(DNS, "pdns", needs=("pdns-backend-bind",), remark="given the backend that it recommends"),
+    "openvpn": Case(
+        tcp(7505, "state\n", "END"),
+        "openvpn-server@one",
+        "printf '%s\n' 'dev null' 'management 127.0.0.1 7505' >/etc/openvpn/server/one.conf",
+        "given a tunnel without a device",
+    ),
+    "pdns-server": Case(
+        DNS, "pdns", needs=("pdns-backend-bind",), remark="given the backend that it recommends"
+    ),
     "pgbouncer": Case(tcp(6432, "\0\0\0\x08\x04\xd2\x16\x2f", "^N")),  # SSLRequest
-    "php8.2-fpm": Case(shell("REQUEST_METHOD=GET cgi-fcgi -bind -connect /run/php/php-fpm.sock", "Content-type")),
+    "php8.2-fpm": Case(
+        shell("REQUEST_METHOD=GET cgi-fcgi -bind -connect /run/php/php-fpm.sock", "Content-type")
+    ),
     "postfix": Case(tcp(25, "", "^220 .*Postfix"), "postfix@-"),
-    "postgresql-common": Case(shell("runuser -u postgres -- psql -c 'select 6 * 7'", "42"), "postgresql@15-main"),
+    "postgresql-common": Case(
+        shell("runuser -u postgres -- psql -c 'select 6 * 7'", "42"), "postgresql@15-main"
+    ),
     "prometheus": Case(http(9090, "/-/ready")),
     "prometheus-alertmanager": Case(http(9093, "/-/ready")),
-    "prometheus-node-exporter": Case(http(9100), reloads=False, remark="its unit's reload ends it: remove `reload`"),
+    "prometheus-node-exporter": Case(
+        http(9100), reloads=False, remark="its unit's reload ends it: remove `reload`"
+    ),
     "prometheus-blackbox-exporter": Case(http(9115)),
     "prosody": Case(XMPP),
     "proftpd-core": Case(FTP, "proftpd"),
@@ -102,30 +185,58 @@ CASES = {
     "rspamd": Case(http(11333, "/ping", "pong")),
     "rsyslog": Case(SYSLOG),
     "samba": Case(shell("smbcontrol -t 2 smbd ping; : </dev/tcp/127.0.0.1/445", "PONG"), "smbd"),
-    "smartmontools": Case(None, remark="the test gives it no disk", outcome="no start", says="Unable to monitor any"),
-    "snmpd": Case(udp(161, "0\x26\2\1\1\4\6public\xa0\x19\2\1\1\2\1\0\2\1\0\x30\x0e\x30\x0c\6\x08\x2b\6\1\2\1\1\1\0\5\0", "Linux")),  # sysDescr
+    "smartmontools": Case(
+        None, remark="the test gives it no disk", outcome="no start", says="Unable to monitor any"
+    ),
+    "snmpd": Case(
+        udp(
+            161,
+            "0\x26\2\1\1\4\6public\xa0\x19\2\1\1\2\1\0\2\1\0\x30\x0e\x30\x0c\6\x08\x2b\6\1\2\1\1\1\0\5\0",
+            "Linux",
+        )
+    ),  # sysDescr
     "squid": Case(http(3128, pattern="Server: squid")),
     "strongswan-starter": Case(shell("ipsec statusall", "uptime")),
-    "stunnel4": Case(shell("curl -sk https://127.0.0.1:8443/v1/nodes", "items"), "stunnel@one",
-                     "printf '%s\n' foreground=yes [a] accept=8443 connect=4700 cert={} key={} >/etc/stunnel/one.conf".format(*SNAKEOIL), "given a tunnel"),
+    "stunnel4": Case(
+        shell("curl -sk https://127.0.0.1:8443/v1/nodes", "items"),
+        "stunnel@one",
+        "printf '%s\n' foreground=yes [a] accept=8443 connect=4700 cert={} key={} >/etc/stunnel/one.conf".format(
+            *SNAKEOIL
+        ),
+        "given a tunnel",
+    ),
     "supervisor": Case(shell("supervisorctl pid", r"^\d+")),
-    "syslog-ng-core": Case(shell("syslog-ng-ctl stats", "processed"), "syslog-ng", "mkdir -p /run/systemd/system",
-                           "given `/run/systemd/system`, without which it says no `READY=1`"),
+    "syslog-ng-core": Case(
+        shell("syslog-ng-ctl stats", "processed"),
+        "syslog-ng",
+        "mkdir -p /run/systemd/system",
+        "given `/run/systemd/system`, without which it says no `READY=1`",
+    ),
     "tgt": Case(shell("tgtadm --op show --mode sys", "State: ready")),
     "tinyproxy": Case(http(8888, "http://tinyproxy.stats/")),
     "tomcat10": Case(http(8080)),
     "tor": Case(tcp(9050, "\5\1\0", "^\5\0"), "tor@default"),
-    "transmission-daemon": Case(http(9091, pattern="Server: Transmission"), reloads=False, outcome="only started",
-                                remark="only started, and not counted: its exit status is unreliable"),
+    "transmission-daemon": Case(
+        http(9091, pattern="Server: Transmission"),
+        reloads=False,
+        outcome="only started",
+        remark="only started, and not counted: its exit status is unreliable",
+    ),
     "unbound": Case(DNS),
-    "varnish": Case(http(6081, pattern="X-Varnish"), ends_cleanly=False, remark="0 or 64, since its unit has the worker signalled too"),
+    "varnish": Case(
+        http(6081, pattern="X-Varnish"),
+        ends_cleanly=False,
+        remark="0 or 64, since its unit has the worker signalled too",
+    ),
     "vsftpd": Case(FTP),
     "zabbix-agent": Case(tcp(10050, "ZBXD\1\x0a\0\0\0\0\0\0\0agent.ping", "^ZBXD.{9}1")),
 }
 
 
 def import_unit(trial, unit):
-    trial.machine.do(f"brood import --defaults --report /srv/losses.json {unit}.service >/srv/unit.yaml")
+    trial.machine.do(
+        f"brood import --defaults --report /srv/losses.json {unit}.service >/srv/unit.yaml"
+    )
     keys = collections.defaultdict(list)
     for loss in json.loads((trial.root / "srv/losses.json").read_bytes()):
         keys[loss["kind"]].append(loss["key"])
@@ -141,16 +252,32 @@ def expect_steady(trial, probe):
 
 def live(trial, case, row):
     """Fills `row`, and returns the outcome."""
-    child = trial.ended() if case.probe is None else trial.started(10) if case.outcome == "never ready" else trial.started()
+    child = (
+        trial.ended()
+        if case.probe is None
+        else trial.started(10)
+        if case.outcome == "never ready"
+        else trial.started()
+    )
     if child["last_exit"] or child["failure"]:
-        expect(case.says in trial.machine.do(f"cat /var/log/received; brood logs -n 1000 {trial.name}", check=False), f"it did not say '{case.says}'")
+        expect(
+            case.says
+            in trial.machine.do(
+                f"cat /var/log/received; brood logs -n 1000 {trial.name}", check=False
+            ),
+            f"it did not say '{case.says}'",
+        )
         return "job" if child["state"] == "completed" else "no start"
     expect_steady(trial, case.probe)
     ready = trial.child()["ready"]
     row["answers"] = "yes"
     if ready:
         spec = child["spec"]
-        row["ready"] = "fork" if (spec.get("process") or {}).get("forking") else (spec.get("ready") or {}).get("type", "exec")
+        row["ready"] = (
+            "fork"
+            if (spec.get("process") or {}).get("forking")
+            else (spec.get("ready") or {}).get("type", "exec")
+        )
         if spec.get("reload") and case.reloads:
             trial.machine.do(f"brood reload {trial.name}")
             expect_steady(trial, case.probe)
@@ -166,7 +293,11 @@ def live(trial, case, row):
 
 
 def try_way_out(trial, case):
-    spec = {field: value for field, value in trial.child()["spec"].items() if field not in case.runs_without}
+    spec = {
+        field: value
+        for field, value in trial.child()["spec"].items()
+        if field not in case.runs_without
+    }
     trial.machine.do(f"brood rm {trial.name}; brood apply -f -", stdin=json.dumps(spec))
     expect_equal(live(trial, Case(case.probe), {}), "runs", f"without {case.runs_without}")
 
@@ -188,10 +319,17 @@ def attempt(trial, package, row):
 
 def summary(rows):
     imported = [row for row in rows if "lost" in row]
-    kinds = collections.Counter("lost" if row["lost"] else "unconfined" if row["unconfined"] else "whole" for row in imported)
-    losses = collections.Counter(key for row in imported if row["lost"] for key in row["lost"].split(", "))
+    kinds = collections.Counter(
+        "lost" if row["lost"] else "unconfined" if row["unconfined"] else "whole"
+        for row in imported
+    )
+    losses = collections.Counter(
+        key for row in imported if row["lost"] for key in row["lost"].split(", ")
+    )
     running = [row for row in rows if row.get("outcome") == "runs"]
-    return (f"Of {len(rows)} units, {kinds['whole']} are imported whole, {kinds['unconfined']} lose only confinement, and {kinds['lost']} lose something else.\n"
-            f"{len(running)} become ready, answer and stop within their time; {sum(row['clean'] for row in running)} of them end cleanly. "
-            f"{sum('reloads' in row for row in rows)} were reloaded.\n"
-            f"Lost more than once: {', '.join(f'{key} ({count})' for key, count in losses.most_common() if count > 1) or 'nothing'}.")
+    return (
+        f"Of {len(rows)} units, {kinds['whole']} are imported whole, {kinds['unconfined']} lose only confinement, and {kinds['lost']} lose something else.\n"
+        f"{len(running)} become ready, answer and stop within their time; {sum(row['clean'] for row in running)} of them end cleanly. "
+        f"{sum('reloads' in row for row in rows)} were reloaded.\n"
+        f"Lost more than once: {', '.join(f'{key} ({count})' for key, count in losses.most_common() if count > 1) or 'nothing'}."
+    )

@@ -4,10 +4,26 @@ import json
 
 from openapi import JSON
 
-OTHER_TYPES = {"string": [7, True, ["x"], {}], "integer": ["7", 1.5, 1e30, True, []], "number": ["7", True, {}], "boolean": ["true", 1, []],
-               "array": ["x", 7, {"x": 1}], "object": ["x", 7, [1]]}
+OTHER_TYPES = {
+    "string": [7, True, ["x"], {}],
+    "integer": ["7", 1.5, 1e30, True, []],
+    "number": ["7", True, {}],
+    "boolean": ["true", 1, []],
+    "array": ["x", 7, {"x": 1}],
+    "object": ["x", 7, [1]],
+}
 BAD_TEXTS = {"integer": ["x", "-1", "1.5", "9" * 30], "boolean": ["maybe", "2"], "string": []}
-NOT_JSON = [b"{", b"{} x", b"{'a': 1}", b'{"a": 1,}', b'{"a": 1, "a": 2}', b'{"a": NaN}', b'{"a": "\xff"}', b'{"a": "\\u0000"}', b"[" * 200 + b"]" * 200]
+NOT_JSON = [
+    b"{",
+    b"{} x",
+    b"{'a': 1}",
+    b'{"a": 1,}',
+    b'{"a": 1, "a": 2}',
+    b'{"a": NaN}',
+    b'{"a": "\xff"}',
+    b'{"a": "\\u0000"}',
+    b"[" * 200 + b"]" * 200,
+]
 
 
 def sample(schema):
@@ -28,28 +44,51 @@ def places(schema, value, pointer="", whole=lambda body: body):
     """Yields (JSON Pointer, schema, a fitting value, whole) for each place in a body. `whole(x)` is the body with x at that place."""
     yield pointer, schema, value, whole
     if "items" in schema:
-        yield from places(schema["items"], value[0] if value else sample(schema["items"]), pointer + "/0", lambda x: whole([x]))
+        yield from places(
+            schema["items"],
+            value[0] if value else sample(schema["items"]),
+            pointer + "/0",
+            lambda x: whole([x]),
+        )
     entries = schema.get("additionalProperties")
-    for name, inner in ({"key": entries} if isinstance(entries, dict) else schema.get("properties", {})).items():
-        yield from places(inner, value.get(name, sample(inner)), f"{pointer}/{name}", lambda x, name=name: whole(value | {name: x}))
+    for name, inner in (
+        {"key": entries} if isinstance(entries, dict) else schema.get("properties", {})
+    ).items():
+        yield from places(
+            inner,
+            value.get(name, sample(inner)),
+            f"{pointer}/{name}",
+            lambda x, name=name: whole(value | {name: x}),
+        )
 
 
 def out_of_bounds(schema):
-    beyond = {"minimum": lambda n: n - 1, "maximum": lambda n: n + 1, "maxLength": lambda n: "x" * (n + 1),
-              "minItems": lambda n: [sample(schema["items"])] * (n - 1), "maxItems": lambda n: [sample(schema["items"])] * (n + 1),
-              "enum": lambda _: "unheard-of", "pattern": lambda _: "Not So!", "format": lambda _: "yesterday"}
+    beyond = {
+        "minimum": lambda n: n - 1,
+        "maximum": lambda n: n + 1,
+        "maxLength": lambda n: "x" * (n + 1),
+        "minItems": lambda n: [sample(schema["items"])] * (n - 1),
+        "maxItems": lambda n: [sample(schema["items"])] * (n + 1),
+        "enum": lambda _: "unheard-of",
+        "pattern": lambda _: "Not So!",
+        "format": lambda _: "yesterday",
+    }
     return [make(schema[key]) for key, make in beyond.items() if key in schema]
 
 
 def bad_bodies(top, example):
     """Yields (JSON Pointer of the fault, body)."""
-    tolerant = top.get("additionalProperties") is True  # of fields and enum values that a later release may send
+    tolerant = (
+        top.get("additionalProperties") is True
+    )  # of fields and enum values that a later release may send
     for pointer, schema, value, whole in places(top, example):
         wrong = [True, []] if "oneOf" in schema else OTHER_TYPES.get(schema.get("type"), [])
         for bad in wrong + ([] if tolerant and "enum" in schema else out_of_bounds(schema)):
             yield pointer, whole(bad)
         for name in schema.get("required", []):
-            yield f"{pointer}/{name}", whole({key: inner for key, inner in value.items() if key != name})
+            yield f"{pointer}/{name}", whole(
+                {key: inner for key, inner in value.items() if key != name}
+            )
         if "properties" in schema and not tolerant:
             yield pointer + "/unheard_of", whole(value | {"unheard_of": 1})
 
@@ -61,9 +100,16 @@ def requests(operation):
     yield operation.request(unheard_of=1), (400,), "/unheard_of"
     for name in operation.arguments:
         for bad in ("Not So!", "x" * 300, "../x", '"', b"\xff", b"a\0b"):
-            yield operation.request(**{name: bad}), (403, 400) if operation.id == "joinNode" else (400, 404), ""  # its token is for one name
+            yield operation.request(**{name: bad}), (403, 400) if operation.id == "joinNode" else (
+                400,
+                404,
+            ), ""  # its token is for one name
     for name, parameter in operation.query.items():
-        for bad in BAD_TEXTS[parameter["schema"]["type"]] + out_of_bounds(parameter["schema"]) + [None] * parameter.get("required", False):
+        for bad in (
+            BAD_TEXTS[parameter["schema"]["type"]]
+            + out_of_bounds(parameter["schema"])
+            + [None] * parameter.get("required", False)
+        ):
             yield operation.request(**{name: bad}), (400,), "/" + name
         yield operation.request(**{name: b"a\0b"}), (400,), ""
     for name, parameter in operation.headers.items():

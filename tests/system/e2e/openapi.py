@@ -24,7 +24,10 @@ def resolve(item, document):
         return resolve(document["components"][kind][name], document)
     item = {key: resolve(inner, document) for key, inner in item.items()}
     for part in item.pop("allOf", []):
-        both = {"properties": part.get("properties", {}) | item.get("properties", {}), "required": part.get("required", []) + item.get("required", [])}
+        both = {
+            "properties": part.get("properties", {}) | item.get("properties", {}),
+            "required": part.get("required", []) + item.get("required", []),
+        }
         item = part | item | {key: value for key, value in both.items() if value}
     return item
 
@@ -37,7 +40,10 @@ def strict(schema):
     if schema.get("format") == "date-time":
         made["pattern"] = r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$"
     if "properties" in schema:
-        made.update(properties={name: strict(inner) for name, inner in schema["properties"].items()}, additionalProperties=False)
+        made.update(
+            properties={name: strict(inner) for name, inner in schema["properties"].items()},
+            additionalProperties=False,
+        )
     for key in ("items", "additionalProperties"):
         if isinstance(schema.get(key), dict):
             made[key] = strict(schema[key])
@@ -57,24 +63,51 @@ def mismatches(media, value):
 
 class Operation:
     def __init__(self, method, path, described):
-        self.id, self.method, self.path, self.responses = described["operationId"], method.upper(), path, described["responses"]
+        self.id, self.method, self.path, self.responses = (
+            described["operationId"],
+            method.upper(),
+            path,
+            described["responses"],
+        )
         self.arguments, self.query, self.headers = (
-            {parameter["name"]: parameter for parameter in described.get("parameters", []) if parameter["in"] == place}
-            for place in ("path", "query", "header"))
-        self.type, self.media = next(iter(described.get("requestBody", {}).get("content", {None: {}}).items()))
+            {
+                parameter["name"]: parameter
+                for parameter in described.get("parameters", [])
+                if parameter["in"] == place
+            }
+            for place in ("path", "query", "header")
+        )
+        self.type, self.media = next(
+            iter(described.get("requestBody", {}).get("content", {None: {}}).items())
+        )
         self.public = described.get("security") == []
         self.usual_headers = {"Content-Type": self.type}
         self.example = self.media.get("example")
-        self.usual = {name: parameter["example"] for name, parameter in (self.arguments | self.query).items() if "example" in parameter}
+        self.usual = {
+            name: parameter["example"]
+            for name, parameter in (self.arguments | self.query).items()
+            if "example" in parameter
+        }
         self.usual.update(urllib.parse.parse_qsl(described.get("x-try-query", "")))
 
     def request(self, body=None, headers=None, **parameters):
         """The example, but for what is given. A parameter that is None is left out."""
-        texts = {name: urllib.parse.quote(value if isinstance(value, (str, bytes)) else json.dumps(value), safe="")
-                 for name, value in (self.usual | parameters).items() if value is not None}
-        query = "&".join(f"{name}={text}" for name, text in texts.items() if name not in self.arguments)
-        return Request(self.method, self.path.format(**texts) + (query and "?" + query), self.example if body is None else body,
-                       self.usual_headers | (headers or {}))
+        texts = {
+            name: urllib.parse.quote(
+                value if isinstance(value, (str, bytes)) else json.dumps(value), safe=""
+            )
+            for name, value in (self.usual | parameters).items()
+            if value is not None
+        }
+        query = "&".join(
+            f"{name}={text}" for name, text in texts.items() if name not in self.arguments
+        )
+        return Request(
+            self.method,
+            self.path.format(**texts) + (query and "?" + query),
+            self.example if body is None else body,
+            self.usual_headers | (headers or {}),
+        )
 
     def faults_of(self, answer):
         """`default` covers only the statuses that its description names."""
@@ -99,8 +132,11 @@ class Api:
 
     def __init__(self, cluster, server):
         document = cluster.ask("GET", "/openapi.json")
-        self.operations = {described["operationId"]: Operation(method, path, described)
-                           for path, methods in resolve(document["paths"], document).items() for method, described in methods.items()}
+        self.operations = {
+            described["operationId"]: Operation(method, path, described)
+            for path, methods in resolve(document["paths"], document).items()
+            for method, described in methods.items()
+        }
         self.connection = connect(cluster.address(server), 30 * cluster.slow)
         self.seen, self.faults = set(), {}
 
@@ -118,12 +154,20 @@ class Api:
         for what in operation.faults_of(answer):
             self.fault(operation, f"{answer.status}: {what}", request.target[:100])
         if answer.status not in statuses:
-            self.fault(operation, f"{answer.status} instead of {statuses}", f"{request.target[:150]} {str(request.body)[-150:]}: {answer}")
+            self.fault(
+                operation,
+                f"{answer.status} instead of {statuses}",
+                f"{request.target[:150]} {str(request.body)[-150:]}: {answer}",
+            )
         return answer
 
     def __call__(self, operation_id, status, body=None, headers=None, **parameters):
         operation = self.operations[operation_id]
-        return self.send(operation, operation.request(body, headers, **parameters), [status] if isinstance(status, int) else status)
+        return self.send(
+            operation,
+            operation.request(body, headers, **parameters),
+            [status] if isinstance(status, int) else status,
+        )
 
     def __enter__(self):
         return self
@@ -131,4 +175,7 @@ class Api:
     def __exit__(self, kind, *_):
         for what, evidence in self.faults.items():
             print(what, evidence, sep="  ")
-        expect(kind or not self.faults, f"{len(self.faults)} differences from openapi.yaml, such as {next(iter(self.faults), '')}")
+        expect(
+            kind or not self.faults,
+            f"{len(self.faults)} differences from openapi.yaml, such as {next(iter(self.faults), '')}",
+        )

@@ -15,7 +15,11 @@ def witnesses(cluster, count, *options, **fields):
     """A witness runs once it is executed, and has set up its signals once it has said that it started."""
     cluster.apply([cluster.witness_spec("w", *options, count=count, **fields)])
     children = cluster.wait_all_running(count)
-    wait_until("all have said that they started", lambda: all(cluster.starts(child["spec"]["name"]) for child in children), 10 * cluster.slow)
+    wait_until(
+        "all have said that they started",
+        lambda: all(cluster.starts(child["spec"]["name"]) for child in children),
+        10 * cluster.slow,
+    )
     return children
 
 
@@ -35,16 +39,27 @@ def killing_an_agent_changes_no_child(cluster):
                 victim = next(name for name, place in nodes.items() if place == "n1")
                 os.kill(before[victim], signal.SIGKILL)
                 was = before.pop(victim)
-                wait_until("the one that died meanwhile runs again", lambda: (
-                    lambda child: child["state"] == "running" and child["pid"] != was)(cluster.child(victim)), 10 * cluster.slow)
-            wait_until(f"the agent of {node} is back", lambda n=node, d=dead: cluster.pid(f"agent-{n}") not in (None, d),
-                       10 * cluster.slow)
+                wait_until(
+                    "the one that died meanwhile runs again",
+                    lambda: (lambda child: child["state"] == "running" and child["pid"] != was)(
+                        cluster.child(victim)
+                    ),
+                    10 * cluster.slow,
+                )
+            wait_until(
+                f"the agent of {node} is back",
+                lambda n=node, d=dead: cluster.pid(f"agent-{n}") not in (None, d),
+                10 * cluster.slow,
+            )
     time.sleep(cluster.lease_ms / 1000 + 1)
     after = by_name(cluster.wait_all_running(12), "pid")
     for name, pid in before.items():
         expect_equal(after[name], pid, f"the pid of {name}")
         expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
-    expect(all(node["state"] == "ready" for node in cluster.nodes()), f"a node is not ready: {cluster.nodes()}")
+    expect(
+        all(node["state"] == "ready" for node in cluster.nodes()),
+        f"a node is not ready: {cluster.nodes()}",
+    )
 
 
 @scenario(timed=True, lease_ms=10000, seconds=60)
@@ -53,10 +68,19 @@ def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
     log = pathlib.Path(cluster.data, f"agent-{node}.log")
 
     def running(restarts):
-        child = wait_until(f"it runs after {restarts} restarts", lambda: (
-            lambda now: now["state"] == "running" and now["restarts"] >= restarts and now)(cluster.child("web")), 10 * cluster.slow)
+        child = wait_until(
+            f"it runs after {restarts} restarts",
+            lambda: (lambda now: now["state"] == "running" and now["restarts"] >= restarts and now)(
+                cluster.child("web")
+            ),
+            10 * cluster.slow,
+        )
         expect_equal(child["restarts"], restarts, "its restarts")
-        wait_until("it has recorded its start", lambda: len(cluster.starts("web")) == restarts + 1, 10 * cluster.slow)
+        wait_until(
+            "it has recorded its start",
+            lambda: len(cluster.starts("web")) == restarts + 1,
+            10 * cluster.slow,
+        )
         return child
 
     def armed(restarts):
@@ -71,10 +95,16 @@ def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
     pid = armed(2)
     cluster.kill(f"agent-{node}", signal.SIGSTOP)
     os.kill(pid, signal.SIGUSR1)
-    pid = wait_until("it starts without the agent", lambda: cluster.starts("web")[3:], 5 * cluster.slow)[0][2]
+    pid = wait_until(
+        "it starts without the agent", lambda: cluster.starts("web")[3:], 5 * cluster.slow
+    )[0][2]
     cluster.kill(f"agent-{node}")
     child = running(3)
-    expect_equal((child["pid"], child["last_exit"]["signal"]), (pid, "SIGUSR1"), "what the next agent reports")
+    expect_equal(
+        (child["pid"], child["last_exit"]["signal"]),
+        (pid, "SIGUSR1"),
+        "what the next agent reports",
+    )
 
 
 @scenario(timed=True, servers=1, agents=1, lease_ms=30000, seconds=60)
@@ -82,19 +112,32 @@ def a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
     warden = cluster.kill("warden-n1", signal.SIGSTOP)
     try:
         cluster.apply([cluster.witness_spec("w", "beat=0", count=150)])
-        wait_until("all are assigned", lambda: len(cluster.children("state=starting")) == 150, 10 * cluster.slow)
+        wait_until(
+            "all are assigned",
+            lambda: len(cluster.children("state=starting")) == 150,
+            10 * cluster.slow,
+        )
         log = pathlib.Path(cluster.data, "agent-n1.log")
-        wait_until("the burst has begun", lambda: "start name=w-" in log.read_text(), 10 * cluster.slow)
+        wait_until(
+            "the burst has begun", lambda: "start name=w-" in log.read_text(), 10 * cluster.slow
+        )
         cluster.put(cluster.witness_spec("z", "beat=0"), wait=None)
         cluster.wait_state("z", "starting")
         cluster.ask("POST", "/v1/children/z/stop", status=(200, 202))
         cluster.wait_state("z", "stopped")
     finally:
         os.kill(warden, signal.SIGCONT)
-    wait_until("some have started", lambda: len(os.listdir(cluster.testimony)) >= 40, 20 * cluster.slow, 0.002)
+    wait_until(
+        "some have started",
+        lambda: len(os.listdir(cluster.testimony)) >= 40,
+        20 * cluster.slow,
+        0.002,
+    )
     cluster.kill("agent-n1")
     for name, pid in by_name(cluster.wait_all_running(150), "pid").items():
-        starts = wait_until(f"{name} has recorded its start", lambda name=name: cluster.starts(name))
+        starts = wait_until(
+            f"{name} has recorded its start", lambda name=name: cluster.starts(name)
+        )
         expect_equal([start[2] for start in starts], [pid], f"the processes of {name}")
     expect_equal(cluster.starts("z"), [], "starts of the one that was stopped in the queue")
 
@@ -107,12 +150,20 @@ def killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
     expect(mine, "nothing runs on n2")
     cluster.kill("warden-n2")
     began = time.monotonic()
-    wait_until("its children are gone", lambda: not any(process_lives(child["pid"]) for child in mine), 1 * cluster.slow, 0.001)
+    wait_until(
+        "its children are gone",
+        lambda: not any(process_lives(child["pid"]) for child in mine),
+        1 * cluster.slow,
+        0.001,
+    )
     gone = time.monotonic() - began
 
     def again():
         now = {child["spec"]["name"]: child for child in cluster.children("state=running")}
-        return len(now) == 12 and all(now[child["spec"]["name"]]["fence"] > child["fence"] for child in mine)
+        return len(now) == 12 and all(
+            now[child["spec"]["name"]]["fence"] > child["fence"] for child in mine
+        )
+
     wait_until("they run again under their names", again, 20 * cluster.slow, 0.05)
     remark(f"gone after {gone * 1000:.0f} ms, all running after {time.monotonic() - began:.1f} s")
     for name, pid in others.items():
@@ -130,9 +181,17 @@ def the_names_of_a_dead_node_run_elsewhere_within_the_lease_and_3_s(cluster):
 
     def moved():
         now = {child["spec"]["name"]: child for child in cluster.children("state=running")}
-        return len(now) == 30 and all(now[name]["node"] != "n3" and now[name]["epoch"] > mine[name]["epoch"] for name in mine)
+        return len(now) == 30 and all(
+            now[name]["node"] != "n3" and now[name]["epoch"] > mine[name]["epoch"] for name in mine
+        )
+
     limit = cluster.lease_ms / 1000 + 3
-    wait_until("all of its names run on other nodes with a higher epoch", moved, limit * max(1, cluster.slow), 0.02)
+    wait_until(
+        "all of its names run on other nodes with a higher epoch",
+        moved,
+        limit * max(1, cluster.slow),
+        0.02,
+    )
     remark(f"{len(mine)} names after {time.monotonic() - began:.1f} s of at most {limit:.0f} s")
     expect_equal(cluster.node("n3")["state"], "lost", "the node's state")
 
@@ -145,15 +204,19 @@ def a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
     expect(mine, "nothing runs on n1")
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
+
         def moved():
             now = {child["spec"]["name"]: child for child in cluster.children("state=running")}
             return len(now) == 10 and all(child["node"] == "n2" for child in now.values())
+
         wait_until("its names run on n2", moved, 15 * cluster.slow, 0.05)
         for name, child in mine.items():
             expect(not process_lives(child["pid"]), f"{name} still lives on n1")
     finally:
         os.kill(agent, signal.SIGCONT)
-    wait_until("the node is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.1)
+    wait_until(
+        "the node is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.1
+    )
     time.sleep(1)
     expect(all(child["node"] == "n2" for child in cluster.children()), "old ones were adopted")
 
@@ -167,8 +230,13 @@ def an_agent_that_was_halted_ends_nothing_of_the_warden_that_came_after_its_own(
     with open(os.path.join(cluster.directory, "second.log"), "wb") as log:
         second = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
     try:
-        child = wait_until("it runs again", lambda: (
-            now := cluster.child("web"))["state"] == "running" and now["pid"] != first["pid"] and now, 20 * cluster.slow)
+        child = wait_until(
+            "it runs again",
+            lambda: (now := cluster.child("web"))["state"] == "running"
+            and now["pid"] != first["pid"]
+            and now,
+            20 * cluster.slow,
+        )
         os.kill(halted, signal.SIGCONT)
         wait_until("the halted one has ended", lambda: not process_lives(halted), 10 * cluster.slow)
         expect(process_lives(child["pid"]), "it has ended what was not its own")
@@ -194,7 +262,9 @@ def an_agent_that_was_halted_frees_no_incarnation_once_another_has_been_there(cl
     command = command_beside(cluster, "warden-n1")
     halted = cluster.kill("agent-n1", signal.SIGSTOP)
     cluster.kill("warden-n1")
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as second:
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+    ) as second:
         try:
             wait_until("it runs again", lambda: cluster.starts("web")[1:], 20 * cluster.slow)
             agent = cluster.kill("agent-n1", signal.SIGSTOP)
@@ -210,22 +280,42 @@ def an_agent_that_was_halted_frees_no_incarnation_once_another_has_been_there(cl
 @scenario(servers=1, agents=1, restart=False, seconds=60)
 def an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster):
     cluster.put(cluster.witness_spec("web", "beat=0"))
-    log, records = pathlib.Path(cluster.data, "agent-n1.log"), pathlib.Path(cluster.data, "agent-n1", "children.records")
+    log, records = pathlib.Path(cluster.data, "agent-n1.log"), pathlib.Path(
+        cluster.data, "agent-n1", "children.records"
+    )
     command = command_beside(cluster, "warden-n1")
     halted = cluster.kill("agent-n1", signal.SIGSTOP)
     os.kill(cluster.child("web")["pid"], signal.SIGKILL)  # news that it will want to record
-    wait_until("the warden has seen the end", lambda: "ended by signal 9" in log.read_text(), 10 * cluster.slow)
+    wait_until(
+        "the warden has seen the end",
+        lambda: "ended by signal 9" in log.read_text(),
+        10 * cluster.slow,
+    )
     cluster.kill("warden-n1")
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as second:
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+    ) as second:
         try:
-            wait_until("it runs under the second warden", lambda: cluster.pid("agent-n1") not in (None, halted) and any(
-                process_lives(start[2]) for start in cluster.starts("web")), 20 * cluster.slow)
+            wait_until(
+                "it runs under the second warden",
+                lambda: cluster.pid("agent-n1") not in (None, halted)
+                and any(process_lives(start[2]) for start in cluster.starts("web")),
+                20 * cluster.slow,
+            )
             successor = cluster.kill("agent-n1", signal.SIGSTOP)
-            wait_until("the successor stands", lambda: all(
-                stat.read_text().split()[2] == "T" for stat in pathlib.Path(f"/proc/{successor}/task").glob("*/stat")), 10 * cluster.slow)
+            wait_until(
+                "the successor stands",
+                lambda: all(
+                    stat.read_text().split()[2] == "T"
+                    for stat in pathlib.Path(f"/proc/{successor}/task").glob("*/stat")
+                ),
+                10 * cluster.slow,
+            )
             before = records.read_bytes()
             os.kill(halted, signal.SIGCONT)
-            wait_until("the halted agent ends", lambda: not process_lives(halted), 20 * cluster.slow)
+            wait_until(
+                "the halted agent ends", lambda: not process_lives(halted), 20 * cluster.slow
+            )
             expect(records.read_bytes() == before, "the successor's records have been changed")
         finally:
             cluster.kill("agent-n1", signal.SIGCONT)
@@ -238,8 +328,13 @@ def an_agent_whose_warden_died_before_it_began_leaves_the_pid_file_alone(cluster
     warden, link = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     warden.close()
     with link:
-        late = subprocess.run(["sh", "-c", 'exec "$@" 3<&0', "-", *command_beside(cluster, "agent-n1")],
-                              stdin=link, capture_output=True, text=True, check=False)
+        late = subprocess.run(
+            ["sh", "-c", 'exec "$@" 3<&0', "-", *command_beside(cluster, "agent-n1")],
+            stdin=link,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
     expect_equal(cluster.pid("agent-n1"), successor, "the pid in the file")
     expect("the warden is gone" in late.stderr, f"it says: {late.stderr}")
 
@@ -254,30 +349,57 @@ def a_held_child_keeps_running_when_its_node_is_silent(cluster):
         time.sleep(6)
         expect(process_lives(held["pid"]), "a held child was ended")
         child = cluster.child("held")
-        expect_equal((child["node"], child["epoch"], child["state"]), (held["node"], held["epoch"], "unknown"), "the held child")
+        expect_equal(
+            (child["node"], child["epoch"], child["state"]),
+            (held["node"], held["epoch"], "unknown"),
+            "the held child",
+        )
     finally:
         os.kill(agent, signal.SIGCONT)
     child = cluster.wait_state("held", "running", seconds=15)
-    expect_equal((child["pid"], child["epoch"]), (held["pid"], held["epoch"]), "the held child afterwards")
+    expect_equal(
+        (child["pid"], child["epoch"]), (held["pid"], held["epoch"]), "the held child afterwards"
+    )
 
 
 @scenario(servers=1, agents=2, lease_ms=10000, seconds=60)
 def output_is_kept_while_the_agent_is_away(cluster):
-    cluster.put({"name": "counter", "command": ["/bin/sh", "-c", "i=0; while :; do i=$((i + 1)); echo line $i; sleep 0.02; done"]})
+    cluster.put(
+        {
+            "name": "counter",
+            "command": [
+                "/bin/sh",
+                "-c",
+                "i=0; while :; do i=$((i + 1)); echo line $i; sleep 0.02; done",
+            ],
+        }
+    )
     node = cluster.child("counter")["node"]
     for _ in range(3):
         time.sleep(0.5)
         dead = cluster.kill(f"agent-{node}")
-        wait_until("the agent is back", lambda d=dead: cluster.pid(f"agent-{node}") not in (None, d), 10 * cluster.slow)
-        wait_until("the node is ready", lambda: cluster.node(node)["state"] == "ready", 10 * cluster.slow)
+        wait_until(
+            "the agent is back",
+            lambda d=dead: cluster.pid(f"agent-{node}") not in (None, d),
+            10 * cluster.slow,
+        )
+        wait_until(
+            "the node is ready", lambda: cluster.node(node)["state"] == "ready", 10 * cluster.slow
+        )
     time.sleep(1)
 
     text = cluster.get("/v1/children/counter/logs?tail=100000").text
     numbers = [int(line.split()[1]) for line in text.splitlines() if line.startswith("line ")]
-    expect(len(numbers) > 50 and numbers == sorted(set(numbers)), f"{len(numbers)} lines, in disorder or twice")
+    expect(
+        len(numbers) > 50 and numbers == sorted(set(numbers)),
+        f"{len(numbers)} lines, in disorder or twice",
+    )
     # What an agent had read and not yet written goes with it: at a line each 20 ms one at most.
     missing = sorted(set(range(1, numbers[-1] + 1)) - set(numbers))
-    expect(len(missing) <= 3 and all(b > a + 1 for a, b in zip(missing, missing[1:])), f"lines are missing: {missing[:10]}")
+    expect(
+        len(missing) <= 3 and all(b > a + 1 for a, b in zip(missing, missing[1:])),
+        f"lines are missing: {missing[:10]}",
+    )
     remark(f"{len(numbers)} lines")
 
 
@@ -290,9 +412,17 @@ def an_agent_that_is_asked_to_end_leaves_nothing_and_its_children_move(cluster):
     began = time.monotonic()
     warden = cluster.kill("warden-n1", signal.SIGTERM)
     wait_until("the warden has ended", lambda: not process_lives(warden), 15 * cluster.slow)
-    wait_until("all run on n2", lambda: len(cluster.children("state=running&node=n2")) == 8, 15 * cluster.slow, 0.05)
+    wait_until(
+        "all run on n2",
+        lambda: len(cluster.children("state=running&node=n2")) == 8,
+        15 * cluster.slow,
+        0.05,
+    )
     remark(f"after {time.monotonic() - began:.1f} s")
-    expect(not any(process_lives(child["pid"]) for child in mine), "processes of the node that left live on")
+    expect(
+        not any(process_lives(child["pid"]) for child in mine),
+        "processes of the node that left live on",
+    )
     expect_equal(cluster.node("n1")["state"], "left", "the node's state")
 
 
@@ -302,14 +432,22 @@ def a_node_that_leaves_while_its_agent_is_restarted_tells_the_servers(cluster):
     children = witnesses(cluster, 4, "beat=50")
     after = cluster.events()[-1]["index"]
     agent = cluster.kill("agent-n1", signal.SIGKILL)
-    wait_until("the agent is gone", lambda: not os.path.exists(f"/proc/{agent}"), 15 * cluster.slow, 0.001)
+    wait_until(
+        "the agent is gone", lambda: not os.path.exists(f"/proc/{agent}"), 15 * cluster.slow, 0.001
+    )
     wardens = [cluster.kill("warden-n1", signal.SIGTERM)]
     agent = cluster.kill("agent-n2", signal.SIGSTOP)
     wardens.append(cluster.kill("warden-n2", signal.SIGTERM))
     os.kill(agent, signal.SIGKILL)
-    wait_until("the wardens have ended", lambda: not any(map(process_lives, wardens)), 15 * cluster.slow)
+    wait_until(
+        "the wardens have ended", lambda: not any(map(process_lives, wardens)), 15 * cluster.slow
+    )
     expect(not any(process_lives(child["pid"]) for child in children), "a child lives on")
-    told = {event["name"] for event in cluster.events(after) if event["topic"] == "node" and event.get("reason") == "its agent was stopped"}
+    told = {
+        event["name"]
+        for event in cluster.events(after)
+        if event["topic"] == "node" and event.get("reason") == "its agent was stopped"
+    }
     expect_equal(told, {"n1", "n2"}, "the nodes that reported their leave")
 
 
@@ -321,7 +459,12 @@ def a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluste
     agent = cluster.pid("agent-n1")
     server = cluster.kill("server-1", signal.SIGSTOP)
     warden = cluster.kill("warden-n1", signal.SIGTERM)
-    wait_until("the stored lease is erased", lambda: lease.read_text().split()[1] == "0", 15 * cluster.slow, 0.005)
+    wait_until(
+        "the stored lease is erased",
+        lambda: lease.read_text().split()[1] == "0",
+        15 * cluster.slow,
+        0.005,
+    )
     os.kill(warden, signal.SIGKILL)
     wait_until("the agent has ended", lambda: not process_lives(agent), 15 * cluster.slow)
     os.kill(server, signal.SIGCONT)
@@ -339,24 +482,39 @@ def a_signal_to_the_agent_s_network_half_ends_that_half_alone(cluster):
     def registrations():
         with open(os.path.join(cluster.data, "agent-n1.log"), encoding="utf-8") as log:
             return log.read().count(" registered node=n1")
+
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         known = registrations()
         cluster.kill("agent-n1", signal_number)
-        wait_until("another agent has registered", lambda k=known: registrations() > k, 30 * cluster.slow, 0.05)
+        wait_until(
+            "another agent has registered",
+            lambda k=known: registrations() > k,
+            30 * cluster.slow,
+            0.05,
+        )
     found = {child["spec"]["name"]: (child["node"], child["pid"]) for child in cluster.children()}
     expect_equal(found, before, "children, after the network half has ended twice")
     after = cluster.events()[-1]["index"]
     agent, warden = cluster.pid("agent-n1"), cluster.pid("warden-n1")
     os.kill(agent, signal.SIGTERM)
     os.kill(warden, signal.SIGTERM)
-    wait_until("the leave is told", lambda: any(event["topic"] == "node" and event["name"] == "n1" and event.get("reason") == "its agent was stopped"
-                                                for event in cluster.events(after)), 15 * cluster.slow)
+    wait_until(
+        "the leave is told",
+        lambda: any(
+            event["topic"] == "node"
+            and event["name"] == "n1"
+            and event.get("reason") == "its agent was stopped"
+            for event in cluster.events(after)
+        ),
+        15 * cluster.slow,
+    )
 
 
 @scenario(servers=1, agents=1, seconds=60)
 def an_end_that_cannot_be_written_down_is_not_told(cluster):
     """The agent's disk takes nothing more, not even in place (as one that is merely full would), and a child ends. A successor
-    that read the old record would start it here, whoever else was told to run it by then: so nobody is told before that."""
+    that read the old record would start it here, whoever else was told to run it by then: so nobody is told before that.
+    """
     cluster.put(cluster.witness_spec("w", "beat=100"))
     agent = cluster.pid("agent-n1")
     _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
@@ -365,13 +523,22 @@ def an_end_that_cannot_be_written_down_is_not_told(cluster):
     cluster.ask("POST", "/v1/children/w/stop")
     wait_until("its process is gone", lambda: not process_lives(pid), 10 * cluster.slow, 0.05)
     time.sleep(1)  # long enough to be told what should not be
-    expect_equal(cluster.child("w")["state"], "stopping", "what is known of an end that is on no disk")
+    expect_equal(
+        cluster.child("w")["state"], "stopping", "what is known of an end that is on no disk"
+    )
     os.kill(agent, signal.SIGKILL)
-    wait_until("the agent's successor", lambda: cluster.pid("agent-n1") not in (None, agent), 10 * cluster.slow, 0.05)
+    wait_until(
+        "the agent's successor",
+        lambda: cluster.pid("agent-n1") not in (None, agent),
+        10 * cluster.slow,
+        0.05,
+    )
     cluster.wait_state("w", "stopped")  # what its successor writes down is told
     starts = len(cluster.starts("w"))
     time.sleep(1.5)  # long enough for a start that should not be
-    expect_equal(len(cluster.starts("w")), starts, "starts of a child, since it was told that it is stopped")
+    expect_equal(
+        len(cluster.starts("w")), starts, "starts of a child, since it was told that it is stopped"
+    )
     cluster.ask("POST", "/v1/children/w/start?wait=running&timeout_ms=10000")
 
 
@@ -387,6 +554,7 @@ def a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster):
     def is_warden():
         with open(f"/proc/{agent}/comm", encoding="ascii") as file:
             return file.read().strip() == "brood-warden"
+
     wait_until("the agent is a warden", is_warden, 10 * cluster.slow, 0.05)
     time.sleep(1)  # long enough to give up
     expect(process_lives(agent), "the new warden has ended on a full disk")
@@ -395,7 +563,9 @@ def a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster):
         for pid in file.read().split():
             resource.prlimit(int(pid), resource.RLIMIT_FSIZE, (hard, hard))
     cluster.wait_state("w", "running", seconds=20 * cluster.slow)
-    wait_until("it writes again", lambda: process_lives(cluster.child("w")["pid"]), 10 * cluster.slow)
+    wait_until(
+        "it writes again", lambda: process_lives(cluster.child("w")["pid"]), 10 * cluster.slow
+    )
 
 
 @scenario(servers=1, agents=2, restart=False, seconds=60)
@@ -408,10 +578,30 @@ def a_leave_that_cannot_be_written_down_is_not_told(cluster):
     _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
     os.kill(warden, signal.SIGTERM)
-    wait_until("warden and agent have ended", lambda: not process_lives(warden) and not process_lives(agent), 20 * cluster.slow, 0.05)
-    expect(cluster.node("n1")["state"] != "left", "the leave was told, though it could not be written down")
-    wait_until("its lease has ended", lambda: cluster.node("n1")["state"] == "lost", 10 * cluster.slow, 0.05)
-    wait_until("all run elsewhere", lambda: all(child["state"] == "running" and child["node"] == "n2" for child in cluster.children()), 10 * cluster.slow, 0.05)
+    wait_until(
+        "warden and agent have ended",
+        lambda: not process_lives(warden) and not process_lives(agent),
+        20 * cluster.slow,
+        0.05,
+    )
+    expect(
+        cluster.node("n1")["state"] != "left",
+        "the leave was told, though it could not be written down",
+    )
+    wait_until(
+        "its lease has ended",
+        lambda: cluster.node("n1")["state"] == "lost",
+        10 * cluster.slow,
+        0.05,
+    )
+    wait_until(
+        "all run elsewhere",
+        lambda: all(
+            child["state"] == "running" and child["node"] == "n2" for child in cluster.children()
+        ),
+        10 * cluster.slow,
+        0.05,
+    )
 
 
 @scenario(servers=1, agents=1, restart=False)
@@ -420,4 +610,6 @@ def an_agent_leaves_although_another_process_holds_the_output_of_a_child(cluster
     child = cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
     with open(f"/proc/{child['pid']}/fd/1", "wb"):
         warden = cluster.kill("warden-n1", signal.SIGTERM)
-        wait_until("the warden has left", lambda: not process_lives(warden), 12)  # it kills a hung agent after 15 s at the earliest
+        wait_until(
+            "the warden has left", lambda: not process_lives(warden), 12
+        )  # it kills a hung agent after 15 s at the earliest

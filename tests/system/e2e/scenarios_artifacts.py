@@ -52,7 +52,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.requests.append((manner, self.headers))
         if manner == "held":
             self.server.released.wait()
-        content, start = self.server.files.get(name), int(self.headers.get("Range", "bytes=0-")[6:-1])
+        content, start = self.server.files.get(name), int(
+            self.headers.get("Range", "bytes=0-")[6:-1]
+        )
         if manner == "moved" or content is None:
             self.send_response(302 if content else 404)
             self.send_header("Location", f"/plain/{name}")
@@ -65,7 +67,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(content) - start))
         self.end_headers()
         cut = manner == "cut" or (manner == "rangeless" and len(self.server.asked(manner)) == 1)
-        self.wfile.write(content[start:start + 1000] if cut else content[start:])
+        self.wfile.write(content[start : start + 1000] if cut else content[start:])
 
     def log_message(self, *_):
         pass
@@ -87,14 +89,24 @@ class Origin(http.server.ThreadingHTTPServer):
 
     def offer(self, content, manner="plain", **fields):
         self.files[sum_of(content)] = content
-        return {"url": f"{self.url}/{manner}/{sum_of(content)}?signature=hidden", "sha256": sum_of(content), **(fields or {"to": "run"})}
+        return {
+            "url": f"{self.url}/{manner}/{sum_of(content)}?signature=hidden",
+            "sha256": sum_of(content),
+            **(fields or {"to": "run"}),
+        }
 
     def asked(self, manner):
         return [headers.get("Range") for found, headers in self.requests if found == manner]
 
 
 def spec_of(*artifacts, name="web", **fields):
-    return {"name": name, "artifacts": artifacts, "command": ["${BROOD_ARTIFACTS}/run"], "cwd": "${BROOD_ARTIFACTS}", **fields}
+    return {
+        "name": name,
+        "artifacts": artifacts,
+        "command": ["${BROOD_ARTIFACTS}/run"],
+        "cwd": "${BROOD_ARTIFACTS}",
+        **fields,
+    }
 
 
 def folder_of(child):
@@ -113,22 +125,45 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     origin, zipped = Origin(), io.BytesIO()
     with zipfile.ZipFile(zipped, "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("größe", "zip")
-    zstd = subprocess.run(["zstd"], input=tar(("größe", b"zstd"), compression=""), capture_output=True, check=True).stdout
-    links = tar((".", tarfile.DIRTYPE, ""), ("./bin/web", program(1)), ("run", tarfile.SYMTYPE, "lib/up"),
-                ("lib/up", tarfile.SYMTYPE, "../same"), ("same", tarfile.LNKTYPE, "./bin/web"))
-    good = spec_of(origin.offer(links, "moved", unpack=True), origin.offer(zstd, unpack=True, to="a/zstd"),
-                   origin.offer(tar(("größe", b"xz"), compression="xz"), unpack=True, to="a/xz"),
-                   origin.offer(zipped.getvalue(), unpack=True, to="a/zip"),
-                   origin.offer(b"c" * 4500, "cut", to="etc/cut"), origin.offer(b"r" * 1500, "rangeless", to="etc/whole"))
+    zstd = subprocess.run(
+        ["zstd"], input=tar(("größe", b"zstd"), compression=""), capture_output=True, check=True
+    ).stdout
+    links = tar(
+        (".", tarfile.DIRTYPE, ""),
+        ("./bin/web", program(1)),
+        ("run", tarfile.SYMTYPE, "lib/up"),
+        ("lib/up", tarfile.SYMTYPE, "../same"),
+        ("same", tarfile.LNKTYPE, "./bin/web"),
+    )
+    good = spec_of(
+        origin.offer(links, "moved", unpack=True),
+        origin.offer(zstd, unpack=True, to="a/zstd"),
+        origin.offer(tar(("größe", b"xz"), compression="xz"), unpack=True, to="a/xz"),
+        origin.offer(zipped.getvalue(), unpack=True, to="a/zip"),
+        origin.offer(b"c" * 4500, "cut", to="etc/cut"),
+        origin.offer(b"r" * 1500, "rangeless", to="etc/whole"),
+    )
     first = cluster.put(good)
     folder = folder_of(first)
     for kind in ("xz", "zstd", "zip"):
         expect_equal((folder / "a" / kind / "größe").read_text(), kind, "an unpacked file")
-    expect_equal({(path.stat().st_uid, path.stat().st_mode & 0o7666) for path in [folder, *folder.rglob("*")]}, {(os.geteuid(), 0o644)},
-                 "owners and modes, but for x")
-    expect_equal(origin.asked("cut"), [None, *(f"bytes={at}000-" for at in (1, 2, 3, 4))], "a download that is cut is resumed")
+    expect_equal(
+        {
+            (path.stat().st_uid, path.stat().st_mode & 0o7666)
+            for path in [folder, *folder.rglob("*")]
+        },
+        {(os.geteuid(), 0o644)},
+        "owners and modes, but for x",
+    )
+    expect_equal(
+        origin.asked("cut"),
+        [None, *(f"bytes={at}000-" for at in (1, 2, 3, 4))],
+        "a download that is cut is resumed",
+    )
     expect_equal(origin.asked("rangeless"), [None, "bytes=1000-", None], "or begun again")
-    expect_equal(folder_of(cluster.put(dict(good, name="twin"))), folder, "the folder of the same artifacts")
+    expect_equal(
+        folder_of(cluster.put(dict(good, name="twin"))), folder, "the folder of the same artifacts"
+    )
     expect_equal(len(origin.asked("moved")), 1, "downloads for both")
 
     def packed(*entries):
@@ -138,63 +173,134 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     outside.mkdir()
     wrong = dict(origin.offer(program(2)), sha256="0" * 64)
     for artifact, words in (
-            (wrong, f"its sha256 is {sum_of(program(2))}"),
-            (dict(wrong, url=origin.url + "/plain/nothing"), "HTTP status 404"),
-            (dict(wrong, url="http://127.0.0.1:1/run"), "connect"),
-            (origin.offer(b"just some text", unpack=True), "unpack: "),
-            (packed(("a/../../up", b"x")), "'a/../../up' leads out"),
-            (packed((f"{outside}/file", b"x")), "leads out"),
-            (packed(("hard", tarfile.LNKTYPE, "../0")), "'../0' leads out"),
-            (packed(("link", tarfile.SYMTYPE, str(outside))), "'./link' is a link that leads out"),
-            (packed(("a/link", tarfile.SYMTYPE, "../..")), "is a link that leads out"),
-            (packed(("here", tarfile.SYMTYPE, "."), ("up", tarfile.SYMTYPE, "here/..")), "'./up' is a link that leads out"),
-            (packed(("link", tarfile.SYMTYPE, str(outside)), ("link/file", b"x")), "symlink"),
-            (packed(("/".join(["n" * 200] * 11), b"x")), "is too long"),
-            (packed(("pipe", tarfile.FIFOTYPE, "")), "neither a file"),
-            (packed(("zeros", bytes(16 * MIB))), "unpacks to more than")):
+        (wrong, f"its sha256 is {sum_of(program(2))}"),
+        (dict(wrong, url=origin.url + "/plain/nothing"), "HTTP status 404"),
+        (dict(wrong, url="http://127.0.0.1:1/run"), "connect"),
+        (origin.offer(b"just some text", unpack=True), "unpack: "),
+        (packed(("a/../../up", b"x")), "'a/../../up' leads out"),
+        (packed((f"{outside}/file", b"x")), "leads out"),
+        (packed(("hard", tarfile.LNKTYPE, "../0")), "'../0' leads out"),
+        (packed(("link", tarfile.SYMTYPE, str(outside))), "'./link' is a link that leads out"),
+        (packed(("a/link", tarfile.SYMTYPE, "../..")), "is a link that leads out"),
+        (
+            packed(("here", tarfile.SYMTYPE, "."), ("up", tarfile.SYMTYPE, "here/..")),
+            "'./up' is a link that leads out",
+        ),
+        (packed(("link", tarfile.SYMTYPE, str(outside)), ("link/file", b"x")), "symlink"),
+        (packed(("/".join(["n" * 200] * 11), b"x")), "is too long"),
+        (packed(("pipe", tarfile.FIFOTYPE, "")), "neither a file"),
+        (packed(("zeros", bytes(16 * MIB))), "unpacks to more than"),
+    ):
         child = cluster.put(spec_of(artifact), status=409)["child"]
-        expect(words in child["reason"] and "hidden" not in child["reason"], f"'{words}' in the reason: {child['reason']}")
-        expect_equal([child[field] for field in ("state", "pid", "running_generation", "failure")], ["running", first["pid"], 1, "bad_artifact"], words)
+        expect(
+            words in child["reason"] and "hidden" not in child["reason"],
+            f"'{words}' in the reason: {child['reason']}",
+        )
+        expect_equal(
+            [child[field] for field in ("state", "pid", "running_generation", "failure")],
+            ["running", first["pid"], 1, "bad_artifact"],
+            words,
+        )
     expect_equal(list(outside.iterdir()), [], "files outside")
     status = cluster.run("status")
-    expect(status.returncode == 1 and "cannot be fetched" in status.stdout and "twin" not in status.stdout, f"brood status: {status}")
+    expect(
+        status.returncode == 1
+        and "cannot be fetched" in status.stdout
+        and "twin" not in status.stdout,
+        f"brood status: {status}",
+    )
     back = cluster.put(good)
-    expect_equal([back[field] for field in ("pid", "running_generation", "failure", "reason")], [first["pid"], None, None, ""], "after the return")
+    expect_equal(
+        [back[field] for field in ("pid", "running_generation", "failure", "reason")],
+        [first["pid"], None, None, ""],
+        "after the return",
+    )
     new = cluster.put(spec_of(wrong, name="new"), status=409)["child"]
-    expect_equal((new["state"], new["failure"]), ("failed", "bad_artifact"), "a child that never ran")
+    expect_equal(
+        (new["state"], new["failure"]), ("failed", "bad_artifact"), "a child that never ran"
+    )
     cluster.put(spec_of(origin.offer(program(3), "held"), name="new"), wait=None)
-    wait_until("it waits", lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching its artifacts", 10 * cluster.slow)
-    cluster.put(spec_of(origin.offer(program(3)), name="new"))  # the same file from elsewhere does not wait for that download
+    wait_until(
+        "it waits",
+        lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching its artifacts",
+        10 * cluster.slow,
+    )
+    cluster.put(
+        spec_of(origin.offer(program(3)), name="new")
+    )  # the same file from elsewhere does not wait for that download
 
     late = origin.offer(program(4))
     files, origin.files = origin.files, {}
-    manifest = {"update": {"on_failure": "pause", "stable_ms": 0}, "children": [spec_of(late, user=USER, hooks={"before_start": [{"command": ["ls", "run"]}]})]}
+    manifest = {
+        "update": {"on_failure": "pause", "stable_ms": 0},
+        "children": [
+            spec_of(late, user=USER, hooks={"before_start": [{"command": ["ls", "run"]}]})
+        ],
+    }
     os.chmod(cluster.directory, 0o711)
     paused = cluster.ask("POST", "/v1/apply?wait=running", manifest, status=409)["deployment"]
-    expect(paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"], f"a rollout: {paused}")
-    expect(f"brood deployments resume {paused['id']}" in cluster.run("status").stdout, "brood status names it")
+    expect(
+        paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"],
+        f"a rollout: {paused}",
+    )
+    expect(
+        f"brood deployments resume {paused['id']}" in cluster.run("status").stdout,
+        "brood status names it",
+    )
     origin.files = files
     cluster.ask("POST", f"/v1/deployments/{paused['id']}/resume")
-    wait_until("it succeeds", lambda: cluster.ask("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded", 10 * cluster.slow)
+    wait_until(
+        "it succeeds",
+        lambda: cluster.ask("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded",
+        10 * cluster.slow,
+    )
 
-    for artifacts, field in (([{}], ""), ([dict(wrong, blob="0" * 64)], ""), ([dict(wrong, sha256=None)], "/sha256"), ([{"blob": "ABC"}], "/blob"),
-                             ([dict(wrong, url="file:///etc/hostname")], "/url"), ([dict(wrong, url="http://me:secret@host/a")], "/url"),
-                             ([dict(wrong, to="../a")], "/to"), ([dict(wrong, to="/a")], "/to"), ([{"blob": "0" * 64}], "/to"),
-                             ([wrong, dict(wrong, to="run/a")], "/to")):
-        expect_equal(cluster.put(spec_of(*artifacts), status=400)["field"], f"/artifacts/{len(artifacts) - 1}{field}", f"{artifacts}")
-    expect_equal(cluster.put(spec_of(), status=400)["field"], "/cwd", "BROOD_ARTIFACTS without artifacts")
+    for artifacts, field in (
+        ([{}], ""),
+        ([dict(wrong, blob="0" * 64)], ""),
+        ([dict(wrong, sha256=None)], "/sha256"),
+        ([{"blob": "ABC"}], "/blob"),
+        ([dict(wrong, url="file:///etc/hostname")], "/url"),
+        ([dict(wrong, url="http://me:secret@host/a")], "/url"),
+        ([dict(wrong, to="../a")], "/to"),
+        ([dict(wrong, to="/a")], "/to"),
+        ([{"blob": "0" * 64}], "/to"),
+        ([wrong, dict(wrong, to="run/a")], "/to"),
+    ):
+        expect_equal(
+            cluster.put(spec_of(*artifacts), status=400)["field"],
+            f"/artifacts/{len(artifacts) - 1}{field}",
+            f"{artifacts}",
+        )
+    expect_equal(
+        cluster.put(spec_of(), status=400)["field"], "/cwd", "BROOD_ARTIFACTS without artifacts"
+    )
 
 
 @scenario(closed=True, servers=1, agents=0)
 def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(cluster):
-    agent = cluster.programs["agent-n1"] = Agent(cluster, "n1", f"{cluster.data}/agent-n1", cluster.url())
-    agent.flags = ["--tls-ca", cluster.authority.ca, "--agent-pid-file", f"{cluster.data}/agent-n1.pid", "--artifact-cache-size", "5500KiB"]
+    agent = cluster.programs["agent-n1"] = Agent(
+        cluster, "n1", f"{cluster.data}/agent-n1", cluster.url()
+    )
+    agent.flags = [
+        "--tls-ca",
+        cluster.authority.ca,
+        "--agent-pid-file",
+        f"{cluster.data}/agent-n1.pid",
+        "--artifact-cache-size",
+        "5500KiB",
+    ]
     agent.environment["BROOD_JOIN_TOKEN"] = new_token(cluster, "n1", kind="join")["secret"]
     cluster.agent_count = 1
     cluster.start()
     origin = Origin()
-    specs = [spec_of(origin.offer(program(version, MIB), "held" if version == 1 else "plain"), secrets={"KEY": f"secret-{version}"})
-             for version in range(8)]
+    specs = [
+        spec_of(
+            origin.offer(program(version, MIB), "held" if version == 1 else "plain"),
+            secrets={"KEY": f"secret-{version}"},
+        )
+        for version in range(8)
+    ]
     first = cluster.put(specs[0])
     folders = [folder_of(first)]
     cluster.put(specs[1], wait=None)
@@ -202,16 +308,32 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     cluster.kill("agent-n1")
     wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2, 10 * cluster.slow)
     waiting = cluster.child("web")
-    expect_equal((waiting["pid"], waiting["generation"], waiting["running_generation"]), (first["pid"], 2, 1), "during the download")
+    expect_equal(
+        (waiting["pid"], waiting["generation"], waiting["running_generation"]),
+        (first["pid"], 2, 1),
+        "during the download",
+    )
     os.kill(first["pid"], 9)
-    again = wait_until("it is restarted", lambda: (child := cluster.child("web"))["pid"] not in (None, first["pid"]) and child, 10 * cluster.slow)
+    again = wait_until(
+        "it is restarted",
+        lambda: (child := cluster.child("web"))["pid"] not in (None, first["pid"]) and child,
+        10 * cluster.slow,
+    )
     expect_equal(folder_of(again), folders[0], "what a crash restarts meanwhile")
-    environ = wait_until("its environment is there, after an exec", pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes, 10 * cluster.slow)
+    environ = wait_until(
+        "its environment is there, after an exec",
+        pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes,
+        10 * cluster.slow,
+    )
     expect(b"KEY=secret-0" in environ, "with the secrets of its own generation")
     origin.released.set()
 
     def expect_folders(kept):
-        wait_until(f"{len(kept)} folders are left", lambda: set(kept[0].parent.iterdir()) == set(kept), 10 * cluster.slow)
+        wait_until(
+            f"{len(kept)} folders are left",
+            lambda: set(kept[0].parent.iterdir()) == set(kept),
+            10 * cluster.slow,
+        )
 
     folders += [folder_of(cluster.put(spec)) for spec in specs[1:7]]
     expect_folders(folders[-5:])
@@ -222,18 +344,42 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     files, origin.files = origin.files, {}
     kept = cluster.put(specs[4])
     expect_equal(folder_of(kept), folders[4], "a return that needs no download")
-    expect_equal(cluster.put(specs[0], status=409)["child"]["pid"], kept["pid"], "after a return to files that are gone")
+    expect_equal(
+        cluster.put(specs[0], status=409)["child"]["pid"],
+        kept["pid"],
+        "after a return to files that are gone",
+    )
     origin.files = files
-    wait_until("the fetch is tried again", lambda: folder_of(cluster.child("web")) == folders[0], 20 * cluster.slow)
+    wait_until(
+        "the fetch is tried again",
+        lambda: folder_of(cluster.child("web")) == folders[0],
+        20 * cluster.slow,
+    )
 
     push(cluster, program(8))
-    cluster.put(spec_of({"blob": sum_of(program(8)), "to": "run"}, origin.offer(b"settings", "moved", to="etc")))  # with its token, then without
-    cluster.ask("GET", f"/v1/agents/n2/blobs/{sum_of(program(8))}", status=404, headers=node_holder(cluster, "n2"))
-    expect_equal({name for _, headers in origin.requests for name in headers}, {"Host", "User-Agent", "Accept"}, "the headers sent")
+    cluster.put(
+        spec_of(
+            {"blob": sum_of(program(8)), "to": "run"}, origin.offer(b"settings", "moved", to="etc")
+        )
+    )  # with its token, then without
+    cluster.ask(
+        "GET",
+        f"/v1/agents/n2/blobs/{sum_of(program(8))}",
+        status=404,
+        headers=node_holder(cluster, "n2"),
+    )
+    expect_equal(
+        {name for _, headers in origin.requests for name in headers},
+        {"Host", "User-Agent", "Accept"},
+        "the headers sent",
+    )
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(*cluster.authority.files("server", 1))
     child = cluster.put(spec_of(Origin(context).offer(program(9))), status=409)["child"]
-    expect("certificate" in child["reason"], f"the cluster's TLS settings do not apply to a URL: {child['reason']}")
+    expect(
+        "certificate" in child["reason"],
+        f"the cluster's TLS settings do not apply to a URL: {child['reason']}",
+    )
 
 
 def blob_file(cluster, number, name=""):
@@ -245,12 +391,19 @@ def push(cluster, content, *options, server=1):
     if not path.exists():
         path.write_bytes(content)
     done = cluster.run("push", str(path), *options, server=server)
-    expect_equal((done.returncode, done.stdout), (0, sum_of(content) + "\n"), f"brood push: {done.stderr}")
+    expect_equal(
+        (done.returncode, done.stdout), (0, sum_of(content) + "\n"), f"brood push: {done.stderr}"
+    )
     return done.stderr
 
 
 def wait_copy(cluster, number, content):
-    wait_until(f"server {number} has the blob", lambda: blob_file(cluster, number, sum_of(content)).read_bytes() == content, 20 * cluster.slow, 0.1)
+    wait_until(
+        f"server {number} has the blob",
+        lambda: blob_file(cluster, number, sum_of(content)).read_bytes() == content,
+        20 * cluster.slow,
+        0.1,
+    )
 
 
 @scenario(closed=True, agents=1, seconds=120)
@@ -259,20 +412,44 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
     one, two = program(1, 3 * MIB), program(2, MIB)
     path, spec = f"/v1/blobs/{sum_of(one)}", spec_of({"blob": sum_of(one), "to": "run"})
-    expect_equal(cluster.put(spec, status=404)["field"], "/artifacts/0/blob", "a blob that was not pushed")
-    expect_equal(cluster.ask("PUT", path, two, status=400, server=follower)["field"], "/sha256", "another content")
-    expect_equal(cluster.ask("PUT", path + "?dry_run", one, server=follower)["action"], "create", "a dry run")
+    expect_equal(
+        cluster.put(spec, status=404)["field"], "/artifacts/0/blob", "a blob that was not pushed"
+    )
+    expect_equal(
+        cluster.ask("PUT", path, two, status=400, server=follower)["field"],
+        "/sha256",
+        "another content",
+    )
+    expect_equal(
+        cluster.ask("PUT", path + "?dry_run", one, server=follower)["action"], "create", "a dry run"
+    )
     cluster.ask("PUT", path, b"", status=413, headers={"Content-Length": str(5 << 30)})
 
     def push_half():
         connection = connect(cluster.address(follower))
-        connection.request("PUT", path, one[:2 * MIB], {**connection.usual_headers, "Content-Length": str(len(one))})
-        wait_until("it is on the disk before its end", lambda: any(part.stat().st_size > MIB for part in blob_file(cluster, follower).iterdir()))
+        connection.request(
+            "PUT",
+            path,
+            one[: 2 * MIB],
+            {**connection.usual_headers, "Content-Length": str(len(one))},
+        )
+        wait_until(
+            "it is on the disk before its end",
+            lambda: any(
+                part.stat().st_size > MIB for part in blob_file(cluster, follower).iterdir()
+            ),
+        )
         return connection
 
     push_half().close()
-    wait_until("an interrupted push leaves nothing", lambda: not list(blob_file(cluster, follower).iterdir()), 10 * cluster.slow)
-    cluster.ask("PUT", path, one, status=403, server=follower, headers=holder(cluster, "reader", "read all"))
+    wait_until(
+        "an interrupted push leaves nothing",
+        lambda: not list(blob_file(cluster, follower).iterdir()),
+        10 * cluster.slow,
+    )
+    cluster.ask(
+        "PUT", path, one, status=403, server=follower, headers=holder(cluster, "reader", "read all")
+    )
     connection = push_half()
     expect_equal(cluster.server(follower).stop(), 0, "a server that is stopped during a push")
     connection.close()
@@ -282,15 +459,33 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     connection.close()
     cluster.start()
     empty = cluster.get("/v1/blobs")
-    expect_equal((list(blob_file(cluster, follower).iterdir()), empty.json["items"]), ([], []), "after a crash during a push")
+    expect_equal(
+        (list(blob_file(cluster, follower).iterdir()), empty.json["items"]),
+        ([], []),
+        "after a crash during a push",
+    )
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         watched = pool.submit(cluster.ask, "GET", f"/v1/blobs?index={empty.index}&wait_ms=600000")
         push(cluster, one, server=follower)
-        expect(all(blob_file(cluster, number, sum_of(one)).read_bytes() == one for number in (1, 2, 3)), "all have it when it is acknowledged")
-        expect_equal([blob["size_bytes"] for blob in watched.result()["items"]], [len(one)], "a blocking query")
+        expect(
+            all(
+                blob_file(cluster, number, sum_of(one)).read_bytes() == one for number in (1, 2, 3)
+            ),
+            "all have it when it is acknowledged",
+        )
+        expect_equal(
+            [blob["size_bytes"] for blob in watched.result()["items"]],
+            [len(one)],
+            "a blocking query",
+        )
         same, ci = program(3, MIB), holder(cluster, "ci", "deploy supervisor:shop")
-        answers = pool.map(lambda i: cluster.request("PUT", f"/v1/blobs/{sum_of(same)}", same, server=1 + i % 3, headers=ci).status, range(6))
+        answers = pool.map(
+            lambda i: cluster.request(
+                "PUT", f"/v1/blobs/{sum_of(same)}", same, server=1 + i % 3, headers=ci
+            ).status,
+            range(6),
+        )
         expect_equal(sorted(answers), [200] * 5 + [201], "the same push from many")
     expect("already" in push(cluster, one), "a second push sends nothing")
     rest = cluster.get(path + "/content", headers={"Range": "bytes=100-"})
@@ -300,7 +495,10 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
         blob_file(cluster, number, sum_of(one)).write_bytes(bytes(len(one)))
     with open(blob_file(cluster, follower, sum_of(one)), "rb") as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    expect((folder_of(cluster.put(spec)) / "run").read_bytes() == one, "the node finds the one good copy")
+    expect(
+        (folder_of(cluster.put(spec)) / "run").read_bytes() == one,
+        "the node finds the one good copy",
+    )
     blob_file(cluster, leader, sum_of(one)).unlink()
     wait_copy(cluster, leader, one)
 
@@ -332,7 +530,13 @@ def blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
             cluster.server(third).thaw()
             cluster.start()
             pushing.result()
-        expect(all(blob_file(cluster, number, sum_of(content)).read_bytes() == content for number in (1, 2, 3)), "all have it")
+        expect(
+            all(
+                blob_file(cluster, number, sum_of(content)).read_bytes() == content
+                for number in (1, 2, 3)
+            ),
+            "all have it",
+        )
         cluster.ask("GET", f"/v1/blobs/{sum_of(content)}")
 
 
@@ -343,7 +547,11 @@ def blobs_outlive_the_replacement_of_their_server(cluster):
     push(cluster, lost)
     blob_file(cluster, 1, sum_of(lost)).unlink()  # what nobody has must not hold the replacement up
     new = cluster.programs["server-2"] = cluster.new_server(2).start()
-    expect_equal(cluster.run("cluster", "add", "2", "--http", new.http, "--raft", new.raft).returncode, 0, "brood cluster add")
+    expect_equal(
+        cluster.run("cluster", "add", "2", "--http", new.http, "--raft", new.raft).returncode,
+        0,
+        "brood cluster add",
+    )
     expect(blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy")
 
     new.stop()
@@ -353,14 +561,21 @@ def blobs_outlive_the_replacement_of_their_server(cluster):
     cluster.server_count = 2
     cluster.start()
     refusal = cluster.ask("DELETE", "/v1/cluster/servers/1", status=409)
-    expect(refusal["retryable"] and "server 2 has not copied" in refusal["detail"], f"the removal of the last copy: {refusal}")
+    expect(
+        refusal["retryable"] and "server 2 has not copied" in refusal["detail"],
+        f"the removal of the last copy: {refusal}",
+    )
     new.stop()
     blob_file(cluster, 2).unlink()
     cluster.start()
     done = cluster.run("cluster", "replace", "1", "2", server=2)
     expect_equal(done.returncode, 0, f"brood cluster replace: {done.stderr}")
     expect(cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob")
-    expect_equal(cluster.programs.pop("server-1").process.wait(30 * cluster.slow), 78, "the exit code of the removed server")
+    expect_equal(
+        cluster.programs.pop("server-1").process.wait(30 * cluster.slow),
+        78,
+        "the exit code of the removed server",
+    )
 
 
 @scenario(closed=True, servers=1, agents=1)
@@ -369,8 +584,15 @@ def blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster)
     path, file = f"/v1/blobs/{sum_of(content)}", blob_file(cluster, 1, sum_of(content))
     connections = [connect(cluster.address(1)) for _ in range(16)]
     for connection in connections:
-        connection.request("PUT", path, content[:MIB // 2], {**connection.usual_headers, **slow, "Content-Length": str(len(content))})
-    wait_until("all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16, 10 * cluster.slow)
+        connection.request(
+            "PUT",
+            path,
+            content[: MIB // 2],
+            {**connection.usual_headers, **slow, "Content-Length": str(len(content))},
+        )
+    wait_until(
+        "all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16, 10 * cluster.slow
+    )
     cluster.ask("PUT", path, b"more", status=429, headers=slow)
     push(cluster, content)
     for connection in connections:
@@ -378,7 +600,9 @@ def blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster)
 
     origin = Origin()
     for number in range(8):
-        cluster.put(spec_of(origin.offer(program(number), "held"), name=f"held-{number}"), wait=None)
+        cluster.put(
+            spec_of(origin.offer(program(number), "held"), name=f"held-{number}"), wait=None
+        )
     wait_until("eight downloads hang", lambda: len(origin.asked("held")) >= 8, 10 * cluster.slow)
     cluster.put(spec_of({"blob": sum_of(content), "to": "run"}))
     origin.released.set()
@@ -386,16 +610,23 @@ def blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster)
     loop = file.with_name("loop")
     loop.symlink_to(file.name)
     loop.rename(file)  # stat and open fail, also for root
-    wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow)
+    wait_until(
+        "an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow
+    )
     expect(file.is_symlink(), "what cannot be read is not deleted")
-    expect("pushed" in push(cluster, content) and cluster.get(path + "/content").body == content, "a push replaces it")
+    expect(
+        "pushed" in push(cluster, content) and cluster.get(path + "/content").body == content,
+        "a push replaces it",
+    )
 
 
 @scenario(servers=1, agents=0, timed=True)
 def blobs_give_way_to_a_busy_log(cluster):
     content = program(1, 16 * MIB)
     path = f"/v1/blobs/{sum_of(content)}"
-    writers = Load(cluster.build, cluster.addresses(), "--clients", 64, "--rate", 500, "--seconds", 600)
+    writers = Load(
+        cluster.build, cluster.addresses(), "--clients", 64, "--rate", 500, "--seconds", 600
+    )
     wait_until("the log is busy", lambda: cluster.get("/v1/cluster").index > 100, 10 * cluster.slow)
     began = time.monotonic()
     cluster.ask("PUT", path, content, status=201)
@@ -403,7 +634,9 @@ def blobs_give_way_to_a_busy_log(cluster):
     expect(cluster.get(path + "/content").body == content, "the bytes")
     seconds = (pushed - began, time.monotonic() - pushed)
     writers.finish(end=True)
-    expect(min(seconds) > 0.2, f"each way takes a second, or a quarter if the writers stall: {seconds}")
+    expect(
+        min(seconds) > 0.2, f"each way takes a second, or a quarter if the writers stall: {seconds}"
+    )
 
 
 @scenario(closed=True, servers=1, agents=1)
@@ -413,13 +646,25 @@ def blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
     old, new, spare, extra = map(sum_of, contents)
     for content in contents[:3]:
         push(cluster, content)
-    expect_equal(cluster.ask("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"], "limit", "beyond the bound")
+    expect_equal(
+        cluster.ask("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"],
+        "limit",
+        "beyond the bound",
+    )
     for blob in (old, new):
         cluster.put(spec_of({"blob": blob, "to": "run"}))
-    expect_equal([cluster.run("blobs", "rm", blob).returncode for blob in (old, new, spare, spare)], [4, 4, 0, 3], "brood blobs rm")
+    expect_equal(
+        [cluster.run("blobs", "rm", blob).returncode for blob in (old, new, spare, spare)],
+        [4, 4, 0, 3],
+        "brood blobs rm",
+    )
 
     def expect_blobs(*kept):
-        wait_until(f"{len(kept)} files are left", lambda: sorted(os.listdir(blob_file(cluster, 1))) == sorted(kept), 10 * cluster.slow)
+        wait_until(
+            f"{len(kept)} files are left",
+            lambda: sorted(os.listdir(blob_file(cluster, 1))) == sorted(kept),
+            10 * cluster.slow,
+        )
         expect_equal(cluster.run("blobs", "-o", "name").stdout.split(), sorted(kept), "brood blobs")
 
     expect_blobs(old, new)
@@ -428,17 +673,30 @@ def blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
     expect_blobs(old, new)
 
     blob_file(cluster, 1, new).unlink()
-    wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow)
+    wait_until(
+        "an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow
+    )
     expect("pushed" in push(cluster, contents[1]), "a blob whose files are lost is sent again")
     for number in range(21):
         cluster.put(spec_of({"blob": new, "to": "run"}, description=str(number)), wait=None)
     expect_blobs(new)
     expect("blobs_missing" not in cluster.get("/v1/cluster").text, "the alarm has ended")
-    expect_equal([event["type"] for event in cluster.events(query=f"topic=blob&name={old}")], ["created", "removed"], "events")
+    expect_equal(
+        [event["type"] for event in cluster.events(query=f"topic=blob&name={old}")],
+        ["created", "removed"],
+        "events",
+    )
 
     other = {"name": "other", "command": ["sleep", "100000"]}
-    pruning = cluster.ask("POST", "/v1/apply?wait=running&stable_ms=0", {"supervisor": "default", "prune": True, "children": [other]})
+    pruning = cluster.ask(
+        "POST",
+        "/v1/apply?wait=running&stable_ms=0",
+        {"supervisor": "default", "prune": True, "children": [other]},
+    )
     expect_blobs()
     done = cluster.run("rollback", pruning["deployment"])
-    expect(done.returncode == 3 and "'brood push' the file" in done.stdout + done.stderr, f"a rollback to a blob that is gone: {done}")
+    expect(
+        done.returncode == 3 and "'brood push' the file" in done.stdout + done.stderr,
+        f"a rollback to a blob that is gone: {done}",
+    )
     expect_equal(cluster.child("other")["state"], "running", "what ran before that rollback")

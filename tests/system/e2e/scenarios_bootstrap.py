@@ -14,16 +14,27 @@ FIRST_PORT = 30  # above those of the cluster that every scenario has
 
 def extra_server(cluster, place, number, join):
     """A server outside the scenario's own cluster, with files named after `place`. `join`: the numbers of the servers that it contacts."""
+
     def address(of):
         return f"127.0.0.1:{cluster.port + FIRST_PORT + 2 * of}"
-    return Server(cluster, number, address(number), [address(other) for other in join], f"{place}-server-{number}")
+
+    return Server(
+        cluster,
+        number,
+        address(number),
+        [address(other) for other in join],
+        f"{place}-server-{number}",
+    )
 
 
 class FirstServers:
     """Servers that bootstrap a cluster together. They are killed when the `with` block ends."""
 
     def __init__(self, cluster, place, count=3):
-        self.servers = [extra_server(cluster, place, number, range(1, count + 1)) for number in range(1, count + 1)]
+        self.servers = [
+            extra_server(cluster, place, number, range(1, count + 1))
+            for number in range(1, count + 1)
+        ]
         self.slow = cluster.slow
 
     def __enter__(self):
@@ -37,15 +48,25 @@ class FirstServers:
 def view_of(server):
     server.expect_alive()
     status, answer = server.ask("GET", "/v1/cluster")
-    if status != 200 or not answer["cluster_id"] or not answer["leader"] or not answer["leader"]["id"]:
+    if (
+        status != 200
+        or not answer["cluster_id"]
+        or not answer["leader"]
+        or not answer["leader"]["id"]
+    ):
         return None
-    return answer["cluster_id"], answer["leader"]["id"], tuple(each["id"] for each in answer["servers"])
+    return (
+        answer["cluster_id"],
+        answer["leader"]["id"],
+        tuple(each["id"] for each in answer["servers"]),
+    )
 
 
 def wait_one_cluster(servers, seconds):
     def agreed():
         views = {view_of(server) for server in servers}
         return len(views) == 1 and views.pop()
+
     view = wait_until("the first servers are one cluster", agreed, seconds, 0.05)
     expect_equal(view[2], tuple(server.number for server in servers), "the cluster's servers")
     return view
@@ -96,7 +117,9 @@ def a_server_that_lost_its_disk_is_refused_and_the_others_go_on(cluster):
         lost.end()
         shutil.rmtree(lost.directory)
         lost.start()
-        expect_equal(lost.process.wait(20 * cluster.slow), 1, "exit code of the server without its disk")
+        expect_equal(
+            lost.process.wait(20 * cluster.slow), 1, "exit code of the server without its disk"
+        )
         expect("it was lost" in lost.said(), f"it does not say why: {lost.said()[-500:]}")
         wait_until("the others take writes", lambda: servers[0].put("after"), 10 * cluster.slow)
         expect_equal(view_of(servers[0])[0], view[0], "the cluster's id")
@@ -108,12 +131,22 @@ def a_leader_that_is_stopped_hands_over_at_once(cluster):
         for server in servers:
             server.start()
         leader = wait_one_cluster(servers, 15 * cluster.slow)[1]
-        expect_equal(servers[leader % 3].ask("POST", "/v1/cluster/transfer")[0], 202, "status of a transfer")
-        wait_until("another server leads", lambda: wait_one_cluster(servers, 5)[1] != leader, 10 * cluster.slow)
+        expect_equal(
+            servers[leader % 3].ask("POST", "/v1/cluster/transfer")[0], 202, "status of a transfer"
+        )
+        wait_until(
+            "another server leads",
+            lambda: wait_one_cluster(servers, 5)[1] != leader,
+            10 * cluster.slow,
+        )
         leader = wait_one_cluster(servers, 10 * cluster.slow)[1]
         began = time.monotonic()
         expect_equal(servers[leader - 1].end(signal.SIGTERM), 0, "exit code of the leader")
-        wait_until("the next leader takes writes", lambda: servers[leader % 3].put("after"), 10 * cluster.slow)
+        wait_until(
+            "the next leader takes writes",
+            lambda: servers[leader % 3].put("after"),
+            10 * cluster.slow,
+        )
         took = time.monotonic() - began
         remark(f"writes after {took * 1000:.0f} ms")
         expect(took < 1.0 * cluster.slow, f"the next leader took {took:.2f} s")

@@ -18,54 +18,110 @@ def hurried(text):
 
 
 def shell(cluster, folder, script, code=0, **variables):
-    environment = dict(os.environ, PATH=f"{cluster.build}:{os.environ['PATH']}", BROOD_ADDR=cluster.url(), **variables)
-    done = subprocess.run(["sh", "-ec", script], cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          timeout=90 * cluster.slow, check=False)
+    environment = dict(
+        os.environ,
+        PATH=f"{cluster.build}:{os.environ['PATH']}",
+        BROOD_ADDR=cluster.url(),
+        **variables,
+    )
+    done = subprocess.run(
+        ["sh", "-ec", script],
+        cwd=folder,
+        env=environment,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=90 * cluster.slow,
+        check=False,
+    )
     expect_equal(done.returncode, code, f"exit code of\n{script}\nwhich printed\n{done.stdout}")
     return done.stdout
 
 
 @scenario(servers=1, seconds=90)
 def the_page_on_deploying_does_what_it_says(cluster):
-    script = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/deploying.md").read_text(encoding="utf-8"), re.DOTALL))
+    script = "".join(
+        re.findall(
+            r"```sh\n(.*?)```", (ROOT / "docs/deploying.md").read_text(encoding="utf-8"), re.DOTALL
+        )
+    )
     script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
     script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
     said = shell(cluster, cluster.directory, hurried(script))
-    expect("  | ModuleNotFoundError: No module named 'payments'" in said and "your migration" in said, said)
+    expect(
+        "  | ModuleNotFoundError: No module named 'payments'" in said and "your migration" in said,
+        said,
+    )
 
 
 @scenario(servers=1, agents=1, closed=True, seconds=120)
 def the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
     import yaml  # only this scenario needs it
+
     folder = shutil.copytree(ROOT / "examples/ci", pathlib.Path(cluster.directory, "project"))
     for file in (folder / "deploy/shop.yaml", folder / "release-with-curl.sh"):
         file.write_text(hurried(file.read_text()).replace("www-data", getpass.getuser()))
-    token = cluster.run("token", "create", "ci", "--deploy", "supervisor:shop", "--user", getpass.getuser()).stdout.strip()
-    github, gitlab = (yaml.safe_load((folder / name).read_text()) for name in ("github-actions.yml", "gitlab-ci.yml"))
-    scripts = {"a" * 40: [step["run"] for job in github["jobs"].values() for step in job["steps"] if "run" in step],
-               "b" * 40: ["\n".join(job["script"]) for job in gitlab.values()],
-               "c" * 40: ['sh package.sh "$COMMIT"; sh release-with-curl.sh "$COMMIT"']}
+    token = cluster.run(
+        "token", "create", "ci", "--deploy", "supervisor:shop", "--user", getpass.getuser()
+    ).stdout.strip()
+    github, gitlab = (
+        yaml.safe_load((folder / name).read_text())
+        for name in ("github-actions.yml", "gitlab-ci.yml")
+    )
+    scripts = {
+        "a"
+        * 40: [
+            step["run"] for job in github["jobs"].values() for step in job["steps"] if "run" in step
+        ],
+        "b" * 40: ["\n".join(job["script"]) for job in gitlab.values()],
+        "c" * 40: ['sh package.sh "$COMMIT"; sh release-with-curl.sh "$COMMIT"'],
+    }
 
     def run(commit, code):
-        variables = {"GITHUB_SHA": commit, "GITHUB_ACTOR": "ann", "GITHUB_STEP_SUMMARY": "summary.md", "MESSAGE": 'A "title"\n\nand a body',
-                     "CI_COMMIT_SHA": commit, "GITLAB_USER_LOGIN": "ann", "CI_COMMIT_TITLE": "Fix ${HOME} in Zürich", "COMMIT": commit,
-                     **cluster.environment, "BROOD_TOKEN": token}
+        variables = {
+            "GITHUB_SHA": commit,
+            "GITHUB_ACTOR": "ann",
+            "GITHUB_STEP_SUMMARY": "summary.md",
+            "MESSAGE": 'A "title"\n\nand a body',
+            "CI_COMMIT_SHA": commit,
+            "GITLAB_USER_LOGIN": "ann",
+            "CI_COMMIT_TITLE": "Fix ${HOME} in Zürich",
+            "COMMIT": commit,
+            **cluster.environment,
+            "BROOD_TOKEN": token,
+        }
         for script in scripts[commit][:-1]:
             shell(cluster, folder, script, **variables)
         return shell(cluster, folder, scripts[commit][-1], code, **variables)
 
     def served():
-        return [fetch(f"{child['address']}:{child['ports']['http']}", "GET", "/version").body.decode().strip() for child in cluster.children("group=web")]
+        return [
+            fetch(f"{child['address']}:{child['ports']['http']}", "GET", "/version")
+            .body.decode()
+            .strip()
+            for child in cluster.children("group=web")
+        ]
 
     for commit in scripts:
         run(commit, 0)
         expect_equal(served(), [commit] * 3, "what the replicas serve")
-        expect(f"migrated to {commit}" in cluster.run("logs", "migrate").stdout, "the migration has not run")
+        expect(
+            f"migrated to {commit}" in cluster.run("logs", "migrate").stdout,
+            "the migration has not run",
+        )
     expect("**4 to create" in (folder / "summary.md").read_text(), "the pull request has no plan")
-    (folder / "shop.py").write_text((folder / "shop.py").read_text().replace("ThreadingHTTPServer", "Misspelt"))
+    (folder / "shop.py").write_text(
+        (folder / "shop.py").read_text().replace("ThreadingHTTPServer", "Misspelt")
+    )
     for commit in scripts:
         said = run(commit, 10)
         expect("has no attribute 'Misspelt'" in said, f"the job's log does not say why: {said}")
         expect_equal(served(), ["c" * 40] * 3, "what the replicas serve after a bad build")
-    said = shell(cluster, folder, "brood rollback --owner git:shop", 4, **dict(cluster.environment, BROOD_TOKEN=token))
+    said = shell(
+        cluster,
+        folder,
+        "brood rollback --owner git:shop",
+        4,
+        **dict(cluster.environment, BROOD_TOKEN=token),
+    )
     expect("rolled back already" in said, said)

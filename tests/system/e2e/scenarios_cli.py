@@ -14,8 +14,14 @@ DONE, FAILED, USAGE, NOT_FOUND, CONFLICT, NO_PLACE, TIMEOUT, UNREACHABLE = 0, 1,
 
 def check(cluster, wanted, *arguments, **options):
     done = cluster.run(*arguments, **options)
-    expect_equal(done.returncode, wanted, f"exit code of brood {' '.join(arguments)}\n{done.stdout}{done.stderr}")
-    expect(wanted == DONE or done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word")
+    expect_equal(
+        done.returncode,
+        wanted,
+        f"exit code of brood {' '.join(arguments)}\n{done.stdout}{done.stderr}",
+    )
+    expect(
+        wanted == DONE or done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word"
+    )
     return done.stdout
 
 
@@ -35,44 +41,96 @@ def every_command_does_what_it_says(cluster):
     items = items["items"] if isinstance(items, dict) else items
     expect_equal([item["spec"]["name"] for item in items], ["web"], "ps -o json")
     expect("running" in check(cluster, DONE, "show", "web"), "show does not tell its state")
-    expect_equal(json.loads(check(cluster, DONE, "-o", "json", "show", "web"))["spec"]["name"], "web", "show -o json")
+    expect_equal(
+        json.loads(check(cluster, DONE, "-o", "json", "show", "web"))["spec"]["name"],
+        "web",
+        "show -o json",
+    )
     place = json.loads(check(cluster, DONE, "-o", "json", "whereis", "web"))
     expect_equal(place["pid"], cluster.child("web")["pid"], "whereis -o json")
     for command in ("stop", "start", "restart", "move"):
         check(cluster, DONE, command, "web")
         cluster.wait_state("web", "stopped" if command == "stop" else "running")
         rows = [line.split() for line in check(cluster, DONE, "ps").splitlines()]
-        expect_equal(rows[1][rows[0].index("SINCE")] == "-", command == "stop", f"SINCE after {command} is told of what runs alone: {rows[1]}")
+        expect_equal(
+            rows[1][rows[0].index("SINCE")] == "-",
+            command == "stop",
+            f"SINCE after {command} is told of what runs alone: {rows[1]}",
+        )
     check(cluster, DONE, "signal", "web", "SIGCONT")
     check(cluster, DONE, "stop", "web")
     hint = "web is stopped, and stays so: brood start web\n"
     done = cluster.run("run", "web", "--", "/bin/sleep", "100000")
-    expect_equal((done.returncode, done.stderr), (CONFLICT, "brood: " + hint), "run of a child that was stopped")
-    said = check(cluster, DONE, "apply", "-f", write_json(cluster, "web.json", {"name": "web", "command": ["/bin/sleep", "100000"]}), "--wait")
+    expect_equal(
+        (done.returncode, done.stderr),
+        (CONFLICT, "brood: " + hint),
+        "run of a child that was stopped",
+    )
+    said = check(
+        cluster,
+        DONE,
+        "apply",
+        "-f",
+        write_json(cluster, "web.json", {"name": "web", "command": ["/bin/sleep", "100000"]}),
+        "--wait",
+    )
     expect(hint in said, f"apply --wait does not name the child that was stopped: {said}")
     check(cluster, DONE, "start", "web")
-    manifest = write_json(cluster, "shop.json", {"children": [
-        {"name": "shop", "count": 3, "command": ["/bin/sh", "-c", "echo hello from $BROOD_NAME; exec sleep 100000"]}]})
+    manifest = write_json(
+        cluster,
+        "shop.json",
+        {
+            "children": [
+                {
+                    "name": "shop",
+                    "count": 3,
+                    "command": ["/bin/sh", "-c", "echo hello from $BROOD_NAME; exec sleep 100000"],
+                }
+            ]
+        },
+    )
     check(cluster, DONE, "apply", "-f", manifest, "--dry-run")
     expect_equal(len(cluster.children()), 1, "children after apply --dry-run")
     check(cluster, DONE, "apply", "-f", manifest, "--wait", "--timeout", "20s")
-    expect_equal(len(cluster.children("state=running&prefix=shop-")), 3, "children after apply --wait")
+    expect_equal(
+        len(cluster.children("state=running&prefix=shop-")), 3, "children after apply --wait"
+    )
     single = write_json(cluster, "one.json", {"name": "one", "command": ["/bin/sleep", "100000"]})
     check(cluster, DONE, "apply", "-f", single, "--wait")
-    wait_until("logs tell its output", lambda: "hello from shop-1" in check(cluster, DONE, "logs", "shop-1"))
+    wait_until(
+        "logs tell its output",
+        lambda: "hello from shop-1" in check(cluster, DONE, "logs", "shop-1"),
+    )
     expect(check(cluster, DONE, "nodes").count("ready") == 3, "nodes")
     check(cluster, DONE, "drain", "n1")
     wait_until("n1 is empty", lambda: not cluster.children("node=n1"))
     check(cluster, DONE, "undrain", "n1")
     expect("n1" in check(cluster, DONE, "events"), "events")
     expect("leader" in check(cluster, DONE, "cluster").lower(), "cluster")
-    expect_equal(json.loads(check(cluster, DONE, "api", "GET", "/v1/children/web"))["spec"]["name"], "web", "api GET")
+    expect_equal(
+        json.loads(check(cluster, DONE, "api", "GET", "/v1/children/web"))["spec"]["name"],
+        "web",
+        "api GET",
+    )
     check(cluster, DONE, "rm", "web")
     wait_until("it is gone", lambda: cluster.get("/v1/children/web").status == 404)
     # Any server will do, also when the first of the list is not there.
-    done = subprocess.run([cluster.brood, "--server", f"http://127.0.0.1:1,{cluster.url(2)}", "ps"], capture_output=True, text=True, timeout=20, check=False)
+    done = subprocess.run(
+        [cluster.brood, "--server", f"http://127.0.0.1:1,{cluster.url(2)}", "ps"],
+        capture_output=True,
+        text=True,
+        timeout=20,
+        check=False,
+    )
     expect_equal(done.returncode, DONE, f"ps with one dead server in the list: {done.stderr}")
-    done = subprocess.run([cluster.brood, "ps"], env=dict(os.environ, BROOD_ADDR=cluster.url(3)), capture_output=True, text=True, timeout=20, check=False)
+    done = subprocess.run(
+        [cluster.brood, "ps"],
+        env=dict(os.environ, BROOD_ADDR=cluster.url(3)),
+        capture_output=True,
+        text=True,
+        timeout=20,
+        check=False,
+    )
     expect(done.returncode == DONE and "shop-0" in done.stdout, f"BROOD_ADDR: {done.stderr}")
 
 
@@ -82,35 +140,84 @@ def exit_codes_say_what_went_wrong(cluster):
     check(cluster, USAGE, "ps", "--no-such-flag")
     check(cluster, USAGE, "show")
     check(cluster, USAGE, "apply")
-    for command in (("show", "nobody"), ("stop", "nobody"), ("rm", "nobody"), ("whereis", "nobody"), ("logs", "nobody"), ("drain", "nobody")):
+    for command in (
+        ("show", "nobody"),
+        ("stop", "nobody"),
+        ("rm", "nobody"),
+        ("whereis", "nobody"),
+        ("logs", "nobody"),
+        ("drain", "nobody"),
+    ):
         check(cluster, NOT_FOUND, *command)
-    check(cluster, FAILED, "apply", "-f", write_json(cluster, "bad.json", {"name": "bad", "command": []}))
+    check(
+        cluster,
+        FAILED,
+        "apply",
+        "-f",
+        write_json(cluster, "bad.json", {"name": "bad", "command": []}),
+    )
     check(cluster, DONE, "run", "small", "--", "/bin/sleep", "100000")
     cluster.ask("PUT", "/v1/supervisors/full", {"name": "full", "max_children": 1}, status=201)
-    full = write_json(cluster, "full.json", {"supervisor": "full", "children": [{"name": "f", "count": 2, "command": ["/bin/true"]}]})
+    full = write_json(
+        cluster,
+        "full.json",
+        {"supervisor": "full", "children": [{"name": "f", "count": 2, "command": ["/bin/true"]}]},
+    )
     check(cluster, CONFLICT, "apply", "-f", full)
-    nowhere = write_json(cluster, "nowhere.json", {"name": "nowhere", "command": ["/bin/true"], "placement": {"require": ["planet == mars"]}})
+    nowhere = write_json(
+        cluster,
+        "nowhere.json",
+        {"name": "nowhere", "command": ["/bin/true"], "placement": {"require": ["planet == mars"]}},
+    )
     check(cluster, NO_PLACE, "apply", "-f", nowhere, "--wait", "--timeout", "3s")
-    slow = write_json(cluster, "slow.json", {"name": "slow", "command": ["/bin/sleep", "100000"], "ready": {"stable_ms": 60000}})
+    slow = write_json(
+        cluster,
+        "slow.json",
+        {"name": "slow", "command": ["/bin/sleep", "100000"], "ready": {"stable_ms": 60000}},
+    )
     check(cluster, TIMEOUT, "apply", "-f", slow, "--wait", "--timeout", "2s")
-    done = subprocess.run([cluster.brood, "--server", "http://127.0.0.1:1", "ps"], capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(
+        [cluster.brood, "--server", "http://127.0.0.1:1", "ps"],
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
     expect_equal(done.returncode, UNREACHABLE, f"exit code without a server: {done.stderr}")
-    for help_of in (("--help",), ("run", "--help"), ("server", "--help"), ("agent", "--help"), ("dev", "--help")):
+    for help_of in (
+        ("--help",),
+        ("run", "--help"),
+        ("server", "--help"),
+        ("agent", "--help"),
+        ("dev", "--help"),
+    ):
         expect("usage" in check(cluster, DONE, *help_of).lower(), f"{help_of} prints no usage")
 
 
 @scenario(servers=1, agents=1, seconds=60)
 def a_shell_hears_what_could_come_next(cluster):
     def offered(*words):
-        return [line.split("\t")[0] for line in check(cluster, DONE, "complete", *words).splitlines()]
+        return [
+            line.split("\t")[0] for line in check(cluster, DONE, "complete", *words).splitlines()
+        ]
 
     check(cluster, DONE, "run", "web", "--group", "shop", "--", "/bin/sleep", "100000")
     check(cluster, DONE, "run", "db", "--", "/bin/sleep", "100000")
     for words, wanted in (
-            (("re",), ["restart", "register", "rebalance", "reload"]), (("server", ""), ["check", "recover", "recover-token"]), (("server", "check", "--i"), ["--index"]),
-            (("logs", "--f"), ["--follow"]), (("logs", ""), ["db", "web"]), (("logs", "--tail", "5", "w"), ["web"]), (("stop", "db", "w"), ["web"]),
-            (("move", "web", ""), ["n1"]), (("drain", ""), ["n1"]), (("groups", ""), ["shop"]),
-            (("logs", "--tail", ""), []), (("apply", "-f", ""), []), (("nonsense", ""), [])):
+        (("re",), ["restart", "register", "rebalance", "reload"]),
+        (("server", ""), ["check", "recover", "recover-token"]),
+        (("server", "check", "--i"), ["--index"]),
+        (("logs", "--f"), ["--follow"]),
+        (("logs", ""), ["db", "web"]),
+        (("logs", "--tail", "5", "w"), ["web"]),
+        (("stop", "db", "w"), ["web"]),
+        (("move", "web", ""), ["n1"]),
+        (("drain", ""), ["n1"]),
+        (("groups", ""), ["shop"]),
+        (("logs", "--tail", ""), []),
+        (("apply", "-f", ""), []),
+        (("nonsense", ""), []),
+    ):
         expect_equal(sorted(offered(*words)), sorted(wanted), f"what could come next after {words}")
 
 
@@ -128,27 +235,78 @@ def of_several_manifests_all_are_tried_before_one_is_applied(cluster):
         expect(all(word in done.stderr for word in words), f"{words} are not in: {done.stderr}")
 
     def manifest(supervisor, *names, **more):
-        return dict(more, supervisor=supervisor, children=[{"name": name, "command": ["/bin/sleep", "100000"]} for name in names])
+        return dict(
+            more,
+            supervisor=supervisor,
+            children=[{"name": name, "command": ["/bin/sleep", "100000"]} for name in names],
+        )
 
     bad = {"name": "bad", "command": []}
-    refused(FAILED, folder("second", a=manifest("one", "x"), b=manifest("two", "y"), c=dict(manifest("three"), children=[bad])), "c.json: child 'bad'", "field /command")
+    refused(
+        FAILED,
+        folder(
+            "second",
+            a=manifest("one", "x"),
+            b=manifest("two", "y"),
+            c=dict(manifest("three"), children=[bad]),
+        ),
+        "c.json: child 'bad'",
+        "field /command",
+    )
     refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json: child 'bad'")
-    expect_equal((cluster.children(), len(cluster.ask("GET", "/v1/supervisors")["items"])), ([], 1), "what there is after manifests that were refused")
-    check(cluster, DONE, "apply", "-f", folder("prune", a=manifest("one", "x"), b=manifest("one", "y", prune=True)))
+    expect_equal(
+        (cluster.children(), len(cluster.ask("GET", "/v1/supervisors")["items"])),
+        ([], 1),
+        "what there is after manifests that were refused",
+    )
+    check(
+        cluster,
+        DONE,
+        "apply",
+        "-f",
+        folder("prune", a=manifest("one", "x"), b=manifest("one", "y", prune=True)),
+    )
     check(cluster, DONE, "apply", "-f", os.path.join(cluster.directory, "prune"))
-    expect_equal([child["spec"]["name"] for child in cluster.children()], ["x", "y"], "children of a supervisor of which two files tell")
-    later = folder("later", a=dict(manifest("", "z")["children"][0], supervisor="late"), b=manifest("late", "w"))
+    expect_equal(
+        [child["spec"]["name"] for child in cluster.children()],
+        ["x", "y"],
+        "children of a supervisor of which two files tell",
+    )
+    later = folder(
+        "later",
+        a=dict(manifest("", "z")["children"][0], supervisor="late"),
+        b=manifest("late", "w"),
+    )
     check(cluster, DONE, "apply", "-f", later, "--wait")
-    expect_equal(len(cluster.children("supervisor=late&state=running")), 2, "children of a supervisor that comes with them")
+    expect_equal(
+        len(cluster.children("supervisor=late&state=running")),
+        2,
+        "children of a supervisor that comes with them",
+    )
 
 
 @scenario(servers=1, agents=1, seconds=60)
 def following_commands_tell_what_happens(cluster):
     def begin(*arguments):
         # A shell's background jobs ignore SIGINT, and what they start does so too.
-        return subprocess.Popen([cluster.brood, "--server", cluster.url(), *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                text=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
-    cluster.put({"name": "talker", "command": ["/bin/sh", "-c", "i=0; while :; do i=$((i+1)); echo line $i; sleep 0.1; done"]})
+        return subprocess.Popen(
+            [cluster.brood, "--server", cluster.url(), *arguments],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        )
+
+    cluster.put(
+        {
+            "name": "talker",
+            "command": [
+                "/bin/sh",
+                "-c",
+                "i=0; while :; do i=$((i+1)); echo line $i; sleep 0.1; done",
+            ],
+        }
+    )
     logs, events = begin("logs", "talker", "-f", "--tail", "1"), begin("events", "-f")
     try:
         lines = [logs.stdout.readline() for _ in range(4)]
@@ -172,42 +330,73 @@ def following_commands_tell_what_happens(cluster):
 @scenario(servers=1, agents=1)
 def a_lower_count_names_the_children_that_it_leaves_running(cluster):
     for name, fields in (("alone", {}), ("owned", {"supervisor": "owner"})):
+
         def apply(count):
-            manifest = dict(fields, children=[{"name": name, "command": ["/bin/sleep", "100000"], "count": count}])
+            manifest = dict(
+                fields,
+                children=[{"name": name, "command": ["/bin/sleep", "100000"], "count": count}],
+            )
             return cluster.run("apply", "-f", write_json(cluster, "counted.json", manifest)).stdout
+
         expect("--prune" not in apply(4), "a first manifest is said to leave something out")
         said = apply(2)
         hint = "".join(line for line in said.splitlines() if "--prune" in line)
-        expect_equal([number for number in range(4) if f"{name}-{number}" in hint], [2, 3], f"those named in {said!r}")
+        expect_equal(
+            [number for number in range(4) if f"{name}-{number}" in hint],
+            [2, 3],
+            f"those named in {said!r}",
+        )
         cluster.wait_all_running(4, query=f"prefix={name}")
 
 
 @scenario(servers=1, agents=1)
 def a_wait_does_not_take_another_client_s_child_for_its_own(cluster):
     """What is waited for never becomes ready. The child that replaces it runs at once."""
+
     def request(spec):
         return cluster.request("PUT", f"/v1/children/{spec['name']}?wait=running", spec).status
 
     def apply(spec):
-        return cluster.run("apply", "--wait", "-f", write_json(cluster, "waited.json", spec)).returncode
+        return cluster.run(
+            "apply", "--wait", "-f", write_json(cluster, "waited.json", spec)
+        ).returncode
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for wait, refusals in ((request, (404, 409)), (apply, (FAILED, NOT_FOUND, CONFLICT))):
             for how in ("changed", "removed"):
                 name = f"{wait.__name__}-{how}"
-                waiter = pool.submit(wait, {"name": name, "command": ["/bin/sleep", "100000"], "ready": {"type": "notify"}})
+                waiter = pool.submit(
+                    wait,
+                    {
+                        "name": name,
+                        "command": ["/bin/sleep", "100000"],
+                        "ready": {"type": "notify"},
+                    },
+                )
                 cluster.wait_state(name, "starting")
                 if how == "removed":
                     check(cluster, DONE, "rm", name)
                 cluster.put({"name": name, "command": ["/bin/sleep", "200000"]})
-                expect(waiter.result() in refusals, f"{name}: the wait ended with {waiter.result()}")
+                expect(
+                    waiter.result() in refusals, f"{name}: the wait ended with {waiter.result()}"
+                )
 
 
 @scenario(servers=1, agents=2)
 def a_drain_names_the_child_that_fits_nowhere_else(cluster):
-    cluster.put({"name": "bound", "command": ["/bin/sleep", "100000"], "placement": {"require": ["zone == a"]}})
+    cluster.put(
+        {
+            "name": "bound",
+            "command": ["/bin/sleep", "100000"],
+            "placement": {"require": ["zone == a"]},
+        }
+    )
     done = cluster.run("drain", "n1")
-    expect(done.returncode != DONE and all(word in done.stdout + done.stderr for word in ("bound", "zone")), f"the drain: {done}")
+    expect(
+        done.returncode != DONE
+        and all(word in done.stdout + done.stderr for word in ("bound", "zone")),
+        f"the drain: {done}",
+    )
 
 
 @scenario(servers=1, agents=1)
@@ -217,6 +406,20 @@ def apply_says_what_its_wait_has_not_shown(cluster):
     children = [dict(sleep, name="job", restart="temporary"), dict(sleep, name="off")]
     cluster.put(children[1])
     check(cluster, DONE, "stop", "off")
-    said = check(cluster, DONE, "apply", "--wait", "-o", "json", "-f", write_json(cluster, "both.json", {"children": children}))
-    results = {step["name"]: [step["result"][field] for field in ("state", "has_readiness", "goes_on")] for step in json.loads(said)["plan"]}
-    expect_equal(results, {"job": ["running", False, True], "off": ["stopped", False, False]}, "the results")
+    said = check(
+        cluster,
+        DONE,
+        "apply",
+        "--wait",
+        "-o",
+        "json",
+        "-f",
+        write_json(cluster, "both.json", {"children": children}),
+    )
+    results = {
+        step["name"]: [step["result"][field] for field in ("state", "has_readiness", "goes_on")]
+        for step in json.loads(said)["plan"]
+    }
+    expect_equal(
+        results, {"job": ["running", False, True], "off": ["stopped", False, False]}, "the results"
+    )

@@ -11,7 +11,15 @@ import urllib.request
 
 from harness import expect, expect_equal, isolate_mounts, remark, scenario, wait_until
 from scenarios_bootstrap import FirstServers, extra_server
-from scenarios_membership import Grown, Writers, cluster_of, names_at, roles, wait_leader, wait_voters
+from scenarios_membership import (
+    Grown,
+    Writers,
+    cluster_of,
+    names_at,
+    roles,
+    wait_leader,
+    wait_voters,
+)
 
 
 def raft_file(server, pattern):
@@ -80,22 +88,32 @@ def damaged_servers_come_back_under_new_ids_while_others_write(cluster):
             number = max(present)  # the second time it is the one that has just come back
             if wait_leader(first) == number:
                 first.ask("POST", "/v1/cluster/transfer")
-                wait_until("another one leads", lambda n=number: wait_leader(first) != n, 20 * cluster.slow)
+                wait_until(
+                    "another one leads", lambda n=number: wait_leader(first) != n, 20 * cluster.slow
+                )
             server = grown.servers[2]
             # More than one batch: a damaged last one cannot be told from a write that was not finished.
-            wait_until("it has stored some writes", lambda s=server: len(names_at(s)) > 20, 20 * cluster.slow)
+            wait_until(
+                "it has stored some writes",
+                lambda s=server: len(names_at(s)) > 20,
+                20 * cluster.slow,
+            )
             server.end()
             damage(server)
             server.start()
             present = (present - {number}) | {fresh}
             wait_voters(first, present, 40)
-            expect(f"as server {fresh}" in server.said(), "it did not say under which id it came back")
+            expect(
+                f"as server {fresh}" in server.said(), "it did not say under which id it came back"
+            )
             fresh += 1
         aside = glob.glob(os.path.join(server.directory, "damaged-*"))
         expect_equal(len(aside), 4, "directories with damaged files")
         server.end(signal.SIGTERM)
         server.start()
-        wait_until("it starts again as itself", lambda: ready_text(server)[0] == 200, 20 * cluster.slow)
+        wait_until(
+            "it starts again as itself", lambda: ready_text(server)[0] == 200, 20 * cluster.slow
+        )
         wait_voters(first, present)
         writers.finish(grown.servers)
 
@@ -107,7 +125,11 @@ def damaged_servers_without_a_quorum_stay_as_they_are(cluster):
         first, second, third = grown.servers
         for number in range(5):
             wait_until("a write", lambda n=number: first.put(f"before-{n}"), 10 * cluster.slow)
-        wait_until("all have them", lambda: all(len(names_at(server)) == 5 for server in (second, third)), 10)
+        wait_until(
+            "all have them",
+            lambda: all(len(names_at(server)) == 5 for server in (second, third)),
+            10,
+        )
         for server in (second, third):
             server.end()
         damage_segment(second)
@@ -116,18 +138,28 @@ def damaged_servers_without_a_quorum_stay_as_they_are(cluster):
         for server in (second, third):
             server.start()
         for server in (second, third):
-            wait_until(f"server {server.number} says why",
-                       lambda s=server: ready_text(s)[0] == 503 and "damaged" in ready_text(s)[1], 20 * cluster.slow)
+            wait_until(
+                f"server {server.number} says why",
+                lambda s=server: ready_text(s)[0] == 503 and "damaged" in ready_text(s)[1],
+                20 * cluster.slow,
+            )
         time.sleep(3)
         for server, files in zip((second, third), before):
             expect(server.lives(), f"server {server.number} has ended: {server.said()[-500:]}")
             expect_equal(listing(server), files, f"files of server {server.number}")
-            expect(not glob.glob(os.path.join(server.directory, "damaged-*")), "files were moved aside")
-            expect("no quorum" in server.said() or "no leader" in server.said(), "it does not say why")
+            expect(
+                not glob.glob(os.path.join(server.directory, "damaged-*")), "files were moved aside"
+            )
+            expect(
+                "no quorum" in server.said() or "no leader" in server.said(), "it does not say why"
+            )
         expect(first.lives() and not first.put("after"), "a server alone took a write")
         for server in (second, third):
             expect_equal(server.end(signal.SIGTERM), 0, "exit code after SIGTERM")
-            expect(not os.path.exists(os.path.join(server.directory, "server.pid")), "server.pid was left")
+            expect(
+                not os.path.exists(os.path.join(server.directory, "server.pid")),
+                "server.pid was left",
+            )
 
 
 @scenario(servers=1, agents=1, seconds=60)
@@ -141,15 +173,24 @@ def a_damaged_server_without_others_says_what_to_do(cluster):
         before = listing(server)
         server.start()
         expect_equal(server.process.wait(20 * cluster.slow), 1, "exit code")
-        expect("brood server recover" in server.said().splitlines()[-1], "its last line does not say what to do")
+        expect(
+            "brood server recover" in server.said().splitlines()[-1],
+            "its last line does not say what to do",
+        )
         expect_equal(listing(server), before, "its files")
 
 
 # ---------------------------------------------------------------- the last resort
 
+
 def recover(cluster, server, *flags):
-    return subprocess.run([cluster.brood, "server", "recover", "--data-dir", server.directory, *flags],
-                          capture_output=True, text=True, timeout=30 * cluster.slow, check=False)
+    return subprocess.run(
+        [cluster.brood, "server", "recover", "--data-dir", server.directory, *flags],
+        capture_output=True,
+        text=True,
+        timeout=30 * cluster.slow,
+        check=False,
+    )
 
 
 @scenario(servers=1, agents=1, seconds=120)
@@ -179,8 +220,11 @@ def a_lost_quorum_is_recovered_from_the_longest_log(cluster):
         before = listing(survivor)
         asked = recover(cluster, survivor)
         expect_equal(asked.returncode, 2, "exit code without --yes")
-        expect("no other server will ever start with its old directory" in asked.stdout.replace("\n", " "),
-               "it does not say the risk")
+        expect(
+            "no other server will ever start with its old directory"
+            in asked.stdout.replace("\n", " "),
+            "it does not say the risk",
+        )
         expect_equal(listing(survivor), before, "files without --yes")
         for _ in range(2):  # a second time does no harm
             done = recover(cluster, survivor, "--yes")
@@ -198,12 +242,20 @@ def a_lost_quorum_is_recovered_from_the_longest_log(cluster):
             joined = extra_server(cluster, "grown", number, [survivor.number])
             grown.servers.append(joined)
             joined.start()
-            wait_until(f"server {number} votes", lambda n=number: roles(survivor).get(n) == "voter",
-                       30 * cluster.slow, 0.05)
+            wait_until(
+                f"server {number} votes",
+                lambda n=number: roles(survivor).get(n) == "voter",
+                30 * cluster.slow,
+                0.05,
+            )
         wait_voters(survivor, {survivor.number, 4, 5})
         joined.end(signal.SIGTERM)
         joined.start()
-        wait_until("it has them all", lambda: not (acknowledged | {"after"}) - names_at(joined), 20 * cluster.slow)
+        wait_until(
+            "it has them all",
+            lambda: not (acknowledged | {"after"}) - names_at(joined),
+            20 * cluster.slow,
+        )
         remark(f"{len(acknowledged)} writes")
 
 
@@ -212,12 +264,17 @@ def a_server_that_waits_for_the_others_stops_cleanly(cluster):
     with FirstServers(cluster, "waits") as servers:
         server = servers[0]
         server.start()
-        wait_until("it waits", lambda: "waiting for the first servers" in server.said(), 10 * cluster.slow)
+        wait_until(
+            "it waits", lambda: "waiting for the first servers" in server.said(), 10 * cluster.slow
+        )
         expect_equal(server.end(signal.SIGTERM), 0, "exit code")
-        expect(not os.path.exists(os.path.join(server.directory, "server.pid")), "server.pid was left")
+        expect(
+            not os.path.exists(os.path.join(server.directory, "server.pid")), "server.pid was left"
+        )
 
 
 # ---------------------------------------------------------------- full disks
+
 
 class SmallDisk:
     """A tmpfs of its own for a directory, and a file that fills it."""
@@ -232,7 +289,10 @@ class SmallDisk:
     def __init__(self, directory, megabytes):
         self.directory = directory
         os.makedirs(self.directory)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "tmpfs", self.directory], check=True)
+        subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "tmpfs", self.directory],
+            check=True,
+        )
 
     def free(self):
         disk = os.statvfs(self.directory)
@@ -243,7 +303,7 @@ class SmallDisk:
             block = bytes(1024 * 1024)
             while self.free() > leave:
                 try:
-                    file.write(block[:max(4096, min(len(block), self.free() - leave))])
+                    file.write(block[: max(4096, min(len(block), self.free() - leave))])
                     file.flush()
                 except OSError:
                     break
@@ -285,17 +345,31 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
             writer.finish()
         number = wait_leader(grown.servers[0])
         leader = grown.at(number)
-        agent = {"id": "agent-of-this-test", "address": "127.0.0.1", "boot_id": "one", "http": "127.0.0.1:1",
-                 "version": "test", "containment": "weak"}
+        agent = {
+            "id": "agent-of-this-test",
+            "address": "127.0.0.1",
+            "boot_id": "one",
+            "http": "127.0.0.1:1",
+            "version": "test",
+            "containment": "weak",
+        }
         status, registered = leader.ask("PUT", "/v1/agents/n9", agent)
         expect_equal(status, 200, "a registration")
         grown.disks[leader].fill(leave=13 * 1024 * 1024)  # of 96 MiB a quarter is kept: 24
-        wait_until("writes are refused", lambda: leader.ask("PUT", "/v1/children/x", spec("x"))[0] == 503, 5)
+        wait_until(
+            "writes are refused",
+            lambda: leader.ask("PUT", "/v1/children/x", spec("x"))[0] == 503,
+            5,
+        )
         status, reason = problem_of(leader, "PUT", "/v1/children/x", spec("x"))
-        expect_equal((status, reason["code"], reason["retryable"]), (503, "unavailable", True), "the refusal")
+        expect_equal(
+            (status, reason["code"], reason["retryable"]), (503, "unavailable", True), "the refusal"
+        )
         expect("kept free" in reason["detail"], f"it does not say why: {reason}")
         for _ in range(10):
-            expect_equal(leader.ask("GET", "/v1/children?consistent&limit=1")[0], 200, "a consistent read")
+            expect_equal(
+                leader.ask("GET", "/v1/children?consistent&limit=1")[0], 200, "a consistent read"
+            )
             lease = leader.ask("POST", "/v1/agents/n9/lease", {"session": registered["session"]})
             expect_equal(lease[0], 200, f"a lease: {lease}")
             time.sleep(0.1)
@@ -308,9 +382,17 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         wait_until("writes are taken again", lambda: leader.put("x"), 5 * cluster.slow)
         follower = grown.at(number % 3 + 1)
         grown.disks[follower].fill(leave=13 * 1024 * 1024)
-        wait_until("brood status tells of the disk of a follower, which alone knows it",
-                   lambda: f"server {follower.number}: " in subprocess.run([cluster.brood, "-s", leader.http, "status"], capture_output=True, text=True, check=False).stdout,
-                   20 * cluster.slow)
+        wait_until(
+            "brood status tells of the disk of a follower, which alone knows it",
+            lambda: f"server {follower.number}: "
+            in subprocess.run(
+                [cluster.brood, "-s", leader.http, "status"],
+                capture_output=True,
+                text=True,
+                check=False,
+            ).stdout,
+            20 * cluster.slow,
+        )
         grown.disks[follower].empty()
         writers.finish(grown.servers)
 
@@ -334,21 +416,30 @@ def a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
             others = [server for server in grown.servers if server is not victim]
             if victim.number != leader:
                 counts = [len(writer.acknowledged) for writer in writers.writers]
-                wait_until("the others take writes",
-                           lambda: all(len(writer.acknowledged) > count
-                                       for writer, count in zip(writers.writers, counts)), 30 * cluster.slow)
+                wait_until(
+                    "the others take writes",
+                    lambda: all(
+                        len(writer.acknowledged) > count
+                        for writer, count in zip(writers.writers, counts)
+                    ),
+                    30 * cluster.slow,
+                )
             time.sleep(2)
             expect(all(server.lives() for server in others), "another server ended")
             # Started again while it is full, it touches nothing, and waits for room.
             victim.end()
             victim.start()
             time.sleep(1)
-            expect(not glob.glob(os.path.join(victim.directory, "damaged-*")), "a full disk was taken for damage")
+            expect(
+                not glob.glob(os.path.join(victim.directory, "damaged-*")),
+                "a full disk was taken for damage",
+            )
             disk.empty()
 
             def ready(server=victim):
                 grown.restart_ended()
                 return ready_text(server)[0] == 200 and "[!]" not in ready_text(server)[1]
+
             wait_until("it is back", ready, 30 * cluster.slow, 0.2)
             leader = wait_leader(victim)
         writers.finish(grown.servers)
@@ -359,7 +450,9 @@ def spec(name):
 
 
 def problem_of(server, method, path, body):
-    request = urllib.request.Request(f"http://{server.http}{path}", method=method, data=json.dumps(body).encode())
+    request = urllib.request.Request(
+        f"http://{server.http}{path}", method=method, data=json.dumps(body).encode()
+    )
     request.add_header("Content-Type", "application/json")
     try:
         with urllib.request.urlopen(request, timeout=3) as answer:

@@ -19,24 +19,44 @@ def read_token(cluster, scope):
 
 
 def reader(cluster, name, *arguments, scope="all"):
-    program = Program(cluster, name, [cluster.brood, "--server", cluster.url(), *map(str, arguments)])
+    program = Program(
+        cluster, name, [cluster.brood, "--server", cluster.url(), *map(str, arguments)]
+    )
     program.environment = dict(cluster.environment, BROOD_TOKEN=read_token(cluster, scope))
     cluster.programs[name] = program
     return program.start()
 
 
 def replicas(name, count, **fields):
-    return {"name": name, "count": count, "command": ["/bin/sleep", "600"], "ports": {"http": 0}, "groups": [name], **fields}
+    return {
+        "name": name,
+        "count": count,
+        "command": ["/bin/sleep", "600"],
+        "ports": {"http": 0},
+        "groups": [name],
+        **fields,
+    }
 
 
 class Resolver:
     def __init__(self, cluster, port, scope="all", options=()):
         self.address = ("127.0.0.1", port)
-        self.program = reader(cluster, f"dns-{port}", "dns", "--listen", f"127.0.0.1:{port}", *options, scope=scope)
+        self.program = reader(
+            cluster, f"dns-{port}", "dns", "--listen", f"127.0.0.1:{port}", *options, scope=scope
+        )
         wait_until("it listens", lambda: "serving" in self.program.said(), 10 * cluster.slow)
 
     def dig(self, question):
-        said = call("dig", "-r", "@127.0.0.1", "-p", str(self.address[1]), "+tries=1", "+time=20", *question.split())
+        said = call(
+            "dig",
+            "-r",
+            "@127.0.0.1",
+            "-p",
+            str(self.address[1]),
+            "+tries=1",
+            "+time=20",
+            *question.split(),
+        )
         expect("malformed" not in said and "bad packet" not in said, said)
         return said
 
@@ -54,13 +74,27 @@ def query(number, name, flags=0):
 
 
 def check_transport(resolver):
-    with socket.create_connection(resolver.address, 20) as connection, connection.makefile("rb") as stream:
-        for packet in (query(1, "many-7.brood"), query(2, "web.brood", flags=0x8000), b"", query(3, "web.brood")):
+    with socket.create_connection(resolver.address, 20) as connection, connection.makefile(
+        "rb"
+    ) as stream:
+        for packet in (
+            query(1, "many-7.brood"),
+            query(2, "web.brood", flags=0x8000),
+            b"",
+            query(3, "web.brood"),
+        ):
             for part in (struct.pack("!H", len(packet)), packet[:5], packet[5:]):
                 connection.sendall(part)
         connection.shutdown(socket.SHUT_WR)
-        answered = [stream.read(int.from_bytes(length, "big"))[1] for length in iter(lambda: stream.read(2), b"")]
-        expect_equal(sorted(answered), [1, 3], "pipelined queries are answered after the client's end, and nothing else is")
+        answered = [
+            stream.read(int.from_bytes(length, "big"))[1]
+            for length in iter(lambda: stream.read(2), b"")
+        ]
+        expect_equal(
+            sorted(answered),
+            [1, 3],
+            "pipelined queries are answered after the client's end, and nothing else is",
+        )
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(20)
         for number in range(530):
@@ -70,33 +104,66 @@ def check_transport(resolver):
 
 @scenario(seconds=90, closed=True, agents=1, lease_ms=30000)
 def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
-    cluster.apply([replicas("web", 2), replicas("many", MANY),
-                   replicas("slow", 1, groups=["web"], ready={"type": "notify", "timeout_ms": 600000})])
-    for name, address in (("six", "2001:db8::1"), ("outside", "db.example.com"), ("a.b", "192.0.2.1")):
-        cluster.ask("PUT", f"/v1/names/{name}", {"address": address, "ports": {"sql": 5432}, "ttl_ms": 600000}, 201)
+    cluster.apply(
+        [
+            replicas("web", 2),
+            replicas("many", MANY),
+            replicas("slow", 1, groups=["web"], ready={"type": "notify", "timeout_ms": 600000}),
+        ]
+    )
+    for name, address in (
+        ("six", "2001:db8::1"),
+        ("outside", "db.example.com"),
+        ("a.b", "192.0.2.1"),
+    ):
+        cluster.ask(
+            "PUT",
+            f"/v1/names/{name}",
+            {"address": address, "ports": {"sql": 5432}, "ttl_ms": 600000},
+            201,
+        )
     resolver = Resolver(cluster, cluster.port + 53)
     cluster.wait_all_running(2 + MANY)
 
     def services(*names):
-        return sorted(f"1 1 {cluster.child(name)['ports']['http']} {name}.name.brood." for name in names)
+        return sorted(
+            f"1 1 {cluster.child(name)['ports']['http']} {name}.name.brood." for name in names
+        )
 
     for question, wanted in (
-            ("web.brood", ["127.0.0.1"]), ("web-0.name.brood +tcp", ["127.0.0.1"]), ("a.b.brood", ["192.0.2.1"]),
-            ("six.brood AAAA", ["2001:db8::1"]), ("outside.brood", ["db.example.com."]),
-            ("_http._tcp.web.group.brood SRV", services("web-0", "web-1")), ("outside.brood SRV", ["1 1 5432 db.example.com."])):
+        ("web.brood", ["127.0.0.1"]),
+        ("web-0.name.brood +tcp", ["127.0.0.1"]),
+        ("a.b.brood", ["192.0.2.1"]),
+        ("six.brood AAAA", ["2001:db8::1"]),
+        ("outside.brood", ["db.example.com."]),
+        ("_http._tcp.web.group.brood SRV", services("web-0", "web-1")),
+        ("outside.brood SRV", ["1 1 5432 db.example.com."]),
+    ):
         expect_equal(resolver.records(question), wanted, question)
     empty = r"NOERROR.*ANSWER: 0.*\s1\s+IN\s+SOA"
     for question, pattern in (
-            ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+30\s+IN\s+A"), ("web.brood SRV", r"ADDITIONAL SECTION.*web-1.name.brood."),
-            ("web.brood AAAA", empty), ("slow-0.brood", empty), ("_tcp.web.brood", empty), ("group.brood", empty),
-            ("_no._tcp.web.brood SRV", empty), ("web.name.brood", "NXDOMAIN.*SOA"), ("example.com", "REFUSED"),
-            ("web.brood +edns=1 +noednsneg", "BADVERS"), ("web.brood +opcode=update", "NOTIMP"), ("+header-only", "FORMERR"),
-            ("many.brood SRV +noedns +ignore", r"aa tc.*rcvd: (4..|50.|51[012])\n"), ("many.brood SRV +noedns", f"ANSWER: {MANY},.*TCP"),
-            ("many.brood SRV +bufsize=1232", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
-            ("many.brood SRV +bufsize=4096", f"ADDITIONAL: {MANY + 1}\n.*UDP")):
+        ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+30\s+IN\s+A"),
+        ("web.brood SRV", r"ADDITIONAL SECTION.*web-1.name.brood."),
+        ("web.brood AAAA", empty),
+        ("slow-0.brood", empty),
+        ("_tcp.web.brood", empty),
+        ("group.brood", empty),
+        ("_no._tcp.web.brood SRV", empty),
+        ("web.name.brood", "NXDOMAIN.*SOA"),
+        ("example.com", "REFUSED"),
+        ("web.brood +edns=1 +noednsneg", "BADVERS"),
+        ("web.brood +opcode=update", "NOTIMP"),
+        ("+header-only", "FORMERR"),
+        ("many.brood SRV +noedns +ignore", r"aa tc.*rcvd: (4..|50.|51[012])\n"),
+        ("many.brood SRV +noedns", f"ANSWER: {MANY},.*TCP"),
+        ("many.brood SRV +bufsize=1232", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
+        ("many.brood SRV +bufsize=4096", f"ADDITIONAL: {MANY + 1}\n.*UDP"),
+    ):
         resolver.expect(question, pattern)
     narrow = Resolver(cluster, cluster.port + 54, "group:web")
-    expect_equal(narrow.records("web.brood SRV"), services("web-0", "web-1"), "with a token for one group")
+    expect_equal(
+        narrow.records("web.brood SRV"), services("web-0", "web-1"), "with a token for one group"
+    )
     narrow.expect("web-0.name.brood", "ANSWER: 1")
     narrow.expect("many-0.brood", "REFUSED")
     narrow.expect("many.group.brood", "ANSWER: 0")
@@ -105,15 +172,29 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     left = services("web-0")
     resolver.expect("web.brood SRV", "ANSWER: 2")
     cluster.server(1).end()  # the only one that it was told of
-    wait_until("web-1 is stopped", lambda: cluster.ask("POST", "/v1/children/web-1/stop", server=2), 15 * cluster.slow)
-    wait_until("DNS follows through another server", lambda: resolver.records("web.brood SRV") == left, 15 * cluster.slow, 0.1)
+    wait_until(
+        "web-1 is stopped",
+        lambda: cluster.ask("POST", "/v1/children/web-1/stop", server=2),
+        15 * cluster.slow,
+    )
+    wait_until(
+        "DNS follows through another server",
+        lambda: resolver.records("web.brood SRV") == left,
+        15 * cluster.slow,
+        0.1,
+    )
     cluster.server(2).end()
     cluster.server(3).end()
     resolver.expect("never-asked.brood", "SERVFAIL")
     expect_equal(resolver.records("web.brood SRV"), left, "without servers")
     cluster.start()
     cluster.ask("POST", "/v1/children/web-1/start")
-    wait_until("DNS follows again", lambda: len(resolver.records("web.brood SRV")) == 2, 15 * cluster.slow, 0.1)
+    wait_until(
+        "DNS follows again",
+        lambda: len(resolver.records("web.brood SRV")) == 2,
+        15 * cluster.slow,
+        0.1,
+    )
     expect_equal(resolver.program.stop(), 0, "its exit code")
 
 
@@ -121,7 +202,9 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
 def dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
     cluster.apply([replicas("web", 1)])
     cluster.wait_all_running(1)
-    flooded, strict = Resolver(cluster, cluster.port + 53), Resolver(cluster, cluster.port + 54, options=("--max-stale", "1ms"))
+    flooded, strict = Resolver(cluster, cluster.port + 53), Resolver(
+        cluster, cluster.port + 54, options=("--max-stale", "1ms")
+    )
     for resolver in (flooded, strict):
         resolver.expect("web.brood", "ANSWER: 1")
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
@@ -133,9 +216,13 @@ def dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
                 udp.recv(512)
     cluster.server(1).end()
     flooded.expect("web.brood", "ANSWER: 1")
-    wait_until("the stale answer goes", lambda: "SERVFAIL" in strict.dig("web.brood"), 20 * cluster.slow)
+    wait_until(
+        "the stale answer goes", lambda: "SERVFAIL" in strict.dig("web.brood"), 20 * cluster.slow
+    )
     cluster.start()
-    wait_until("it answers again", lambda: strict.records("web.brood") == ["127.0.0.1"], 20 * cluster.slow)
+    wait_until(
+        "it answers again", lambda: strict.records("web.brood") == ["127.0.0.1"], 20 * cluster.slow
+    )
 
 
 TEMPLATE = """{{{{
@@ -150,45 +237,96 @@ nobody
 
 @scenario(seconds=90, closed=True, servers=1, agents=1, lease_ms=30000)
 def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
-    source, file, copy, pid, gate = (pathlib.Path(cluster.directory, name) for name in ("in", "out", "copy", "pid", "gate"))
-    for text, sentence in (("a\n{{#group web}}", "line 2: this section never ends"), ("{{#name a}}{{adress}}", "the fields are"),
-                           ("{{name}}", "belongs into a section"), ("{{#group a}}{{/name}}", "ends no section")):
+    source, file, copy, pid, gate = (
+        pathlib.Path(cluster.directory, name) for name in ("in", "out", "copy", "pid", "gate")
+    )
+    for text, sentence in (
+        ("a\n{{#group web}}", "line 2: this section never ends"),
+        ("{{#name a}}{{adress}}", "the fields are"),
+        ("{{name}}", "belongs into a section"),
+        ("{{#group a}}{{/name}}", "ends no section"),
+    ):
         source.write_text(text)
         done = cluster.run("template", str(source))
         expect(done.returncode == 2 and sentence in done.stderr, f"{text}: {done.stderr}")
     source.write_text(TEMPLATE)
-    cluster.ask("PUT", "/v1/names/six", {"address": "2001:db8::1", "ports": {"sql": 5432}, "ttl_ms": 600000}, 201)
+    cluster.ask(
+        "PUT",
+        "/v1/names/six",
+        {"address": "2001:db8::1", "ports": {"sql": 5432}, "ttl_ms": 600000},
+        201,
+    )
 
     def text_with(*lines):
         return "\n".join(["{{", *lines, "[2001:db8::1]:5432", ""])
 
     def told(*lines):
-        wait_until(f"the command has seen {lines}", lambda: copy.read_text() == text_with(*lines), 20 * cluster.slow)
+        wait_until(
+            f"the command has seen {lines}",
+            lambda: copy.read_text() == text_with(*lines),
+            20 * cluster.slow,
+        )
 
     expect_equal(cluster.run("template", str(source)).stdout, text_with("nobody"), "printed once")
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as proxy:
         pid.write_text(f"{proxy.pid}\n")
-        cluster.run("template", str(source), str(file), "--once", "--pid-file", str(pid), "--signal", "SIGTERM")
+        cluster.run(
+            "template",
+            str(source),
+            str(file),
+            "--once",
+            "--pid-file",
+            str(pid),
+            "--signal",
+            "SIGTERM",
+        )
         expect_equal(proxy.wait(10), -15, "the signal")
     file.chmod(0o640)
-    writer = reader(cluster, "template", "template", source, file, "--interval", "50ms", "--", "sh", "-c", f"test -e {gate} && cp {file} {copy}")
+    writer = reader(
+        cluster,
+        "template",
+        "template",
+        source,
+        file,
+        "--interval",
+        "50ms",
+        "--",
+        "sh",
+        "-c",
+        f"test -e {gate} && cp {file} {copy}",
+    )
     wait_until("the command fails", lambda: "trying again" in writer.said(), 10 * cluster.slow)
     gate.touch()
     told("nobody")
     with file.open() as opened:
-        cluster.apply([replicas("web", 2, meta={"weight": "5"}), replicas("odd", 1, groups=["web"], meta={"weight": "1; root /"})])
+        cluster.apply(
+            [
+                replicas("web", 2, meta={"weight": "5"}),
+                replicas("odd", 1, groups=["web"], meta={"weight": "1; root /"}),
+            ]
+        )
         told("web-0@n1 5", "web-1@n1 5")
-        expect_equal(opened.read(), text_with("nobody"), "who had the old file open reads all of it")
-    wait_until("the odd member is named", lambda: "'odd-0' is left out" in writer.said(), 10 * cluster.slow)
+        expect_equal(
+            opened.read(), text_with("nobody"), "who had the old file open reads all of it"
+        )
+    wait_until(
+        "the odd member is named", lambda: "'odd-0' is left out" in writer.said(), 10 * cluster.slow
+    )
     expect_equal(file.stat().st_mode & 0o777, 0o640, "the mode")
 
     writes = writer.said().count("wrote")
     cluster.server(1).end()
-    expect_equal(cluster.run("template", str(source), str(file), "--once", "--timeout", "300ms").returncode, 8, "--once without servers")
+    expect_equal(
+        cluster.run("template", str(source), str(file), "--once", "--timeout", "300ms").returncode,
+        8,
+        "--once without servers",
+    )
     cluster.start()
     cluster.ask("DELETE", "/v1/children/web-0", status=202)
     told("web-1@n1 5")
     expect_equal(writer.said().count("wrote"), writes + 1, "the outage itself changed nothing")
-    cluster.put({key: value for key, value in replicas("web-1", 1, groups=[]).items() if key != "count"})
+    cluster.put(
+        {key: value for key, value in replicas("web-1", 1, groups=[]).items() if key != "count"}
+    )
     told("nobody")
     expect_equal(writer.stop(), 0, "its exit code")

@@ -38,6 +38,7 @@ def told(path):
                 return json.load(file)
         except OSError:
             return None
+
     return wait_until(f"{os.path.basename(path)} is written", read, 30)
 
 
@@ -55,20 +56,42 @@ def a_child_and_its_health_check_find_their_users_home_and_none_of_the_agents_pr
         os.sched_setaffinity(pid, {min(os.sched_getaffinity(pid))})
     user = pwd.getpwnam("daemon") if os.geteuid() == 0 else pwd.getpwuid(os.geteuid())
     mine = [os.path.join(folder, name) for name in ("child", "check")]
-    cluster.put({"name": "web", "user": f"{user.pw_name}:{user.pw_gid}",
-                 "command": ["/bin/sh", "-c", f"python3 {program} {mine[0]}; exec sleep 1000"],
-                 "health": {"type": "exec", "command": ["/usr/bin/python3", program, mine[1]], "interval_ms": 100,
-                            "timeout_ms": 20000}})
+    cluster.put(
+        {
+            "name": "web",
+            "user": f"{user.pw_name}:{user.pw_gid}",
+            "command": ["/bin/sh", "-c", f"python3 {program} {mine[0]}; exec sleep 1000"],
+            "health": {
+                "type": "exec",
+                "command": ["/usr/bin/python3", program, mine[1]],
+                "interval_ms": 100,
+                "timeout_ms": 20000,
+            },
+        }
+    )
     child, check = told(mine[0]), told(mine[1])
     expect_equal(check, child, "what the health check finds, beside the child")
-    expect_equal(child["env"], {"HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name,
-                                "SHELL": user.pw_shell, "LANG": "C.UTF-8", "BROOD_NAME": "web"}, "its environment")
+    expect_equal(
+        child["env"],
+        {
+            "HOME": user.pw_dir,
+            "USER": user.pw_name,
+            "LOGNAME": user.pw_name,
+            "SHELL": user.pw_shell,
+            "LANG": "C.UTF-8",
+            "BROOD_NAME": "web",
+        },
+        "its environment",
+    )
     expect_equal(child["ids"], [user.pw_uid, user.pw_gid], "user and group")
     expect_equal((child["score"], child["nice"]), (0, 0), "oom_score_adj and nice value")
     expect_equal({name: child[name] for name in usual}, usual, "scheduling")
     # Python itself ignores SIGPIPE and SIGXFSZ.
-    expect_equal([line.split()[1] for line in child["signals"]],
-                 ["0" * 16, f"{1 << 12 | 1 << 24:016x}"], "blocked and ignored signals")
+    expect_equal(
+        [line.split()[1] for line in child["signals"]],
+        ["0" * 16, f"{1 << 12 | 1 << 24:016x}"],
+        "blocked and ignored signals",
+    )
 
 
 @scenario(servers=1, agents=1)
@@ -79,14 +102,32 @@ def a_child_of_any_user_can_open_its_standard_output_by_name(cluster):
         spec = {"name": f"web-{number}", "command": ["/bin/sh", "-c", script]}
         cluster.put({**spec, "user": user} if user else spec)
         logs = f"/v1/children/web-{number}/logs"
-        wait_until(f"both lines of {user}", lambda where=logs: sorted(
-            cluster.get(where, again=True).text.split()) == ["one", "two"], 20)
+        wait_until(
+            f"both lines of {user}",
+            lambda where=logs: sorted(cluster.get(where, again=True).text.split())
+            == ["one", "two"],
+            20,
+        )
 
 
 @scenario(servers=1, agents=1)
 def what_a_spec_says_of_its_environment_wins(cluster):
-    cluster.put({"name": "web", "command": ["/bin/sh", "-c", "echo $HOME $LANG $SHELL; exec sleep 1000"],
-                 "env": {"HOME": "/srv", "LANG": "de_DE.UTF-8", "SHELL": "/bin/false"}})
-    wait_until("its line", lambda: cluster.get("/v1/children/web/logs").text == "/srv de_DE.UTF-8 /bin/false\n", 20)
-    refused = cluster.ask("PUT", "/v1/children/other", {"name": "other", "command": ["/bin/true"], "user": "a:b:c"}, status=(400,))
+    cluster.put(
+        {
+            "name": "web",
+            "command": ["/bin/sh", "-c", "echo $HOME $LANG $SHELL; exec sleep 1000"],
+            "env": {"HOME": "/srv", "LANG": "de_DE.UTF-8", "SHELL": "/bin/false"},
+        }
+    )
+    wait_until(
+        "its line",
+        lambda: cluster.get("/v1/children/web/logs").text == "/srv de_DE.UTF-8 /bin/false\n",
+        20,
+    )
+    refused = cluster.ask(
+        "PUT",
+        "/v1/children/other",
+        {"name": "other", "command": ["/bin/true"], "user": "a:b:c"},
+        status=(400,),
+    )
     expect("USER:GROUP" in refused["detail"], refused)

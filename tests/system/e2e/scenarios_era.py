@@ -15,7 +15,11 @@ def flags_of(pid):
 
 def lose_all_servers(cluster):
     pids = [cluster.kill(f"server-{number}") for number in range(1, cluster.server_count + 1)]
-    wait_until("all servers are gone", lambda: not any(process_lives(pid) for pid in pids), 10 * cluster.slow)
+    wait_until(
+        "all servers are gone",
+        lambda: not any(process_lives(pid) for pid in pids),
+        10 * cluster.slow,
+    )
 
 
 def recover(cluster, copy, flags):
@@ -24,8 +28,13 @@ def recover(cluster, copy, flags):
     for number in range(1, cluster.server_count + 1):
         shutil.rmtree(os.path.join(cluster.data, f"server-{number}"))
     shutil.copytree(copy, home)
-    done = subprocess.run([cluster.brood, "server", "recover", "--data-dir", home, "--yes"], capture_output=True,
-                          text=True, timeout=60 * cluster.slow, check=False)
+    done = subprocess.run(
+        [cluster.brood, "server", "recover", "--data-dir", home, "--yes"],
+        capture_output=True,
+        text=True,
+        timeout=60 * cluster.slow,
+        check=False,
+    )
     expect_equal(done.returncode, 0, f"exit code of recover: {done.stdout} {done.stderr}")
     with open(os.path.join(cluster.directory, "recovered.log"), "ab") as log:
         return subprocess.Popen(flags, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -51,14 +60,21 @@ def a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
     lose_all_servers(cluster)
     server = recover(cluster, copy, flags)
     try:
+
         def agents_are_back():
             found = cluster.get("/v1/nodes")
-            return found.status == 200 and [node["state"] for node in found.json["items"]] == ["ready"] * 2
+            return (
+                found.status == 200
+                and [node["state"] for node in found.json["items"]] == ["ready"] * 2
+            )
+
         wait_until("both agents have registered", agents_are_back, 30 * cluster.slow, 0.1)
         expect_equal(cluster.get("/v1/cluster").json["era"], 2, "era")
         expect(cluster.get("/v1/children").index > before, "the index has gone back")
         lost = cluster.get(f"/v1/children?index={before}&wait_ms=20000", timeout=10)
-        expect_equal((lost.status, lost.json["code"]), (409, "conflict"), "answer to an index of before")
+        expect_equal(
+            (lost.status, lost.json["code"]), (409, "conflict"), "answer to an index of before"
+        )
         cluster.put(cluster.witness_spec("comes"), seconds=30)  # its process of before dies first
         cluster.wait_all_running(4)
         expect_equal(cluster.child("stays")["pid"], kept, "pid of the one that nothing had changed")

@@ -17,7 +17,12 @@ ELECTION_S, HEARTBEAT_S = 3, 1
 class SlowTimers(Cluster):
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags = ["--election-ms", str(ELECTION_S * 1000), "--heartbeat-ms", str(HEARTBEAT_S * 1000)]
+        server.flags = [
+            "--election-ms",
+            str(ELECTION_S * 1000),
+            "--heartbeat-ms",
+            str(HEARTBEAT_S * 1000),
+        ]
         return server
 
 
@@ -34,16 +39,27 @@ def commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fires(o
         for i in range(20):
             expect(leader.put(f"c{i}"), "a write failed")
             began = time.monotonic()
-            wait_until("the follower has it", lambda: follower.get(f"/v1/children/c{i}?stale").status == 200, 10, 0.002)
+            wait_until(
+                "the follower has it",
+                lambda: follower.get(f"/v1/children/c{i}?stale").status == 200,
+                10,
+                0.002,
+            )
             delays.append(time.monotonic() - began)
-        expect(sorted(delays)[10] < HEARTBEAT_S / 2, f"a follower waits for the heartbeat: {delays}")
+        expect(
+            sorted(delays)[10] < HEARTBEAT_S / 2, f"a follower waits for the heartbeat: {delays}"
+        )
 
         began = time.monotonic()
         leader.end()
         wait_until("a write is acknowledged", lambda: follower.put("after"), 20, 0.002)
         took = time.monotonic() - began
-        remark(f"a follower knows after {sorted(delays)[10] * 1000:.0f} ms, a new leader writes after {took * 1000:.0f} ms")
-        expect(took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s")
+        remark(
+            f"a follower knows after {sorted(delays)[10] * 1000:.0f} ms, a new leader writes after {took * 1000:.0f} ms"
+        )
+        expect(
+            took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"
+        )
     cluster.check_sanitizers()
 
 
@@ -53,7 +69,10 @@ def consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(clus
     followers = [server for server in cluster.running() if server is not leader]
     request = f"GET /v1/children?consistent HTTP/1.1\r\nHost: {leader.http}\r\n\r\n".encode()
     with contextlib.ExitStack() as stack:
-        dawdler, *readers = [stack.enter_context(socket.create_connection(("127.0.0.1", leader.port), 10)) for _ in range(101)]
+        dawdler, *readers = [
+            stack.enter_context(socket.create_connection(("127.0.0.1", leader.port), 10))
+            for _ in range(101)
+        ]
         for follower in followers:
             follower.freeze()
 
@@ -71,7 +90,10 @@ def consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(clus
         dawdler.sendall(request[:-2])  # open, and neither answered nor suspended
         for reader in readers[1:]:
             reader.sendall(request)
-            expect(not select.select(readers, [], [], 0.003)[0], "a read was answered without a majority")
+            expect(
+                not select.select(readers, [], [], 0.003)[0],
+                "a read was answered without a majority",
+            )
         ran_s = leader.thread_use("http")[0] - before[0]
         remark(f"{ran_s * 1000:.0f} ms on a processor")
         expect(ran_s < 0.08 * cluster.slow, f"the HTTP thread has run for {ran_s:.3f} s")

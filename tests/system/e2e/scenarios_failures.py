@@ -38,31 +38,115 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     no_program = script(cluster, "no-program", "hello\n", 0o644)
     no_interpreter = script(cluster, "no-interpreter", "#!/no/such/python9\n", 0o755)
     cases = {  # name → (fields, states, class, words of the reason)
-        "bad-command": ({"command": ["/no/such/program"]}, ("failed",), "bad_command", ("/no/such/program", "does not exist", "tried on n")),
-        "not-executable": ({"command": [no_program]}, ("failed",), "bad_command", (no_program, "may not be executed")),
-        "bad-interpreter": ({"command": [no_interpreter]}, ("failed",), "bad_command", ("needs the interpreter '/no/such/python9'",)),
-        "bad-user": ({"command": sleeper, "user": "nobody-of-that-name"}, ("failed",), "bad_user", ("'nobody-of-that-name' does not exist",)),
-        "no-directory": ({"command": sleeper, "cwd": "/no/such/place"}, ("failed",), "bad_directory", ("'/no/such/place'", "No such file")),
-        "port-taken": ({"command": sleeper, "ports": {"http": port}, "backoff": LATER}, ("backoff",), "port_taken",
-                       (f"port {port} ('http') is taken by", f"pid {os.getpid()}")),
-        "out-of-memory": ({"command": EATER, "limits": {"memory_bytes": 64 << 20}, "backoff": LATER}, ("backoff",), "out_of_memory",
-                          ("out of memory: limit 64 MiB",)),
-        "crash-by-code": ({"command": ["/bin/sh", "-c", "echo cannot open the database >&2; exit 3"], "backoff": LATER}, ("backoff",),
-                          "crash", ("exit code 3: cannot open the database",)),
-        "crash-by-signal": ({"command": ["/bin/sh", "-c", "kill -SEGV $$"], "backoff": LATER}, ("backoff",), "crash", ("killed by SIGSEGV",)),
-        "fits-nowhere": ({"command": sleeper, "placement": {"require": ["disk == ssd"]}}, ("pending",), None,
-                         ("no node fits", "3 of 3", "disk == ssd")),
-        "too-many-restarts": ({"command": ["/bin/sh", "-c", "exit 4"], "restart_limit": {"max": 1, "within_ms": 60000}}, ("backoff",),
-                              "crash", ("restarted 1 time in 60 s; last: exit code 4",)),
-        "start-timeout": ({"command": sleeper, "ready": {"type": "notify", "timeout_ms": 300}, "backoff": LATER}, ("backoff",),
-                          "start_timeout", ("not ready within 300 ms: no READY=1",)),
-        "unhealthy": ({"command": sleeper, "health": {"type": "exec", "command": ["/bin/false"], "interval_ms": 100, "failures": 2},
-                       "backoff": LATER}, ("backoff",), "health", ("health check failed 2 times in a row; last: command '/bin/false' exited with 1",)),
-        "temporary": ({"command": ["/bin/sh", "-c", "exit 5"], "restart": "temporary"}, ("failed",), "crash", ("exit code 5, and it is temporary",)),
+        "bad-command": (
+            {"command": ["/no/such/program"]},
+            ("failed",),
+            "bad_command",
+            ("/no/such/program", "does not exist", "tried on n"),
+        ),
+        "not-executable": (
+            {"command": [no_program]},
+            ("failed",),
+            "bad_command",
+            (no_program, "may not be executed"),
+        ),
+        "bad-interpreter": (
+            {"command": [no_interpreter]},
+            ("failed",),
+            "bad_command",
+            ("needs the interpreter '/no/such/python9'",),
+        ),
+        "bad-user": (
+            {"command": sleeper, "user": "nobody-of-that-name"},
+            ("failed",),
+            "bad_user",
+            ("'nobody-of-that-name' does not exist",),
+        ),
+        "no-directory": (
+            {"command": sleeper, "cwd": "/no/such/place"},
+            ("failed",),
+            "bad_directory",
+            ("'/no/such/place'", "No such file"),
+        ),
+        "port-taken": (
+            {"command": sleeper, "ports": {"http": port}, "backoff": LATER},
+            ("backoff",),
+            "port_taken",
+            (f"port {port} ('http') is taken by", f"pid {os.getpid()}"),
+        ),
+        "out-of-memory": (
+            {"command": EATER, "limits": {"memory_bytes": 64 << 20}, "backoff": LATER},
+            ("backoff",),
+            "out_of_memory",
+            ("out of memory: limit 64 MiB",),
+        ),
+        "crash-by-code": (
+            {
+                "command": ["/bin/sh", "-c", "echo cannot open the database >&2; exit 3"],
+                "backoff": LATER,
+            },
+            ("backoff",),
+            "crash",
+            ("exit code 3: cannot open the database",),
+        ),
+        "crash-by-signal": (
+            {"command": ["/bin/sh", "-c", "kill -SEGV $$"], "backoff": LATER},
+            ("backoff",),
+            "crash",
+            ("killed by SIGSEGV",),
+        ),
+        "fits-nowhere": (
+            {"command": sleeper, "placement": {"require": ["disk == ssd"]}},
+            ("pending",),
+            None,
+            ("no node fits", "3 of 3", "disk == ssd"),
+        ),
+        "too-many-restarts": (
+            {
+                "command": ["/bin/sh", "-c", "exit 4"],
+                "restart_limit": {"max": 1, "within_ms": 60000},
+            },
+            ("backoff",),
+            "crash",
+            ("restarted 1 time in 60 s; last: exit code 4",),
+        ),
+        "start-timeout": (
+            {"command": sleeper, "ready": {"type": "notify", "timeout_ms": 300}, "backoff": LATER},
+            ("backoff",),
+            "start_timeout",
+            ("not ready within 300 ms: no READY=1",),
+        ),
+        "unhealthy": (
+            {
+                "command": sleeper,
+                "health": {
+                    "type": "exec",
+                    "command": ["/bin/false"],
+                    "interval_ms": 100,
+                    "failures": 2,
+                },
+                "backoff": LATER,
+            },
+            ("backoff",),
+            "health",
+            ("health check failed 2 times in a row; last: command '/bin/false' exited with 1",),
+        ),
+        "temporary": (
+            {"command": ["/bin/sh", "-c", "exit 5"], "restart": "temporary"},
+            ("failed",),
+            "crash",
+            ("exit code 5, and it is temporary",),
+        ),
     }
-    fence_me = cluster.put(cluster.witness_spec("fenced", "beat=0", restart="temporary", placement={"prefer": ["name == n1"]}))
+    fence_me = cluster.put(
+        cluster.witness_spec(
+            "fenced", "beat=0", restart="temporary", placement={"prefer": ["name == n1"]}
+        )
+    )
     lose_me = cluster.put(cluster.witness_spec("lost", "beat=0", restart="temporary"))
-    limited = cluster.put({"name": "limited", "command": sleeper, "limits": {"memory_bytes": 64 << 20}})
+    limited = cluster.put(
+        {"name": "limited", "command": sleeper, "limits": {"memory_bytes": 64 << 20}}
+    )
     for name, (fields, *_) in cases.items():
         cluster.put(dict(fields, name=name), wait=None)
     rows = []
@@ -71,10 +155,17 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
         def reached():
             child = cluster.child(name)
             reason = child["reason"]
-            told = child["state"] in states and child["failure"] == word and all(saying in reason for saying in sayings)
+            told = (
+                child["state"] in states
+                and child["failure"] == word
+                and all(saying in reason for saying in sayings)
+            )
             expect(told, f"{name} is {child['state']}, {child['failure']}: {reason!r}")
             return child
-        child = wait_until(f"{name} is {' or '.join(states)} with its class and reason", reached, 30 * cluster.slow)
+
+        child = wait_until(
+            f"{name} is {' or '.join(states)} with its class and reason", reached, 30 * cluster.slow
+        )
         rows.append((name, child["state"], child["failure"] or "-", child["reason"]))
         return child
 
@@ -84,9 +175,15 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             continue
         child = seen(name, states, word, sayings)
         if name == "bad-command":
-            expect_equal(sorted(child["tried_nodes"]), ["n1", "n2", "n3"], "the nodes that have tried")
+            expect_equal(
+                sorted(child["tried_nodes"]), ["n1", "n2", "n3"], "the nodes that have tried"
+            )
         if name == "out-of-memory":
-            expect_equal((child["last_exit"]["oom"], child["last_exit"]["signal"]), (True, "SIGKILL"), "its last exit")
+            expect_equal(
+                (child["last_exit"]["oom"], child["last_exit"]["signal"]),
+                (True, "SIGKILL"),
+                "its last exit",
+            )
             expect(child["restarts"] >= 1, "it was not restarted by policy")
         if name == "crash-by-code":
             expect_equal(child["last_exit"]["oom"], False, "oom of a crash")
@@ -96,13 +193,20 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     servers = [cluster.pid(f"server-{server}") for server in (1, 2, 3)]
     for pid in servers:
         os.kill(pid, signal.SIGSTOP)
-    wait_until("their wardens have fenced both", lambda: not process_lives(fence_me["pid"]) and not process_lives(lose_me["pid"]),
-               20 * cluster.slow)
+    wait_until(
+        "their wardens have fenced both",
+        lambda: not process_lives(fence_me["pid"]) and not process_lives(lose_me["pid"]),
+        20 * cluster.slow,
+    )
     for pid in servers:
         os.kill(pid, signal.SIGCONT)
     seen("fenced", ("failed",), "fenced", ("stopped when its node's lease ended", "temporary"))
 
-    wait_until("the other one's node has said so, too", lambda: cluster.child("lost")["failure"] == "fenced", 20 * cluster.slow)
+    wait_until(
+        "the other one's node has said so, too",
+        lambda: cluster.child("lost")["failure"] == "fenced",
+        20 * cluster.slow,
+    )
     cluster.ask("POST", "/v1/children/lost/start", status=(200, 202))
     lose_me = cluster.wait_state("lost", "running", seconds=20 * cluster.slow)
     node = lose_me["node"]
@@ -114,7 +218,9 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
 
 def processor_seconds(pid):
     with open(f"/proc/{pid}/stat", encoding="ascii") as file:
-        return sum(int(ticks) for ticks in file.read().rpartition(") ")[2].split()[11:13]) / os.sysconf("SC_CLK_TCK")
+        return sum(
+            int(ticks) for ticks in file.read().rpartition(") ")[2].split()[11:13]
+        ) / os.sysconf("SC_CLK_TCK")
 
 
 @scenario(servers=1, agents=1, lease_ms=10000, seconds=90)
@@ -123,15 +229,34 @@ def a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_free(clu
     taken, port = listen()
     agent = cluster.pid("agent-n1")
     before = processor_seconds(agent)
-    cluster.apply([{"name": f"web-{number}", "command": ["/bin/sleep", "100000"], "ports": {"any": 0, "http": port}, "backoff": LATER}
-                   for number in range(1000)])
+    cluster.apply(
+        [
+            {
+                "name": f"web-{number}",
+                "command": ["/bin/sleep", "100000"],
+                "ports": {"any": 0, "http": port},
+                "backoff": LATER,
+            }
+            for number in range(1000)
+        ]
+    )
 
     def what_they_say():
-        return {(child["state"], child["failure"], child["incarnation"], child["reason"]) for child in cluster.children()}
+        return {
+            (child["state"], child["failure"], child["incarnation"], child["reason"])
+            for child in cluster.children()
+        }
+
     with open("/proc/self/comm", encoding="utf-8") as file:
         reason = f"port {port} ('http') is taken by pid {os.getpid()} ({file.read().strip()})"
-    wait_until("all say that the port is taken", lambda: expect_equal(what_they_say(), {("backoff", "port_taken", None, reason)}, "what they say") is None,
-               40 * cluster.slow)
+    wait_until(
+        "all say that the port is taken",
+        lambda: expect_equal(
+            what_they_say(), {("backoff", "port_taken", None, reason)}, "what they say"
+        )
+        is None,
+        40 * cluster.slow,
+    )
     took = processor_seconds(agent) - before
     remark(f"{took:.2f} s of the agent's processor time")
     expect(took < 1.5 * cluster.slow, f"it took the agent {took:.2f} s of processor time")
@@ -143,24 +268,46 @@ def limits_are_in_force_and_the_child_says_by_what(cluster):
     """Memory, processor time and processes; also after its agent was killed."""
     cluster.put({"name": "free", "command": ["/bin/sleep", "100000"]})
     expect_equal(cluster.child("free")["limits_in_force"], [], "limits of one that has none")
-    child = cluster.put({"name": "bounded", "command": ["/bin/sh", "-c", "while :; do :; done"],
-                         "limits": {"memory_bytes": 128 << 20, "cpu_millis": 200, "pids": 20}})
+    child = cluster.put(
+        {
+            "name": "bounded",
+            "command": ["/bin/sh", "-c", "while :; do :; done"],
+            "limits": {"memory_bytes": 128 << 20, "cpu_millis": 200, "pids": 20},
+        }
+    )
     words = child["limits_in_force"]
-    expect_equal([word.partition(":")[0] for word in words], ["memory", "cpu", "pids"], "the limits that are told")
-    expect(all(word.partition(":")[2] in ("cgroup1", "cgroup2", "rlimit", "none") for word in words), f"what puts them in force: {words}")
+    expect_equal(
+        [word.partition(":")[0] for word in words],
+        ["memory", "cpu", "pids"],
+        "the limits that are told",
+    )
+    expect(
+        all(word.partition(":")[2] in ("cgroup1", "cgroup2", "rlimit", "none") for word in words),
+        f"what puts them in force: {words}",
+    )
     if "cpu:cgroup1" in words or "cpu:cgroup2" in words:
+
         def used():
             with open(f"/proc/{child['pid']}/stat", encoding="latin-1") as file:
                 fields = file.read().rpartition(")")[2].split()
             return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
         before, began = used(), time.monotonic()
         time.sleep(3)
         share = (used() - before) / (time.monotonic() - began)
         expect(share < 0.35, f"it used {share:.2f} of a processor, with cpu_millis 200")
     cluster.kill("agent-n1")
-    wait_until("another agent has adopted it", lambda: cluster.node("n1")["state"] == "ready" and cluster.pid("agent-n1"), 20 * cluster.slow)
+    wait_until(
+        "another agent has adopted it",
+        lambda: cluster.node("n1")["state"] == "ready" and cluster.pid("agent-n1"),
+        20 * cluster.slow,
+    )
     again = cluster.wait_state("bounded", "running", seconds=20 * cluster.slow)
-    expect_equal((again["pid"], again["limits_in_force"]), (child["pid"], words), "after its agent was killed")
+    expect_equal(
+        (again["pid"], again["limits_in_force"]),
+        (child["pid"], words),
+        "after its agent was killed",
+    )
     told = cluster.run("show", "bounded")
     expect(words[0] in told.stdout, f"`brood show` does not say what is in force: {told.stdout}")
     cluster.ask("POST", "/v1/children/bounded/stop?wait=stopped&timeout_ms=10000")
@@ -173,19 +320,34 @@ def a_program_that_is_only_on_another_node_is_found_there(cluster):
     path = os.path.join(cluster.directory, "comes-later")
     cluster.put({"name": "web", "command": [path, "100000"]}, wait=None)
     child = cluster.wait_state("web", "failed", seconds=20 * cluster.slow)
-    expect_equal((child["failure"], child["tried_nodes"]), ("bad_command", ["n1"]), "after its only node has tried")
+    expect_equal(
+        (child["failure"], child["tried_nodes"]),
+        ("bad_command", ["n1"]),
+        "after its only node has tried",
+    )
     os.symlink("/bin/sleep", path)
     started = cluster.ask("POST", "/v1/children/web/start?wait=running&timeout_ms=10000")
-    expect_equal((started["state"], started["failure"], started["tried_nodes"]), ("running", None, []), "once the program is there")
+    expect_equal(
+        (started["state"], started["failure"], started["tried_nodes"]),
+        ("running", None, []),
+        "once the program is there",
+    )
 
 
 @scenario(servers=1, agents=2, seconds=60)
 def who_waits_for_a_child_hears_nothing_of_the_node_that_lacks_its_program(cluster):
     os.symlink("/bin/sleep", os.path.join(cluster.directory, "on-n2"))
     for number in range(5):
-        child = cluster.put({"name": f"web-{number}", "command": [os.path.join(cluster.directory, "on-${BROOD_NODE}"), "100000"],
-                             "placement": {"prefer": ["name == n1"]}})
-        expect_equal((child["state"], child["node"]), ("running", "n2"), "where the answer says it runs")
+        child = cluster.put(
+            {
+                "name": f"web-{number}",
+                "command": [os.path.join(cluster.directory, "on-${BROOD_NODE}"), "100000"],
+                "placement": {"prefer": ["name == n1"]},
+            }
+        )
+        expect_equal(
+            (child["state"], child["node"]), ("running", "n2"), "where the answer says it runs"
+        )
 
 
 @scenario(servers=1, agents=2, lease_ms=2000, seconds=120)
@@ -203,6 +365,7 @@ def the_names_of_a_warden_that_stays_halted_run_again_without_it(cluster):
     def again():
         child = cluster.child("web")
         return child if child["state"] == "running" and child["fence"] > before["fence"] else None
+
     after = wait_until("it runs again", again, 30 * cluster.slow, 0.05)
     remark(f"{time.monotonic() - began:.1f} s after the halt")
     expect_equal(after["node"], node, "its node")

@@ -12,7 +12,10 @@ NOWHERE = {"require": ["planet == mars"]}
 
 
 def manifest(prefix, count, **fields):
-    return [dict({"name": f"{prefix}{number}", "command": ["/bin/sleep", "1000000"]}, **fields) for number in range(count)]
+    return [
+        dict({"name": f"{prefix}{number}", "command": ["/bin/sleep", "1000000"]}, **fields)
+        for number in range(count)
+    ]
 
 
 def loop_turn_ms(cluster, server):
@@ -28,19 +31,44 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full size: BROOD_CHILDREN=100000."""
     nodes = int(NODES / cluster.slow)
     fleet = Fleet(cluster, nodes)
-    wait_until("all nodes are ready", lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == nodes, 60, 0.5)
-    leader, term, begun = cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"], time.monotonic()
+    wait_until(
+        "all nodes are ready",
+        lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == nodes,
+        60,
+        0.5,
+    )
+    leader, term, begun = (
+        cluster.leader(),
+        cluster.ask("GET", "/v1/cluster")["term"],
+        time.monotonic(),
+    )
     cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
     for part in range(CHILDREN // 1000):
         cluster.apply(manifest(f"part{part}-", 1000), supervisor=f"part{part}")
-    wait_until("all children run", lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN, 40 + CHILDREN / 500, 0.2)
+    wait_until(
+        "all children run",
+        lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN,
+        40 + CHILDREN / 500,
+        0.2,
+    )
     placed_s = time.monotonic() - begun
-    expect_equal((cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"]), (leader, term), "the leader and its term after the manifests")
+    expect_equal(
+        (cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"]),
+        (leader, term),
+        "the leader and its term after the manifests",
+    )
     turn_ms = loop_turn_ms(cluster, leader)
     cluster.kill(f"server-{leader}")
     wait_until("another leads", lambda: cluster.leader() != leader, 10)
     before = min(agent.granted for agent in fleet.agents)
-    wait_until("the new leader has renewed each lease", lambda: min(agent.granted for agent in fleet.agents) > before + 5, 30, 0.2)
+    wait_until(
+        "the new leader has renewed each lease",
+        lambda: min(agent.granted for agent in fleet.agents) > before + 5,
+        30,
+        0.2,
+    )
     fleet.end()
     expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
-    remark(f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} ms, longest time between two renewals {fleet.longest_s:.1f} s of 10")
+    remark(
+        f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} ms, longest time between two renewals {fleet.longest_s:.1f} s of 10"
+    )

@@ -8,7 +8,10 @@ from writer import NOWHERE
 
 
 def reads_served(cluster, server):
-    found = re.search(r'method="GET",route="/v1/children/{name}",status="2xx"} (\d+)', cluster.get("/metrics", server=server).text)
+    found = re.search(
+        r'method="GET",route="/v1/children/{name}",status="2xx"} (\d+)',
+        cluster.get("/metrics", server=server).text,
+    )
     return int(found[1]) if found else 0
 
 
@@ -30,8 +33,13 @@ def a_follower_answers_consistent_reads_itself_with_the_rights_of_now(cluster):
     def not_forwarded():
         before = reads_served(cluster, leader)
         answer = cluster.get(path, server=follower)
-        expect_equal((answer.status, answer.headers["X-Brood-Last-Contact-Ms"]), (200, "0"), "status and last contact")
+        expect_equal(
+            (answer.status, answer.headers["X-Brood-Last-Contact-Ms"]),
+            (200, "0"),
+            "status and last contact",
+        )
         return reads_served(cluster, leader) == before and reads_served(cluster, follower) > 0
+
     wait_until("a read is not forwarded", not_forwarded, 10 * cluster.slow)
     view = cluster.ask("GET", "/v1/cluster?consistent", server=follower)
     expect_equal(view["answered_by"], view["leader"]["id"], "who tells what only the leader knows")
@@ -39,14 +47,29 @@ def a_follower_answers_consistent_reads_itself_with_the_rights_of_now(cluster):
 
 def connections_to(address):
     with open("/proc/net/tcp", encoding="ascii") as table:
-        return sum(row[2].endswith(f":{int(address.rpartition(':')[2]):04X}") and row[3] == "01" for row in map(str.split, table))
+        return sum(
+            row[2].endswith(f":{int(address.rpartition(':')[2]):04X}") and row[3] == "01"
+            for row in map(str.split, table)
+        )
 
 
 @scenario(agents=0)
 def followers_connect_to_each_other_before_an_election_needs_it(cluster):
     name = f"server-{1 + cluster.leader() % 3}"
     addresses = [server["raft"] for server in cluster.ask("GET", "/v1/cluster")["servers"]]
-    wait_until("all are connected", lambda: list(map(connections_to, addresses)) == [2, 2, 2], 10 * cluster.slow)
+    wait_until(
+        "all are connected",
+        lambda: list(map(connections_to, addresses)) == [2, 2, 2],
+        10 * cluster.slow,
+    )
     pid = cluster.kill(name)
-    wait_until("the follower runs again", lambda: cluster.pid(name) not in (None, 0, pid), 10 * cluster.slow)
-    wait_until("all are connected again", lambda: list(map(connections_to, addresses)) == [2, 2, 2], 10 * cluster.slow)
+    wait_until(
+        "the follower runs again",
+        lambda: cluster.pid(name) not in (None, 0, pid),
+        10 * cluster.slow,
+    )
+    wait_until(
+        "all are connected again",
+        lambda: list(map(connections_to, addresses)) == [2, 2, 2],
+        10 * cluster.slow,
+    )

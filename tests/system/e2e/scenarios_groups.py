@@ -13,7 +13,12 @@ def members(cluster, group, query="", server=1):
 
 @scenario(seconds=60)
 def a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
-    cluster.apply([cluster.witness_spec("w", "beat=100", count=2, groups=["web"]), cluster.witness_spec("alone", "beat=100")])
+    cluster.apply(
+        [
+            cluster.witness_spec("w", "beat=100", count=2, groups=["web"]),
+            cluster.witness_spec("alone", "beat=100"),
+        ]
+    )
     cluster.wait_all_running(3)
     cluster.ask("PUT", "/v1/groups/night/members/w-1", status=(201,), server=2)
     cluster.ask("PUT", "/v1/groups/night/members/alone", status=(201,), server=3)
@@ -21,12 +26,16 @@ def a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
     def check(when):
         for server in (1, 2, 3):
             expect_equal(members(cluster, "web", server=server), ["w-0", "w-1"], f"'web' {when}")
-            expect_equal(members(cluster, "night", server=server), ["alone", "w-1"], f"'night' {when}")
+            expect_equal(
+                members(cluster, "night", server=server), ["alone", "w-1"], f"'night' {when}"
+            )
 
     check("at first")
     wait_until("w-1 says that it runs", lambda: cluster.starts("w-1"), 10 * cluster.slow)
     os.kill(cluster.child("w-1")["pid"], signal.SIGKILL)
-    wait_until("the next process of w-1", lambda: len(cluster.starts("w-1")) == 2, 10 * cluster.slow)
+    wait_until(
+        "the next process of w-1", lambda: len(cluster.starts("w-1")) == 2, 10 * cluster.slow
+    )
     check("after a crash")
     cluster.ask("POST", "/v1/children/alone/move?wait=running&timeout_ms=15000")
     check("after a move")
@@ -38,11 +47,20 @@ def a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
     shown = cluster.get("/v1/groups/night?state=running").json["members"]
     for member in shown:
         child = cluster.child(member["name"])
-        expect_equal((member["node"], member["pid"], member["state"]), (child["node"], child["pid"], "running"),
-                     "a member's place")
+        expect_equal(
+            (member["node"], member["pid"], member["state"]),
+            (child["node"], child["pid"], "running"),
+            "a member's place",
+        )
     cluster.ask("POST", "/v1/children/alone/stop?wait=stopped&timeout_ms=15000")
     expect_equal(members(cluster, "night", "?state=running"), ["w-1"], "those of 'night' that run")
-    expect_equal(cluster.run("groups", "-o", "name", "night").stdout.split(), ["alone", "w-1"], "brood groups night")
+    expect_equal(
+        cluster.run("groups", "-o", "name", "night").stdout.split(),
+        ["alone", "w-1"],
+        "brood groups night",
+    )
     cluster.run("groups", "leave", "night", "w-1")
     expect_equal(members(cluster, "night"), ["alone"], "'night' after w-1 has left it")
-    expect_equal(cluster.run("groups", "leave", "web", "w-1").returncode, 4, "leaving a group of one's spec")
+    expect_equal(
+        cluster.run("groups", "leave", "web", "w-1").returncode, 4, "leaving a group of one's spec"
+    )

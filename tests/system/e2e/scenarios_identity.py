@@ -17,14 +17,32 @@ def a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
     copies = []
     for name in ("n1", "n9"):
         copy = os.path.join(cluster.directory, "copy-" + name)
-        shutil.copytree(os.path.join(cluster.data, "agent-n1"), copy, ignore=shutil.ignore_patterns("*.pid"))
+        shutil.copytree(
+            os.path.join(cluster.data, "agent-n1"), copy, ignore=shutil.ignore_patterns("*.pid")
+        )
         copies.append(Agent(cluster, name, copy, cluster.url()).start())
     try:
-        wait_until("the copy says that it is another agent", lambda: "was copied" in copies[0].said(), 10 * cluster.slow)
-        wait_until("and is told why it is refused", lambda: "another agent holds the name" in copies[0].said(), 10 * cluster.slow)
-        wait_until("under another name it is another node", lambda: len(cluster.nodes()) == 2, 10 * cluster.slow)
+        wait_until(
+            "the copy says that it is another agent",
+            lambda: "was copied" in copies[0].said(),
+            10 * cluster.slow,
+        )
+        wait_until(
+            "and is told why it is refused",
+            lambda: "another agent holds the name" in copies[0].said(),
+            10 * cluster.slow,
+        )
+        wait_until(
+            "under another name it is another node",
+            lambda: len(cluster.nodes()) == 2,
+            10 * cluster.slow,
+        )
         time.sleep(cluster.lease_ms / 1000 + 1)
-        expect_equal((cluster.node("n1")["id"], cluster.node("n1")["session"]), (node["id"], node["session"]), "the first node")
+        expect_equal(
+            (cluster.node("n1")["id"], cluster.node("n1")["session"]),
+            (node["id"], node["session"]),
+            "the first node",
+        )
         expect(cluster.node("n9")["id"] != node["id"], "two nodes have one id")
         for name, pid in before.items():
             expect_equal(cluster.child(name)["pid"], pid, f"the pid of {name}")
@@ -41,15 +59,24 @@ def an_agent_finds_the_cluster_though_the_servers_that_it_was_given_are_gone(clu
 
     def registered(before):
         found = cluster.get("/v1/nodes/s1")  # the lost server may have led
-        return found.json["session"] if found.status == 200 and found.json["session"] != before else None
+        return (
+            found.json["session"]
+            if found.status == 200 and found.json["session"] != before
+            else None
+        )
 
     def session(before):
         agent = Agent(cluster, "s1", data, cluster.url(3)).start()
         try:
-            wait_until("it has kept the servers", lambda: os.path.exists(os.path.join(data, "servers")), 30 * cluster.slow)
+            wait_until(
+                "it has kept the servers",
+                lambda: os.path.exists(os.path.join(data, "servers")),
+                30 * cluster.slow,
+            )
             return wait_until("it is registered", lambda: registered(before), 30 * cluster.slow)
         finally:
             agent.stop()
+
     first = session(None)
     cluster.kill("server-3")
     session(first)
@@ -57,17 +84,26 @@ def an_agent_finds_the_cluster_though_the_servers_that_it_was_given_are_gone(clu
 
 @scenario(servers=1, agents=4, lease_ms=2000, restart=False, timed=True, seconds=90)
 def when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(cluster):
-    children = cluster.apply([cluster.witness_spec("w", "beat=50", "fork", count=8)]) and cluster.wait_all_running(8)
+    children = cluster.apply(
+        [cluster.witness_spec("w", "beat=50", "fork", count=8)]
+    ) and cluster.wait_all_running(8)
     places = {child["spec"]["name"]: child["node"] for child in children}
     halted = ("n2", "n3", "n4")
     for node in halted:
         cluster.kill(f"agent-{node}", signal.SIGSTOP)
     try:
+
         def alarm():
-            return [a for a in cluster.ask("GET", "/v1/cluster")["alarms"] if a["code"] == "moves_held"]
+            return [
+                a for a in cluster.ask("GET", "/v1/cluster")["alarms"] if a["code"] == "moves_held"
+            ]
+
         said = wait_until("moves are held", alarm, 15 * cluster.slow, 0.05)
         remark(said[0]["detail"])
-        expect("brood_moves_held 1" in cluster.get("/metrics").text, "the metrics do not say that moves are held")
+        expect(
+            "brood_moves_held 1" in cluster.get("/metrics").text,
+            "the metrics do not say that moves are held",
+        )
         time.sleep(3)
         for name, place in places.items():
             expect_equal(cluster.child(name)["node"], place, f"the node of {name}")
@@ -78,4 +114,8 @@ def when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(clust
     cluster.wait_all_running(8)
     remark(f"all run again {time.monotonic() - began:.1f} s after the agents")
     wait_until("moves are not held any more", lambda: not alarm(), 10 * cluster.slow, 0.05)
-    expect_equal({child["spec"]["name"]: child["node"] for child in cluster.children()}, places, "where they run")
+    expect_equal(
+        {child["spec"]["name"]: child["node"] for child in cluster.children()},
+        places,
+        "where they run",
+    )

@@ -52,8 +52,12 @@ class Writers:
             writer.finish()
         names = {name for writer in self.writers for name in writer.acknowledged}
         for server in servers:
-            wait_until(f"server {server.number} has all {len(names)} writes",
-                       lambda: not names - names_at(server), 20 * server.cluster.slow, 0.2)
+            wait_until(
+                f"server {server.number} has all {len(names)} writes",
+                lambda: not names - names_at(server),
+                20 * server.cluster.slow,
+                0.2,
+            )
         remark(f"{len(names)} writes, longest gap {max(w.longest for w in self.writers):.2f} s")
 
 
@@ -81,19 +85,29 @@ def roles(server):
 
 def wait_voters(server, numbers, seconds=20):
     wanted = {number: "voter" for number in numbers}
-    wait_until(f"the voters are {sorted(numbers)}", lambda: roles(server) == wanted,
-               seconds * server.cluster.slow, 0.05)
+    wait_until(
+        f"the voters are {sorted(numbers)}",
+        lambda: roles(server) == wanted,
+        seconds * server.cluster.slow,
+        0.05,
+    )
 
 
 def wait_leader(server):
-    return wait_until("there is a leader", lambda: (cluster_of(server) or {"leader": {"id": 0}})["leader"]["id"],
-                      20 * server.cluster.slow, 0.05)
+    return wait_until(
+        "there is a leader",
+        lambda: (cluster_of(server) or {"leader": {"id": 0}})["leader"]["id"],
+        20 * server.cluster.slow,
+        0.05,
+    )
 
 
 def wait_removed(server):
     code = server.process.wait(20 * server.cluster.slow)
     expect_equal(code, REMOVED, f"exit code of server {server.number}")
-    expect("has been removed from the cluster" in server.said(), "it did not say that it was removed")
+    expect(
+        "has been removed from the cluster" in server.said(), "it did not say that it was removed"
+    )
 
 
 def forget_cluster(server):
@@ -107,8 +121,10 @@ def forget_cluster(server):
 
 def remove(server, number):
     """Asks `server` until the removal of `number` is taken up."""
+
     def taken():
         return server.ask("DELETE", f"/v1/cluster/servers/{number}")[0] == 202
+
     wait_until(f"the removal of server {number} is begun", taken, 20 * server.cluster.slow, 0.1)
 
 
@@ -123,7 +139,9 @@ class Grown(FirstServers):
         return self
 
     def join(self, number):
-        server = extra_server(self.cluster, self.place, number, [each.number for each in self.servers if each.lives()])
+        server = extra_server(
+            self.cluster, self.place, number, [each.number for each in self.servers if each.lives()]
+        )
         self.servers.append(server)
         server.start()
         return server
@@ -168,15 +186,49 @@ def a_dead_server_is_replaced_in_one_command(cluster):
 
         def missed():
             alarms = (cluster_of(living[0]) or {"alarms": []})["alarms"]
-            return [alarm["detail"].split()[1] for alarm in alarms if alarm["code"] == "server_unreachable"]
-        wait_until("the dead server alone raises an alarm", lambda: missed() == ["3"], 20 * cluster.slow, 0.05)
-        expect_equal(living[0].ask("DELETE", "/v1/cluster/servers/2")[0], 409, "removing one of two that live")
-        expect_equal([living[0].ask("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0] for number in (2, 3)], [409, 204],
-                     "dry runs of removing a live server, and the dead one")
+            return [
+                alarm["detail"].split()[1]
+                for alarm in alarms
+                if alarm["code"] == "server_unreachable"
+            ]
+
+        wait_until(
+            "the dead server alone raises an alarm",
+            lambda: missed() == ["3"],
+            20 * cluster.slow,
+            0.05,
+        )
+        expect_equal(
+            living[0].ask("DELETE", "/v1/cluster/servers/2")[0],
+            409,
+            "removing one of two that live",
+        )
+        expect_equal(
+            [
+                living[0].ask("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0]
+                for number in (2, 3)
+            ],
+            [409, 204],
+            "dry runs of removing a live server, and the dead one",
+        )
         fourth = grown.join(4)
-        command = subprocess.run([cluster.brood, "--server", f"http://{living[0].http}", "cluster", "replace", "3", "4",
-                                  "--timeout", f"{int(40 * cluster.slow)}s"], capture_output=True, text=True,
-                                 timeout=60 * cluster.slow, check=False)
+        command = subprocess.run(
+            [
+                cluster.brood,
+                "--server",
+                f"http://{living[0].http}",
+                "cluster",
+                "replace",
+                "3",
+                "4",
+                "--timeout",
+                f"{int(40 * cluster.slow)}s",
+            ],
+            capture_output=True,
+            text=True,
+            timeout=60 * cluster.slow,
+            check=False,
+        )
         expect_equal(command.returncode, 0, f"exit code of brood cluster replace: {command.stderr}")
         wait_voters(living[1], (1, 2, 4))
         dead.start()
@@ -197,12 +249,18 @@ def a_used_id_is_refused(cluster):
         fourth.end()
         shutil.rmtree(fourth.directory)
         fourth.start()
-        expect_equal(fourth.process.wait(20 * cluster.slow), 1, "exit code of a server that lost its directory")
+        expect_equal(
+            fourth.process.wait(20 * cluster.slow),
+            1,
+            "exit code of a server that lost its directory",
+        )
         expect("a new id" in fourth.said(), "it did not say that it needs a new id")
         remove(first, 4)
         wait_voters(first, (1, 2, 3))
         fourth.start()
-        expect_equal(fourth.process.wait(20 * cluster.slow), 1, "exit code of a server with a used id")
+        expect_equal(
+            fourth.process.wait(20 * cluster.slow), 1, "exit code of a server with a used id"
+        )
         expect("never used twice" in fourth.said(), "it did not say that the id was used")
         fifth = grown.join(5)
         wait_voters(fifth, (1, 2, 3, 5))
@@ -216,7 +274,9 @@ def a_server_alone_grows_to_three(cluster):
         writers = Writers(grown.servers)
         second = grown.join(2)
         for pause in (0.05, 0.15, 0.3):
-            time.sleep(pause)  # the moment does not matter: whatever it is, the server must come through
+            time.sleep(
+                pause
+            )  # the moment does not matter: whatever it is, the server must come through
             second.end()
             second.start()
         wait_voters(first, (1, 2))

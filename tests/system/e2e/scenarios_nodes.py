@@ -12,40 +12,71 @@ def a_drained_node_loses_none_of_200_children(cluster):
     before = cluster.wait_all_running(200, 60)
     mine = [child for child in before if child["node"] == "n2"]
     expect(len(mine) >= 50, f"only {len(mine)} of 200 on n2")
-    wait_until("they take the signal", lambda: all(cluster.starts(child["name"]) for child in mine), 10 * cluster.slow)
+    wait_until(
+        "they take the signal",
+        lambda: all(cluster.starts(child["name"]) for child in mine),
+        10 * cluster.slow,
+    )
     began = time.monotonic()
     cluster.ask("POST", "/v1/nodes/n2/drain", {"deadline_ms": 10000}, status=(200, 202))
 
     def away():
         now = cluster.children("state=running")
         return len(now) == 200 and all(child["node"] != "n2" for child in now)
+
     wait_until("all 200 run on other nodes", away, 60 * cluster.slow, 0.1)
     remark(f"{len(mine)} children moved in {time.monotonic() - began:.1f} s")
-    wait_until("the node is drained", lambda: cluster.node("n2")["state"] == "drained", 10 * cluster.slow)
-    expect(not any(process_lives(child["pid"]) for child in mine), "processes are left on the drained node")
+    wait_until(
+        "the node is drained", lambda: cluster.node("n2")["state"] == "drained", 10 * cluster.slow
+    )
+    expect(
+        not any(process_lives(child["pid"]) for child in mine),
+        "processes are left on the drained node",
+    )
     now = {child["spec"]["name"]: child for child in cluster.children()}
     for child in before:
         if child["node"] != "n2":
-            expect_equal(now[child["spec"]["name"]]["pid"], child["pid"], f"the pid of {child['spec']['name']}")
-    wait_until("they have recorded their next start", lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine), 10 * cluster.slow)
+            expect_equal(
+                now[child["spec"]["name"]]["pid"],
+                child["pid"],
+                f"the pid of {child['spec']['name']}",
+            )
+    wait_until(
+        "they have recorded their next start",
+        lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine),
+        10 * cluster.slow,
+    )
     testimonies = cluster.testimonies()
     for child in mine:
         words = [line[0] for line in testimonies[child["spec"]["name"]] if line[0] != "beat"]
         expect_equal(words, ["start", "end", "start"], f"what {child['spec']['name']} saw")
     cluster.ask("POST", "/v1/nodes/n2/undrain", status=(200, 202))
-    wait_until("the node is ready", lambda: cluster.node("n2")["state"] == "ready", 10 * cluster.slow)
+    wait_until(
+        "the node is ready", lambda: cluster.node("n2")["state"] == "ready", 10 * cluster.slow
+    )
     cluster.put(cluster.witness_spec("new", "beat=250"))
     expect_equal(cluster.child("new")["node"], "n2", "the node with the fewest children")
 
 
 @scenario(seconds=60)
 def what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
-    cluster.put(cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}), wait=None)
-    child = wait_until("it says why", lambda: (lambda c: c if c["reason"] else None)(cluster.child("picky")))
+    cluster.put(
+        cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}), wait=None
+    )
+    child = wait_until(
+        "it says why", lambda: (lambda c: c if c["reason"] else None)(cluster.child("picky"))
+    )
     expect_equal(child["state"], "pending", "its state")
-    expect("disk" in child["reason"] and "3" in child["reason"], f"the reason names neither the constraint nor the nodes: {child['reason']!r}")
-    answer = cluster.request("PUT", "/v1/children/picky?wait=running&timeout_ms=1500",
-                             cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}), timeout=10)
+    expect(
+        "disk" in child["reason"] and "3" in child["reason"],
+        f"the reason names neither the constraint nor the nodes: {child['reason']!r}",
+    )
+    answer = cluster.request(
+        "PUT",
+        "/v1/children/picky?wait=running&timeout_ms=1500",
+        cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}),
+        timeout=10,
+    )
     expect(answer.status in (409, 504), f"waiting for it: {answer}")
     expect("disk" in answer.text, f"the answer does not say why: {answer}")
     cluster.ask("PATCH", "/v1/nodes/n2", {"labels": {"disk": "ssd"}})
@@ -67,14 +98,25 @@ def a_thousand_children_in_one_apply(cluster):
     expect_equal(len(plan["plan"]), 1000, "steps of the plan")
     children = cluster.wait_all_running(1000, 60)
     took = time.monotonic() - began
-    remark(f"applied in {applied * 1000:.0f} ms, all running after {took:.2f} s: {1000 / took:.0f} a second")
+    remark(
+        f"applied in {applied * 1000:.0f} ms, all running after {took:.2f} s: {1000 / took:.0f} a second"
+    )
     spread = {node: sum(child["node"] == node for child in children) for node in ("n1", "n2", "n3")}
     expect(max(spread.values()) - min(spread.values()) <= 2, f"not spread: {spread}")
     expect_equal(len({child["pid"] for child in children}), 1000, "distinct pids")
     again = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
-    expect(all(step["action"] == "none" for step in again["plan"]), "the second apply changes something")
-    emptied = cluster.ask("POST", "/v1/apply", {"supervisor": "default", "prune": True, "allow_empty": True, "children": []})
-    expect_equal(sum(step["action"] == "delete" for step in emptied["plan"]), 1000, "steps that delete")
+    expect(
+        all(step["action"] == "none" for step in again["plan"]),
+        "the second apply changes something",
+    )
+    emptied = cluster.ask(
+        "POST",
+        "/v1/apply",
+        {"supervisor": "default", "prune": True, "allow_empty": True, "children": []},
+    )
+    expect_equal(
+        sum(step["action"] == "delete" for step in emptied["plan"]), 1000, "steps that delete"
+    )
     wait_until("all are gone", lambda: not cluster.children(), 60 * cluster.slow, 0.2)
 
 
@@ -82,31 +124,67 @@ def a_thousand_children_in_one_apply(cluster):
 def an_apply_is_all_or_nothing(cluster):
     cluster.put({"name": "there", "command": ["/bin/sleep", "1000"]})
     manifest = [{"name": f"good-{i}", "command": ["/bin/sleep", "1000"]} for i in range(5)]
-    problem = cluster.ask("POST", "/v1/apply", {"children": manifest + [{"name": "bad", "command": []}]}, status=400)
+    problem = cluster.ask(
+        "POST", "/v1/apply", {"children": manifest + [{"name": "bad", "command": []}]}, status=400
+    )
     expect_equal(problem["field"], "/children/5/command", "field")
-    expect_equal([child["spec"]["name"] for child in cluster.children()], ["there"], "children after a refused apply")
+    expect_equal(
+        [child["spec"]["name"] for child in cluster.children()],
+        ["there"],
+        "children after a refused apply",
+    )
     cluster.ask("PUT", "/v1/supervisors/small", {"name": "small", "max_children": 3}, status=201)
-    problem = cluster.ask("POST", "/v1/apply", {"supervisor": "small", "children": manifest}, status=409)
+    problem = cluster.ask(
+        "POST", "/v1/apply", {"supervisor": "small", "children": manifest}, status=409
+    )
     expect_equal(problem["code"], "limit", "code past max_children")
     expect_equal(len(cluster.children()), 1, "children after an apply past the limit")
-    plan = cluster.ask("POST", "/v1/apply?dry_run", {"supervisor": "small", "children": manifest[:3]})["plan"]
+    plan = cluster.ask(
+        "POST", "/v1/apply?dry_run", {"supervisor": "small", "children": manifest[:3]}
+    )["plan"]
     expect_equal([step["action"] for step in plan], ["create"] * 3, "a dry run's plan")
     expect_equal(len(cluster.children()), 1, "children after a dry run")
     cluster.ask("POST", "/v1/apply", {"supervisor": "small", "children": manifest[:3]})
-    problem = cluster.ask("POST", "/v1/supervisors/small/children", {"name": "one-more", "command": ["/bin/sleep", "1000"]}, status=409)
+    problem = cluster.ask(
+        "POST",
+        "/v1/supervisors/small/children",
+        {"name": "one-more", "command": ["/bin/sleep", "1000"]},
+        status=409,
+    )
     expect_equal(problem["code"], "limit", "code of start_child past max_children")
     # A child makes room when it goes.
     cluster.ask("DELETE", "/v1/children/good-0?wait=stopped&timeout_ms=10000", status=204)
-    cluster.ask("POST", "/v1/supervisors/small/children", {"name": "one-more", "command": ["/bin/sleep", "1000"]}, status=201)
-    problem = cluster.ask("POST", "/v1/supervisors/default/children", {"name": "one-more", "command": ["/bin/true"]}, status=409)
+    cluster.ask(
+        "POST",
+        "/v1/supervisors/small/children",
+        {"name": "one-more", "command": ["/bin/sleep", "1000"]},
+        status=201,
+    )
+    problem = cluster.ask(
+        "POST",
+        "/v1/supervisors/default/children",
+        {"name": "one-more", "command": ["/bin/true"]},
+        status=409,
+    )
     expect_equal(problem["code"], "exists", "code of a name that is taken")
     cluster.wait_state("good-1", "running")
-    plan = cluster.ask("POST", "/v1/apply", {"supervisor": "small", "prune": True, "children": manifest[1:2]})["plan"]
-    expect_equal({step["name"]: step["action"] for step in plan},
-                 {"good-1": "none", "good-2": "delete", "one-more": "delete"}, "the plan of a pruning apply")
-    counts = wait_until("pruned", lambda: (lambda c: c if c["specs"] == 1 else None)(
-        cluster.ask("GET", "/v1/supervisors/small")["counts"]))
+    plan = cluster.ask(
+        "POST", "/v1/apply", {"supervisor": "small", "prune": True, "children": manifest[1:2]}
+    )["plan"]
+    expect_equal(
+        {step["name"]: step["action"] for step in plan},
+        {"good-1": "none", "good-2": "delete", "one-more": "delete"},
+        "the plan of a pruning apply",
+    )
+    counts = wait_until(
+        "pruned",
+        lambda: (lambda c: c if c["specs"] == 1 else None)(
+            cluster.ask("GET", "/v1/supervisors/small")["counts"]
+        ),
+    )
     expect_equal((counts["specs"], counts["active"]), (1, 1), "counts of the supervisor")
     cluster.ask("DELETE", "/v1/supervisors/small", status=(200, 202, 204))
     wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/small").status == 404)
-    expect_equal([child["spec"]["name"] for child in cluster.children()], ["there"], "children in the end")
+    expect_equal(
+        [child["spec"]["name"] for child in cluster.children()], ["there"], "children in the end"
+    )

@@ -23,7 +23,10 @@ NOT_PROVOKED = {
     (409, "a full disk"): "pushBlob copyBlob",
     (409, "a leader without another voter"): "transferLeadership",
     (410, "more events than are kept"): "streamEvents",
-    (429, "many stalled transfers or messages"): "pushBlob copyBlob getBlobContent getAgentBlob sendMessage callChild",
+    (
+        429,
+        "many stalled transfers or messages",
+    ): "pushBlob copyBlob getBlobContent getAgentBlob sendMessage callChild",
     (503, "a server in its first moments"): "getOwnServer",
 }
 
@@ -32,19 +35,46 @@ def furnish(api, cluster):
     """Creates what the examples speak of, and gives them the ids that the server has chosen."""
     blob = api("pushBlob", 201).json["sha256"]
     api("putSupervisor", 201)
-    api("putChild", 201, {"command": SPEAKER, "channel": True, "handoff_timeout_ms": 0, "groups": ["web"], "reload": {"signal": "SIGCONT"},
-                          "artifacts": [{"blob": blob, "to": "hello"}], "secrets": {"PASSWORD": "correct horse"}}, **RUNNING)
+    api(
+        "putChild",
+        201,
+        {
+            "command": SPEAKER,
+            "channel": True,
+            "handoff_timeout_ms": 0,
+            "groups": ["web"],
+            "reload": {"signal": "SIGCONT"},
+            "artifacts": [{"blob": blob, "to": "hello"}],
+            "secrets": {"PASSWORD": "correct horse"},
+        },
+        **RUNNING,
+    )
     api("callChild", 200)
-    wait_until("it has output", lambda: "heard" in cluster.get("/v1/children/web/logs").text, 10 * cluster.slow)
+    wait_until(
+        "it has output",
+        lambda: "heard" in cluster.get("/v1/children/web/logs").text,
+        10 * cluster.slow,
+    )
     api("joinGroup", 201)
     api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
-    ids = {"d-17": api("applyManifest", 200, {"children": [NOWHERE | {"name": "unplaced"}], "update": {}}).json["deployment"],
-           "t-17": api("createToken", 201).json["id"]}
+    ids = {
+        "d-17": api(
+            "applyManifest", 200, {"children": [NOWHERE | {"name": "unplaced"}], "update": {}}
+        ).json["deployment"],
+        "t-17": api("createToken", 201).json["id"],
+    }
     for operation in api.operations.values():
         operation.usual = {name: ids.get(value, value) for name, value in operation.usual.items()}
-    api.operations["joinNode"].usual_headers["Authorization"] = "Bearer " + api("createToken", 201, {"name": "n1", "kind": "join"}).json["secret"]
-    wait_until("each server has reported its release", lambda: all(server["version"] for server in cluster.ask("GET", "/v1/cluster")["servers"]))
-    wait_until("the leader has found no node", lambda: "zone" in cluster.child("unplaced")["reason"])
+    api.operations["joinNode"].usual_headers["Authorization"] = (
+        "Bearer " + api("createToken", 201, {"name": "n1", "kind": "join"}).json["secret"]
+    )
+    wait_until(
+        "each server has reported its release",
+        lambda: all(server["version"] for server in cluster.ask("GET", "/v1/cluster")["servers"]),
+    )
+    wait_until(
+        "the leader has found no node", lambda: "zone" in cluster.child("unplaced")["reason"]
+    )
 
 
 def exercise(api, operation_id, status, body=None, **given):
@@ -53,12 +83,23 @@ def exercise(api, operation_id, status, body=None, **given):
     trial = given | ({"dry_run": True} if "dry_run" in operation.query else {})
     for name, parameter in operation.query.items():
         schema = parameter["schema"]
-        values = schema.get("enum") or [schema[key] for key in ("example", "default", "maximum") if key in schema] or [malformed.sample(schema)]
+        values = (
+            schema.get("enum")
+            or [schema[key] for key in ("example", "default", "maximum") if key in schema]
+            or [malformed.sample(schema)]
+        )
         if name == "cursor":
             values = [api(operation.id, 200, limit=1).json["next_cursor"]]
         for value in [] if name in trial or name in operation.usual else values:
             extra = {"index": {"wait_ms": 0}}.get(name, {})
-            api(operation.id, 307 if name == "redirect" else SUCCESS, body, **trial, **{name: value}, **extra)
+            api(
+                operation.id,
+                307 if name == "redirect" else SUCCESS,
+                body,
+                **trial,
+                **{name: value},
+                **extra,
+            )
     return api(operation.id, status, body, **given)
 
 
@@ -67,10 +108,16 @@ def refusals_that_all_share(api):
         api.come_from(f"127.0.1.{number}")
         api(operation.id, 400, unheard_of=1)
         api(operation.id, 403, headers={"Origin": "http://other.example"})
-        if "404" in operation.responses and operation.arguments and operation.id not in ("putChild", "pushBlob"):
+        if (
+            "404" in operation.responses
+            and operation.arguments
+            and operation.id not in ("putChild", "pushBlob")
+        ):
             api(operation.id, 404, **{name: ABSENT[name] for name in operation.arguments})
         if "304" in operation.responses:
-            api(operation.id, 304, headers={"If-None-Match": api(operation.id, 200).headers["ETag"]})
+            api(
+                operation.id, 304, headers={"If-None-Match": api(operation.id, 200).headers["ETag"]}
+            )
         for name, value in (("If-Match", '"99999"'), ("If-None-Match", "*")):
             if name in operation.headers and operation.method != "GET":
                 api(operation.id, 412, headers={name: value})
@@ -99,9 +146,16 @@ def field_examples_and_defaults(api):
                 compare(inner, sent.get(name, {}), shown[name])
             elif "items" in inner and name in sent:
                 compare(inner["items"], sent[name][0], shown[name][0])
+
     schema = api.operations["putChild"].media["schema"]
-    sent = NOWHERE | {"health": {"port": 80}, "process": {"nice": 1}, "sandbox": {"private_tmp": True}, "limits": {"pids": 9},
-                      "hooks": {"stop": [SLEEP]}, "directories": [{"path": "x"}]}
+    sent = NOWHERE | {
+        "health": {"port": 80},
+        "process": {"nice": 1},
+        "sandbox": {"private_tmp": True},
+        "limits": {"pids": 9},
+        "hooks": {"stop": [SLEEP]},
+        "directories": [{"path": "x"}],
+    }
     compare(schema, sent, api("putChild", 201, sent, name="defaults").json["spec"])
     api("deleteChild", 202, name="defaults")
 
@@ -128,7 +182,12 @@ def reads(api):
 
 
 def messages(api):
-    for name, status in (("sendMessage", 202), ("callChild", 200), ("publishToGroup", 202), ("callGroup", 200)):
+    for name, status in (
+        ("sendMessage", 202),
+        ("callChild", 200),
+        ("publishToGroup", 202),
+        ("callGroup", 200),
+    ):
         exercise(api, name, status)
     api("callChild", 504, {"do": "silent"}, timeout_ms=1)
     api("callGroup", 200, {"do": "silent"}, timeout_ms=1)
@@ -138,7 +197,11 @@ def messages(api):
         api(name, 409, name="unplaced")
         api(name, 503, name="absent")
     api("putChild", 201, SLEEP | {"channel": True, "handoff_timeout_ms": 0}, name="deaf", **RUNNING)
-    wait_until("its socket is full", lambda: api("sendMessage", (202, 504), ["x" * 60000], name="deaf", timeout_ms=100).status == 504)
+    wait_until(
+        "its socket is full",
+        lambda: api("sendMessage", (202, 504), ["x" * 60000], name="deaf", timeout_ms=100).status
+        == 504,
+    )
 
 
 def names_and_groups(api):
@@ -157,13 +220,20 @@ def deployments(api):
     api("putChild", 200, NOWHERE | {"description": "changed since"}, name="unplaced")
     api("rollbackDeployment", 409)
     plan = api("applyManifest", 200, dry_run=True).json
-    done = exercise(api, "applyManifest", 200, if_plan=plan["plan_id"], if_index=plan["index"], **RUNNING).json["deployment"]
+    done = exercise(
+        api, "applyManifest", 200, if_plan=plan["plan_id"], if_index=plan["index"], **RUNNING
+    ).json["deployment"]
     for name in ("pauseDeployment", "resumeDeployment", "abortDeployment"):
         api(name, 409, id=done)
     api("applyManifest", 412, if_plan=plan["plan_id"])
     api("applyManifest", 404, {"children": [SLEEP | {"name": "x", "supervisor": "nobody"}]})
     exercise(api, "rollbackDeployment", 200, id=done)
-    api("applyManifest", 409, {"children": [{"name": "broken", "command": ["/bin/false"]}], "update": {}}, wait="running")
+    api(
+        "applyManifest",
+        409,
+        {"children": [{"name": "broken", "command": ["/bin/false"]}], "update": {}},
+        wait="running",
+    )
 
 
 def children(api):
@@ -208,13 +278,24 @@ def removals(api):
 
 def nodes(api):
     """This test is the agent of n2."""
-    for name, status in (("updateNode", 200), ("rebalance", 202), ("drainNode", 200), ("undrainNode", 200)):
+    for name, status in (
+        ("updateNode", 200),
+        ("rebalance", 202),
+        ("drainNode", 200),
+        ("undrainNode", 200),
+    ):
         exercise(api, name, status)
     for name in ("registerAgent", "deleteNode", "confirmNodeDead"):
         api(name, 409)
     session = {"session": exercise(api, "registerAgent", 200, name="n2").json["session"]}
     exercise(api, "renewLease", 200, session, name="n2")
-    exercise(api, "reportChildren", 200, api.operations["reportChildren"].example | session | {"leaving": True}, name="n2")
+    exercise(
+        api,
+        "reportChildren",
+        200,
+        api.operations["reportChildren"].example | session | {"leaving": True},
+        name="n2",
+    )
     for name in ("renewLease", "reportChildren"):
         api(name, 409, name="n2")
     for name, status in (("confirmNodeDead", 200), ("revokeNode", 204), ("deleteNode", 204)):
@@ -247,7 +328,11 @@ def servers(api):
 
 
 def crowds(api):
-    api("applyManifest", 200, {"children": [NOWHERE | {"name": "many", "count": 1000, "groups": ["web"]}]})  # and `absent`
+    api(
+        "applyManifest",
+        200,
+        {"children": [NOWHERE | {"name": "many", "count": 1000, "groups": ["web"]}]},
+    )  # and `absent`
     for name in ("publishToGroup", "callGroup"):
         api(name, 409)
 
@@ -259,12 +344,22 @@ def outages(api, cluster, own):
     api("getLogs", 503, name="deaf")
     (third,) = set(cluster.numbers()) - {own, leader}
     cluster.server(third).end(signal.SIGKILL)
-    wait_until("the leader misses it", lambda: api("getCluster", 200).json["servers"][third - 1]["reachable"] is False, 10 * cluster.slow)
+    wait_until(
+        "the leader misses it",
+        lambda: api("getCluster", 200).json["servers"][third - 1]["reachable"] is False,
+        10 * cluster.slow,
+    )
     api("removeServer", 409, name=own)
     exercise(api, "transferLeadership", 202)
-    wait_until("it leads", lambda: api("streamEvents", (503, 409), after=99999).status == 409, 10 * cluster.slow)
+    wait_until(
+        "it leads",
+        lambda: api("streamEvents", (503, 409), after=99999).status == 409,
+        10 * cluster.slow,
+    )
     cluster.server(leader).end(signal.SIGKILL)
-    wait_until("it has no leader", lambda: api("getReadiness", (200, 503)).status == 503, 10 * cluster.slow)
+    wait_until(
+        "it has no leader", lambda: api("getReadiness", (200, 503)).status == 503, 10 * cluster.slow
+    )
     for name in ("pushBlob", "getSnapshot"):
         api(name, 503)
     api("copyBlob", 503, sha256=ABSENT["sha256"])
@@ -273,19 +368,44 @@ def outages(api, cluster, own):
 @scenario(kind=Cluster, agents=1, seconds=90)
 def every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
     """Through a follower, so that each answer has also been forwarded."""
-    follower = max(set(cluster.numbers()) - {cluster.wait_leader()})  # so that a transfer must pass over the dead server
+    follower = max(
+        set(cluster.numbers()) - {cluster.wait_leader()}
+    )  # so that a transfer must pass over the dead server
     with Api(cluster, follower) as api:
         furnish(api, cluster)
-        for part in (refusals_that_all_share, field_examples_and_defaults, reads, messages, names_and_groups,
-                     deployments, children, removals, nodes, tokens, servers, crowds):
+        for part in (
+            refusals_that_all_share,
+            field_examples_and_defaults,
+            reads,
+            messages,
+            names_and_groups,
+            deployments,
+            children,
+            removals,
+            nodes,
+            tokens,
+            servers,
+            crowds,
+        ):
             part(api)
         outages(api, cluster, follower)
-        described = {(name, int(status)) for name, operation in api.operations.items() for status in operation.responses
-                     if status not in ("default", "401")}  # 401: the next scenario
-        excused = {(name, status) for (status, _), names in NOT_PROVOKED.items() for name in names.split()}
+        described = {
+            (name, int(status))
+            for name, operation in api.operations.items()
+            for status in operation.responses
+            if status not in ("default", "401")
+        }  # 401: the next scenario
+        excused = {
+            (name, status) for (status, _), names in NOT_PROVOKED.items() for name in names.split()
+        }
         for name, status in sorted((described - api.seen) ^ excused):
-            api.fault(api.operations[name], f"{status} is {'needlessly in NOT_PROVOKED' if (name, status) in excused else 'never answered'}")
-    remark(f"{len(api.operations)} operations, {len(described & api.seen)} of {len(described)} described answers seen")
+            api.fault(
+                api.operations[name],
+                f"{status} is {'needlessly in NOT_PROVOKED' if (name, status) in excused else 'never answered'}",
+            )
+    remark(
+        f"{len(api.operations)} operations, {len(described & api.seen)} of {len(described)} described answers seen"
+    )
 
 
 @scenario(closed=True, servers=1, agents=0)
@@ -293,7 +413,10 @@ def the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
     with Api(cluster, 1) as api:
         for number, operation in enumerate(api.operations.values(), 1):
             api.come_from(f"127.0.1.{number}")
-            expect(operation.public != ("401" in operation.responses), f"{operation.id}: `security` and `responses` disagree")
+            expect(
+                operation.public != ("401" in operation.responses),
+                f"{operation.id}: `security` and `responses` disagree",
+            )
             status = 403 if operation.id == "bootstrapToken" else 200 if operation.public else 401
             api(operation.id, status, headers={"Authorization": None})
 
@@ -304,24 +427,44 @@ def malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluste
     server = cluster.server(1)
     with Api(cluster, 1) as api:
         furnish(api, cluster)
-        cases = [(operation, *case) for operation in api.operations.values() for case in malformed.requests(operation)]
+        cases = [
+            (operation, *case)
+            for operation in api.operations.values()
+            for case in malformed.requests(operation)
+        ]
         expect(len(cases) >= 3000, f"only {len(cases)} requests")
         before = cluster.get("/v1/cluster").index
         for operation, request, statuses, field in cases:
             answer = api.send(operation, request, statuses)
             if answer.status == 400:
                 problem = answer.json
-                unknown = "there is no field" in problem["detail"] and field and not field.endswith("unheard_of")
+                unknown = (
+                    "there is no field" in problem["detail"]
+                    and field
+                    and not field.endswith("unheard_of")
+                )
                 if unknown or not problem["field"].startswith(field):
-                    api.fault(operation, f"the fault is in {field}", f"{problem['field']}: {problem['detail']}")
+                    api.fault(
+                        operation,
+                        f"the fault is in {field}",
+                        f"{problem['field']}: {problem['detail']}",
+                    )
     resident_kib, warm = [server.rss_kib()], cluster.get("/v1/cluster").index
     for _ in range(int(os.environ.get("BROOD_MALFORMED_ROUNDS", "1"))):
         for _, request, statuses, _ in cases:
-            expect(exchange(api.connection, *request).status in statuses, f"another answer to {request.target}")
+            expect(
+                exchange(api.connection, *request).status in statuses,
+                f"another answer to {request.target}",
+            )
         resident_kib.append(server.rss_kib())
     expect_equal(cluster.events(before), [], "what has happened")
     # A write to a name that does not exist is refused by a log entry, which stays in memory until a snapshot.
     entries = cluster.get("/v1/cluster").index - warm
     # A sanitizer keeps what is freed, and reports leaks itself.
-    expect(resident_kib[-1] - resident_kib[0] <= 128 + entries or has_sanitizer(server.process.pid), f"the server grows: {resident_kib} KiB")
-    remark(f"{len(cases)} requests; KiB after each round: {resident_kib}, with {entries} more log entries")
+    expect(
+        resident_kib[-1] - resident_kib[0] <= 128 + entries or has_sanitizer(server.process.pid),
+        f"the server grows: {resident_kib} KiB",
+    )
+    remark(
+        f"{len(cases)} requests; KiB after each round: {resident_kib}, with {entries} more log entries"
+    )

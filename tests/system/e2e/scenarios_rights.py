@@ -9,7 +9,12 @@ from harness import expect, expect_equal, remark, scenario, table
 from programs import connect, exchange
 
 USER = "nobody" if os.geteuid() == 0 else pwd.getpwuid(os.geteuid()).pw_name
-SPEC = {"command": ["/bin/sleep", "100000"], "user": USER, "cwd": "/", "placement": {"require": ["planet == mars"]}}
+SPEC = {
+    "command": ["/bin/sleep", "100000"],
+    "user": USER,
+    "cwd": "/",
+    "placement": {"require": ["planet == mars"]},
+}
 CALLERS = ("none", "read", "operate", "elsewhere", "here", "admin", "own", "other")
 # Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy; `own` and `other` are nodes.
 ALLOWED = {
@@ -43,9 +48,19 @@ def bearer(secret):
 
 def new_token(cluster, name, *rules, users=(USER,), by=None, status=201, **fields):
     """Each rule is "RIGHT SCOPE"."""
-    rules = [{"right": right, "scope": scope, "users": list(users) if right == "deploy" or (right == "admin" and scope != "all") else []}
-             for right, scope in map(str.split, rules)]
-    return cluster.ask("POST", "/v1/tokens", {"name": name, "rules": rules, **fields}, status, headers=by)
+    rules = [
+        {
+            "right": right,
+            "scope": scope,
+            "users": list(users)
+            if right == "deploy" or (right == "admin" and scope != "all")
+            else [],
+        }
+        for right, scope in map(str.split, rules)
+    ]
+    return cluster.ask(
+        "POST", "/v1/tokens", {"name": name, "rules": rules, **fields}, status, headers=by
+    )
 
 
 def holder(cluster, name, *rules, **options):
@@ -53,7 +68,14 @@ def holder(cluster, name, *rules, **options):
 
 
 def node_holder(cluster, node):
-    return bearer(cluster.ask("POST", f"/v1/agents/{node}/join", status=201, headers=holder(cluster, node, kind="join"))["secret"])
+    return bearer(
+        cluster.ask(
+            "POST",
+            f"/v1/agents/{node}/join",
+            status=201,
+            headers=holder(cluster, node, kind="join"),
+        )["secret"]
+    )
 
 
 def example(route, operation, names):
@@ -62,26 +84,71 @@ def example(route, operation, names):
     path = re.sub(r"(\w*)/\{\w+\}", lambda found: f"{found[1]}/{names[found[1]]}", pattern)
     if pattern == "/v1/names/{name}" and method != "GET":
         path = "/v1/names/shop-db"
-    body = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("example")
-    own = {"PUT /v1/children/web": dict(SPEC, supervisor="shop"), "POST /v1/supervisors/shop/children": dict(SPEC, name="new"),
-           "POST /v1/apply": {"supervisor": "shop", "children": [dict(SPEC, name="new")]}}
+    body = (
+        operation.get("requestBody", {})
+        .get("content", {})
+        .get("application/json", {})
+        .get("example")
+    )
+    own = {
+        "PUT /v1/children/web": dict(SPEC, supervisor="shop"),
+        "POST /v1/supervisors/shop/children": dict(SPEC, name="new"),
+        "POST /v1/apply": {"supervisor": "shop", "children": [dict(SPEC, name="new")]},
+    }
     return path + "?follow=false" * (path == "/v1/events"), own.get(f"{method} {path}", body)
 
 
 @scenario(closed=True, agents=0, seconds=120)
 def every_route_admits_those_with_its_right_and_no_other_token(cluster):
     """With BROOD_SHOW_RIGHTS set, it prints the table of statuses."""
-    deployment = cluster.apply([dict(SPEC, name="web", groups=["front"])], supervisor="shop")["deployment"]
-    callers = {"none": bearer(None), "read": holder(cluster, "read", "read all"), "operate": holder(cluster, "operate", "operate all"),
-               "elsewhere": holder(cluster, "elsewhere", "deploy supervisor:bank", "deploy prefix:bank-", "deploy group:vault"),
-               "here": holder(cluster, "here", "deploy supervisor:shop", "deploy prefix:shop-"), "admin": {},
-               "own": node_holder(cluster, "n1"), "other": node_holder(cluster, "n2")}
-    names = {"children": "web", "names": "web", "members": "web", "supervisors": "shop", "groups": "front", "nodes": "n1", "agents": "n1",
-             "servers": "3", "tokens": new_token(cluster, "spare", "read all")["id"], "deployments": deployment, "blobs": "0" * 64, "": "app.js"}
-    allowed = {route.strip(): who.split() for who, routes in ALLOWED.items() for route in routes.split(",")}
-    routes = {f"{route['method']} {route['path'].removeprefix('/v1/')}": route for route in cluster.ask("GET", "/v1/routes")["items"]}
-    expect_equal(set(routes) ^ set(allowed), set(), "routes that only the server or only ALLOWED has")
-    paths, leader, before = cluster.ask("GET", "/openapi.json")["paths"], cluster.wait_leader(), cluster.get("/v1/cluster").index
+    deployment = cluster.apply([dict(SPEC, name="web", groups=["front"])], supervisor="shop")[
+        "deployment"
+    ]
+    callers = {
+        "none": bearer(None),
+        "read": holder(cluster, "read", "read all"),
+        "operate": holder(cluster, "operate", "operate all"),
+        "elsewhere": holder(
+            cluster,
+            "elsewhere",
+            "deploy supervisor:bank",
+            "deploy prefix:bank-",
+            "deploy group:vault",
+        ),
+        "here": holder(cluster, "here", "deploy supervisor:shop", "deploy prefix:shop-"),
+        "admin": {},
+        "own": node_holder(cluster, "n1"),
+        "other": node_holder(cluster, "n2"),
+    }
+    names = {
+        "children": "web",
+        "names": "web",
+        "members": "web",
+        "supervisors": "shop",
+        "groups": "front",
+        "nodes": "n1",
+        "agents": "n1",
+        "servers": "3",
+        "tokens": new_token(cluster, "spare", "read all")["id"],
+        "deployments": deployment,
+        "blobs": "0" * 64,
+        "": "app.js",
+    }
+    allowed = {
+        route.strip(): who.split() for who, routes in ALLOWED.items() for route in routes.split(",")
+    }
+    routes = {
+        f"{route['method']} {route['path'].removeprefix('/v1/')}": route
+        for route in cluster.ask("GET", "/v1/routes")["items"]
+    }
+    expect_equal(
+        set(routes) ^ set(allowed), set(), "routes that only the server or only ALLOWED has"
+    )
+    paths, leader, before = (
+        cluster.ask("GET", "/openapi.json")["paths"],
+        cluster.wait_leader(),
+        cluster.get("/v1/cluster").index,
+    )
 
     def status(connection, key, caller):
         """What is allowed is only tried, so that each cell finds the same state. What is not is asked in earnest."""
@@ -89,54 +156,117 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
         operation = paths[route["path"]][route["method"].lower()]
         path, body = example(route, operation, names)
         tried = caller in allowed[key] and "parameters/dry_run" in json.dumps(operation)
-        answer = exchange(connection, route["method"], path + "?dry_run" * tried, body, callers[caller])
+        answer = exchange(
+            connection, route["method"], path + "?dry_run" * tried, body, callers[caller]
+        )
         if caller in allowed[key]:
             expect(answer.status not in (400, 401, 403, 500), f"{key} refuses {caller}: {answer}")
         else:
-            expect_equal(answer.status, 401 if caller == "none" and route["right"] != "bootstrap" else 403, f"{key} by {caller}: {answer}")
-            expect("need" in answer.json["detail"], f"{key} does not tell {caller} what is needed: {answer}")
+            expect_equal(
+                answer.status,
+                401 if caller == "none" and route["right"] != "bootstrap" else 403,
+                f"{key} by {caller}: {answer}",
+            )
+            expect(
+                "need" in answer.json["detail"],
+                f"{key} does not tell {caller} what is needed: {answer}",
+            )
         return str(answer.status)
 
     found = {}
     for number, key in enumerate(routes, 1):
         for server in (1 + leader % 3, leader):
             connection = connect(cluster.address(server), 30)
-            connection.source_address = (f"127.0.1.{number}", 0)  # not the server's machine; and one source would be slowed down
+            connection.source_address = (
+                f"127.0.1.{number}",
+                0,
+            )  # not the server's machine; and one source would be slowed down
             found[key] = [status(connection, key, caller) for caller in CALLERS]
             connection.close()
-    changes = [event for event in cluster.events(before, server=leader) if event["by"] and not event["by"].startswith("server:")]
+    changes = [
+        event
+        for event in cluster.events(before, server=leader)
+        if event["by"] and not event["by"].startswith("server:")
+    ]
     expect_equal(changes, [], "what all that has changed")
     remark(f"{len(routes)} routes × {len(CALLERS)} callers, at the leader and at a follower")
     if os.environ.get("BROOD_SHOW_RIGHTS"):
-        table([("route", "right", "scope", *CALLERS)] +
-              [(key, route["right"], route["scope"], *found[key]) for key, route in routes.items()])
+        table(
+            [("route", "right", "scope", *CALLERS)]
+            + [(key, route["right"], route["scope"], *found[key]) for key, route in routes.items()]
+        )
 
 
 def refused(cluster, who, method, path, body=None, words="", field=None, **headers):
     answer = cluster.request(method, path, body, headers={**who, **headers})
-    expect(answer.status == 403 and words in answer.json["detail"], f"{method} {path} {body}: {answer}")
+    expect(
+        answer.status == 403 and words in answer.json["detail"], f"{method} {path} {body}: {answer}"
+    )
     expect(field in (None, answer.json["field"]), f"{field} is not named: {answer}")
-    expect("confidential" not in answer.text and "ETag" not in answer.headers, f"{method} {path} shows the object: {answer.text}")
+    expect(
+        "confidential" not in answer.text and "ETag" not in answer.headers,
+        f"{method} {path} shows the object: {answer.text}",
+    )
 
 
 def check_writes(cluster, shop):
     own = dict(SPEC, supervisor="shop")
     for query in ("", "?dry_run"):
         refused(cluster, shop, "PUT", "/v1/children/ledger" + query, own, "the child 'ledger'")
-        refused(cluster, shop, "POST", "/v1/apply" + query, {"supervisor": "shop", "adopt": True, "children": [dict(SPEC, name="ledger")]})
+        refused(
+            cluster,
+            shop,
+            "POST",
+            "/v1/apply" + query,
+            {"supervisor": "shop", "adopt": True, "children": [dict(SPEC, name="ledger")]},
+        )
     refused(cluster, shop, "PUT", "/v1/children/ledger", own, **{"If-Match": '"1"'})
     refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(own, name="ledger"))
     refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(own, name="mainframe"))
-    refused(cluster, shop, "PUT", "/v1/children/web", dict(SPEC, supervisor="bank"), "the supervisor 'bank'")
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/web",
+        dict(SPEC, supervisor="bank"),
+        "the supervisor 'bank'",
+    )
     refused(cluster, shop, "PUT", "/v1/children/web", SPEC, "the supervisor 'default'")
-    refused(cluster, shop, "PUT", "/v1/children/web", dict(own, groups=["vault"]), "the group 'vault'")
+    refused(
+        cluster, shop, "PUT", "/v1/children/web", dict(own, groups=["vault"]), "the group 'vault'"
+    )
     refused(cluster, shop, "PUT", "/v1/groups/vault/members/web")
     refused(cluster, shop, "POST", "/v1/groups/both/call", {})
-    refused(cluster, shop, "PUT", "/v1/children/web", dict(own, user=None), "as the user 'root'", "/user")
-    refused(cluster, shop, "PUT", "/v1/children/web", dict(own, env_files=["/etc/hostname"]), "as the user 'root'", "/env_files")
-    group, prefix = holder(cluster, "group", "deploy group:front"), holder(cluster, "prefix", "deploy prefix:led", "deploy prefix:ba")
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/web",
+        dict(own, user=None),
+        "as the user 'root'",
+        "/user",
+    )
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/web",
+        dict(own, env_files=["/etc/hostname"]),
+        "as the user 'root'",
+        "/env_files",
+    )
+    group, prefix = holder(cluster, "group", "deploy group:front"), holder(
+        cluster, "prefix", "deploy prefix:led", "deploy prefix:ba"
+    )
     refused(cluster, group, "PUT", "/v1/groups/front/members/ledger")
-    refused(cluster, group, "PUT", "/v1/children/mole", dict(SPEC, supervisor="bank", groups=["front"]), field="/supervisor")
+    refused(
+        cluster,
+        group,
+        "PUT",
+        "/v1/children/mole",
+        dict(SPEC, supervisor="bank", groups=["front"]),
+        field="/supervisor",
+    )
     refused(cluster, prefix, "DELETE", "/v1/supervisors/bank", words="the child 'teller'")
     ledger = {"supervisor": "bank", "children": [dict(SPEC, name="ledger")]}
     refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, prune=True), "the child 'teller'")
@@ -148,45 +278,117 @@ def check_writes(cluster, shop):
 def check_reads(cluster, shop):
     def listed(path, key="items"):
         return [item["name"] for item in cluster.ask("GET", path, headers=shop)[key]]
+
     expect_equal(listed("/v1/children"), ["web"], "its children")
-    expect_equal(cluster.ask("GET", "/v1/children?limit=1", headers=shop)["next_cursor"], None, "a cursor past what it may see")
+    expect_equal(
+        cluster.ask("GET", "/v1/children?limit=1", headers=shop)["next_cursor"],
+        None,
+        "a cursor past what it may see",
+    )
     expect_equal(listed("/v1/supervisors"), ["shop"], "its supervisors")
     expect_equal(listed("/v1/groups"), ["both", "front"], "its groups")
     expect_equal(listed("/v1/groups/both", "members"), ["web"], "its members of a shared group")
     cluster.ask("DELETE", "/v1/children/teller?wait", status=204)
     cluster.ask("GET", "/v1/children/teller/events", status=404, headers=shop)
     events = cluster.get("/v1/events?follow=false", headers=shop).text
-    expect('"web"' in events and not re.search('ledger|teller|bank|mainframe|"topic":"token"', events), f"its events: {events}")
+    expect(
+        '"web"' in events and not re.search('ledger|teller|bank|mainframe|"topic":"token"', events),
+        f"its events: {events}",
+    )
 
 
 def check_deployments(cluster, shop):
     (own,) = cluster.ask("GET", "/v1/deployments", headers=shop)["items"]
     expect_equal((own["supervisor"], own["caller"]), ("shop", "token:ci"), "its deployments")
-    cluster.apply([dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})], supervisor="bank", owner="git:bank")
-    refused(cluster, shop, "PUT", "/v1/children/second", dict(SPEC, supervisor="shop"), "the deployment")
-    cluster.apply([dict(SPEC, name="gate"), dict(SPEC, name="next", user="root", after={"gate": "ready"})], supervisor="shop")
-    refused(cluster, shop, "PUT", "/v1/children/next", dict(SPEC, supervisor="shop"), "as the user 'root'")
-    refused(cluster, shop, "POST", "/v1/apply", {"supervisor": "shop", "owner": "git:bank", "prune": True, "children": [dict(SPEC, name="x")]},
-            "the child 'first'", "/prune")
+    cluster.apply(
+        [dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})],
+        supervisor="bank",
+        owner="git:bank",
+    )
+    refused(
+        cluster, shop, "PUT", "/v1/children/second", dict(SPEC, supervisor="shop"), "the deployment"
+    )
+    cluster.apply(
+        [dict(SPEC, name="gate"), dict(SPEC, name="next", user="root", after={"gate": "ready"})],
+        supervisor="shop",
+    )
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/next",
+        dict(SPEC, supervisor="shop"),
+        "as the user 'root'",
+    )
+    refused(
+        cluster,
+        shop,
+        "POST",
+        "/v1/apply",
+        {
+            "supervisor": "shop",
+            "owner": "git:bank",
+            "prune": True,
+            "children": [dict(SPEC, name="x")],
+        },
+        "the child 'first'",
+        "/prune",
+    )
     cluster.put(dict(SPEC, name="mighty", supervisor="shop", user="root"), wait=None)
-    refused(cluster, shop, "PUT", "/v1/children/mighty", dict(SPEC, supervisor="shop"), "as the user 'root'")
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/mighty",
+        dict(SPEC, supervisor="shop"),
+        "as the user 'root'",
+    )
     tamed = cluster.apply([dict(SPEC, name="mighty")], supervisor="shop")["deployment"]
     refused(cluster, shop, "POST", f"/v1/deployments/{tamed}/rollback", words="as the user 'root'")
     cluster.ask("POST", f"/v1/deployments/{tamed}/abort", headers=shop)
-    doomed = {"supervisor": "shop", "children": [dict(SPEC, name="mighty", command=["/bin/false"])], "update": {}}
+    doomed = {
+        "supervisor": "shop",
+        "children": [dict(SPEC, name="mighty", command=["/bin/false"])],
+        "update": {},
+    }
     for who in (shop, holder(cluster, "everywhere", "deploy all")):
-        refused(cluster, who, "POST", "/v1/apply", doomed, "as the user 'root'", "/update/on_failure")
+        refused(
+            cluster, who, "POST", "/v1/apply", doomed, "as the user 'root'", "/update/on_failure"
+        )
     cluster.ask("POST", "/v1/apply", dict(doomed, update={"on_failure": "pause"}), headers=shop)
 
 
 def check_idle_manifests(cluster, shop):
     """Those that change no child of another scope neither show it anything nor see anything of it."""
     probe = {"supervisor": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
-    expect_equal([cluster.ask("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"] for who in ({}, shop)], [["first"], []], "left over")
-    refused(cluster, shop, "POST", "/v1/apply", {"supervisor": "bank", "children": [], "message": "forged"}, field="/supervisor")
+    expect_equal(
+        [
+            cluster.ask("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
+            for who in ({}, shop)
+        ],
+        [["first"], []],
+        "left over",
+    )
+    refused(
+        cluster,
+        shop,
+        "POST",
+        "/v1/apply",
+        {"supervisor": "bank", "children": [], "message": "forged"},
+        field="/supervisor",
+    )
     idle = {"children": [], "message": "confidential"}
-    refused(cluster, shop, "GET", f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle)['deployment']}")
-    cluster.ask("GET", f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle, headers=shop)['deployment']}", headers=shop)
+    refused(
+        cluster,
+        shop,
+        "GET",
+        f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle)['deployment']}",
+    )
+    cluster.ask(
+        "GET",
+        f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle, headers=shop)['deployment']}",
+        headers=shop,
+    )
 
 
 def check_keys(cluster, shop):
@@ -195,7 +397,13 @@ def check_keys(cluster, shop):
     cluster.ask("POST", "/v1/children/ledger/stop", headers=key)
     refused(cluster, shop, "POST", "/v1/children/ledger/stop", **key)
     for _ in range(2):
-        cluster.ask("POST", "/v1/supervisors/shop/children", dict(SPEC, name="once"), 201, headers={**shop, **key})
+        cluster.ask(
+            "POST",
+            "/v1/supervisors/shop/children",
+            dict(SPEC, name="once"),
+            201,
+            headers={**shop, **key},
+        )
     cluster.put(dict(SPEC, name="once", supervisor="bank", env={"A": "confidential"}), wait=None)
     refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(SPEC, name="once"), **key)
 
@@ -204,21 +412,45 @@ def check_delegation(cluster):
     made = new_token(cluster, "lead", "admin prefix:shop-", ttl_ms=3600000)
     lead = bearer(made["secret"])
     given = new_token(cluster, "given", "deploy prefix:shop-eu-", by=lead)
-    expect_equal((given["expires_at"], given["created_by"]), (made["expires_at"], "token:lead"), "what the admin of a scope gives")
+    expect_equal(
+        (given["expires_at"], given["created_by"]),
+        (made["expires_at"], "token:lead"),
+        "what the admin of a scope gives",
+    )
     new_token(cluster, "ci", "read prefix:shop-", by=lead, status=403)
     new_token(cluster, "wider", "read prefix:shop", by=lead, status=403)
     new_token(cluster, "mightier", "deploy prefix:shop-", users=["root"], by=lead, status=403)
     new_token(cluster, "shop-node", kind="join", by=lead, status=403)
-    expect_equal({token["name"] for token in cluster.ask("GET", "/v1/tokens", headers=lead)["items"]}, {"lead", "given"}, "its tokens")
-    cluster.ask("DELETE", f"/v1/tokens/{cluster.ask('GET', '/v1/tokens/self')['id']}", status=404, headers=lead)
+    expect_equal(
+        {token["name"] for token in cluster.ask("GET", "/v1/tokens", headers=lead)["items"]},
+        {"lead", "given"},
+        "its tokens",
+    )
+    cluster.ask(
+        "DELETE",
+        f"/v1/tokens/{cluster.ask('GET', '/v1/tokens/self')['id']}",
+        status=404,
+        headers=lead,
+    )
     cluster.ask("DELETE", f"/v1/tokens/{given['id']}", status=204, headers=lead)
 
 
 @scenario(closed=True, servers=1, agents=0)
 def a_token_for_one_scope_finds_no_way_out_of_it(cluster):
     shop = holder(cluster, "ci", "deploy supervisor:shop")
-    cluster.ask("POST", "/v1/apply", {"supervisor": "shop", "children": [dict(SPEC, name="web", groups=["front", "both"])]}, headers=shop)
-    cluster.apply([dict(SPEC, name=name, groups=["vault", "both"], env={"A": "confidential"}) for name in ("ledger", "teller")], supervisor="bank")
+    cluster.ask(
+        "POST",
+        "/v1/apply",
+        {"supervisor": "shop", "children": [dict(SPEC, name="web", groups=["front", "both"])]},
+        headers=shop,
+    )
+    cluster.apply(
+        [
+            dict(SPEC, name=name, groups=["vault", "both"], env={"A": "confidential"})
+            for name in ("ledger", "teller")
+        ],
+        supervisor="bank",
+    )
     cluster.ask("PUT", "/v1/names/mainframe", {"address": "confidential", "ttl_ms": 3600000}, 201)
     check_writes(cluster, shop)
     check_reads(cluster, shop)

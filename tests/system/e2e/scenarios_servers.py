@@ -38,9 +38,18 @@ def writes_go_on_when_the_leader_is_killed_under_50_a_second(cluster):
     expect(pause <= 2.5 * cluster.slow, f"no write for {pause:.2f} s")
     cluster_of_survivor = survivors[0]
     for server in survivors:
-        wait_until(f"server {server} has everything", lambda s=server: all(
-            cluster.get(f"/v1/children/{name}?stale", server=s).status == 200 for name, _ in writer.acknowledged[-20:]), 5)
-    there = {child["spec"]["name"]: child for child in cluster.children("prefix=write-", server=cluster_of_survivor)}
+        wait_until(
+            f"server {server} has everything",
+            lambda s=server: all(
+                cluster.get(f"/v1/children/{name}?stale", server=s).status == 200
+                for name, _ in writer.acknowledged[-20:]
+            ),
+            5,
+        )
+    there = {
+        child["spec"]["name"]: child
+        for child in cluster.children("prefix=write-", server=cluster_of_survivor)
+    }
     for name, _ in writer.acknowledged:
         expect(name in there, f"{name} was acknowledged and is not there")
         expect_equal(there[name]["generation"], 1, f"generation of {name}")
@@ -49,8 +58,14 @@ def writes_go_on_when_the_leader_is_killed_under_50_a_second(cluster):
         if event["type"] == "created":
             counts[event["name"]] = counts.get(event["name"], 0) + 1
     twice = [name for name, _ in writer.acknowledged if counts.get(name, 0) != 1]
-    expect(not twice, f"not created exactly once: {[(name, counts.get(name, 0)) for name in twice[:5]]}")
-    now = {child["spec"]["name"]: child["pid"] for child in cluster.children("prefix=w-", server=cluster_of_survivor)}
+    expect(
+        not twice,
+        f"not created exactly once: {[(name, counts.get(name, 0)) for name in twice[:5]]}",
+    )
+    now = {
+        child["spec"]["name"]: child["pid"]
+        for child in cluster.children("prefix=w-", server=cluster_of_survivor)
+    }
     expect_equal(now, before, "pids of the children")
 
 
@@ -67,12 +82,17 @@ def what_a_halted_server_finds_is_done_only_for_who_still_waits(cluster):
     """Its client may have repeated the write elsewhere, and undone it again, before the halted server reads it."""
     halted = 1 + cluster.leader() % 3
     body = json.dumps({"name": "late", "command": ["/bin/true"], **NOWHERE})
-    text = (f"POST /v1/supervisors/default/children HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: late\r\n"
-            f"Content-Length: {len(body)}\r\n\r\n{body}")
+    text = (
+        f"POST /v1/supervisors/default/children HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: late\r\n"
+        f"Content-Length: {len(body)}\r\n\r\n{body}"
+    )
 
     def answers():
-        return re.findall(r'^brood_http_requests_total{method="POST",route="/v1/supervisors/\S*",status="(\w+)"}',
-                          cluster.get("/metrics", server=halted).text, re.M)
+        return re.findall(
+            r'^brood_http_requests_total{method="POST",route="/v1/supervisors/\S*",status="(\w+)"}',
+            cluster.get("/metrics", server=halted).text,
+            re.M,
+        )
 
     pid = cluster.kill(f"server-{halted}", signal.SIGSTOP)
     wait_until("all its threads stand still", lambda: is_halted(pid), 5, 0.001)
@@ -80,8 +100,14 @@ def what_a_halted_server_finds_is_done_only_for_who_still_waits(cluster):
     with socket.create_connection((host, int(port))) as client:
         client.sendall(text.encode())
     cluster.kill(f"server-{halted}", signal.SIGCONT)
-    expect_equal(wait_until("the late request has been read", answers), ["5xx"], "the answer that nobody heard")
-    expect_equal(cluster.get("/v1/children/late?consistent").status, 404, "the child that nobody waited for")
+    expect_equal(
+        wait_until("the late request has been read", answers),
+        ["5xx"],
+        "the answer that nobody heard",
+    )
+    expect_equal(
+        cluster.get("/v1/children/late?consistent").status, 404, "the child that nobody waited for"
+    )
 
 
 def use_keys(cluster, server, count, at_once=50):
@@ -93,12 +119,16 @@ def use_keys(cluster, server, count, at_once=50):
         left = list(range(at_once))
         while left:  # a leader that is elected meanwhile lets clients ask again
             for i in left:
-                clients[i].sendall(f"POST /v1/children/idle/start HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: {first + i}\r\n"
-                                   "Content-Length: 0\r\n\r\n".encode())
+                clients[i].sendall(
+                    f"POST /v1/children/idle/start HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: {first + i}\r\n"
+                    "Content-Length: 0\r\n\r\n".encode()
+                )
             again = []
             for i in left:
                 status = int(files[i].readline().split()[1])
-                expect(status in (200, 503, 504), f"the answer to a start of what is started: {status}")
+                expect(
+                    status in (200, 503, 504), f"the answer to a start of what is started: {status}"
+                )
                 files[i].read(int(http.client.parse_headers(files[i])["Content-Length"]))
                 if status != 200:
                     again.append(i)
@@ -110,8 +140,14 @@ def use_keys(cluster, server, count, at_once=50):
 
 def create_late(cluster, server, timeout=30, **headers):
     """Always the same request, with the same key."""
-    return cluster.request("POST", "/v1/supervisors/default/children", {"name": "late", "command": ["/bin/true"], **NOWHERE},
-                           server=server, timeout=timeout, headers={"Idempotency-Key": "late", **headers})
+    return cluster.request(
+        "POST",
+        "/v1/supervisors/default/children",
+        {"name": "late", "command": ["/bin/true"], **NOWHERE},
+        server=server,
+        timeout=timeout,
+        headers={"Idempotency-Key": "late", **headers},
+    )
 
 
 @scenario(agents=0)
@@ -123,12 +159,26 @@ def what_a_follower_passes_on_when_its_key_is_forgotten_is_refused(cluster):
     passed_on = {"X-Brood-Forwarded": "9", "X-Brood-Taken-Index": str(taken)}
     expect_equal(create_late(cluster, leader).status, 201, "the request that was not held up")
     cluster.ask("DELETE", "/v1/children/late", status=(200, 202, 204))
-    expect_equal(create_late(cluster, leader, **passed_on).status, 404, "what it is told whose child was made, and is gone")
-    expect_equal(cluster.get("/v1/children/late?consistent").status, 404, "the child that has been removed")
+    expect_equal(
+        create_late(cluster, leader, **passed_on).status,
+        404,
+        "what it is told whose child was made, and is gone",
+    )
+    expect_equal(
+        cluster.get("/v1/children/late?consistent").status, 404, "the child that has been removed"
+    )
     use_keys(cluster, leader, 10000)
     refused = create_late(cluster, leader, **passed_on)
-    expect_equal((refused.status, refused.json["code"]), (503, "unavailable"), "what is said of a key that may be forgotten")
-    expect_equal(cluster.get("/v1/children/late?consistent").status, 404, "the child that has been removed, later")
+    expect_equal(
+        (refused.status, refused.json["code"]),
+        (503, "unavailable"),
+        "what is said of a key that may be forgotten",
+    )
+    expect_equal(
+        cluster.get("/v1/children/late?consistent").status,
+        404,
+        "the child that has been removed, later",
+    )
     expect_equal(create_late(cluster, leader).status, 201, "a new request")
 
 
@@ -153,8 +203,13 @@ def what_a_follower_passes_on_again_is_as_old_as_when_it_came(cluster):
     client.join(30)
     # 504: it woke as the leader that it had been. 503: as a follower, so that the request was passed on to the next leader.
     # 201: that one had been elected before the request was passed on at all.
-    expect(heard and heard[0].status in (201, 503, 504), f"what the client that did not go away is told: {heard}")
-    expect_equal(cluster.get("/v1/children/late?consistent").status, 404, "the child that has been removed")
+    expect(
+        heard and heard[0].status in (201, 503, 504),
+        f"what the client that did not go away is told: {heard}",
+    )
+    expect_equal(
+        cluster.get("/v1/children/late?consistent").status, 404, "the child that has been removed"
+    )
 
 
 @scenario(agents=0)
@@ -164,14 +219,32 @@ def who_waits_through_a_follower_hears_of_what_the_next_leader_does(cluster):
     follower = 1 + leader % 3
     index = cluster.request("PUT", "/v1/names/db", {"address": "10.0.0.1", "ttl_ms": 600000}).index
     heard = []
-    reader = threading.Thread(target=lambda: heard.append(cluster.get(
-        f"/v1/names/db?index={index}&wait_ms=600000", server=follower, timeout=60)))
+    reader = threading.Thread(
+        target=lambda: heard.append(
+            cluster.get(f"/v1/names/db?index={index}&wait_ms=600000", server=follower, timeout=60)
+        )
+    )
     reader.start()
-    wait_until("the leader was asked", lambda: re.search(r"^brood_http_waiting 1$", cluster.get("/metrics", server=leader).text, re.M))
+    wait_until(
+        "the leader was asked",
+        lambda: re.search(
+            r"^brood_http_waiting 1$", cluster.get("/metrics", server=leader).text, re.M
+        ),
+    )
     pid = cluster.kill(f"server-{leader}", signal.SIGSTOP)
     wait_until("the leader stands still", lambda: is_halted(pid), 5, 0.001)
-    wait_until("another server takes the change", lambda: cluster.request(
-        "PUT", "/v1/names/db", {"address": "10.0.0.2", "ttl_ms": 600000}, server=follower, timeout=1).status == 200, 10 * cluster.slow)
+    wait_until(
+        "another server takes the change",
+        lambda: cluster.request(
+            "PUT",
+            "/v1/names/db",
+            {"address": "10.0.0.2", "ttl_ms": 600000},
+            server=follower,
+            timeout=1,
+        ).status
+        == 200,
+        10 * cluster.slow,
+    )
     reader.join(10 * cluster.slow)
     cluster.kill(f"server-{leader}", signal.SIGCONT)
     expect(heard and heard[0].json["address"] == "10.0.0.2", f"what the reader heard: {heard}")
@@ -182,17 +255,25 @@ def who_asks_while_a_leader_is_elected_waits_for_it(cluster):
     leader = cluster.leader()
     survivor = next(server for server in (1, 2, 3) if server != leader)
     cluster.kill(f"server-{leader}")
-    for method, path, body, status in (("GET", "/v1/nodes", None, 200), ("PUT", "/v1/children/late", {"command": ["/bin/true"]}, 201)):
+    for method, path, body, status in (
+        ("GET", "/v1/nodes", None, 200),
+        ("PUT", "/v1/children/late", {"command": ["/bin/true"]}, 201),
+    ):
         for _ in range(int(cluster.slow)):  # a server waits 1.5 s
             answer = cluster.request(method, path, body, server=survivor, again=False)
             if answer.status != 503:
                 break
-        expect_equal(answer.status, status, f"the answer to {method} {path} during an election: {answer}")
+        expect_equal(
+            answer.status, status, f"the answer to {method} {path} during an election: {answer}"
+        )
     cluster.kill(f"server-{survivor}")  # and without a quorum it is told so, in time
     last = next(server for server in (1, 2, 3) if server not in (leader, survivor))
     begun = time.monotonic()
-    wait_until("it is said that there is no leader", lambda: cluster.request(
-        "GET", "/v1/children", server=last, again=False).status == 503, 10 * cluster.slow)
+    wait_until(
+        "it is said that there is no leader",
+        lambda: cluster.request("GET", "/v1/children", server=last, again=False).status == 503,
+        10 * cluster.slow,
+    )
     remark(f"refused {time.monotonic() - begun:.2f} s after the second server's death")
 
 
@@ -204,14 +285,26 @@ def any_one_server_may_be_killed_at_any_time(cluster):
     for server in (1, 2, 3):
         time.sleep(1)
         dead = cluster.kill(f"server-{server}")
-        wait_until(f"server {server} is back", lambda s=server, d=dead: cluster.pid(f"server-{s}") not in (None, d), 10 * cluster.slow)
-        wait_until(f"server {server} is ready", lambda s=server: cluster.get("/readyz", server=s, timeout=1).status == 200,
-                   20 * cluster.slow, 0.05)
+        wait_until(
+            f"server {server} is back",
+            lambda s=server, d=dead: cluster.pid(f"server-{s}") not in (None, d),
+            10 * cluster.slow,
+        )
+        wait_until(
+            f"server {server} is ready",
+            lambda s=server: cluster.get("/readyz", server=s, timeout=1).status == 200,
+            20 * cluster.slow,
+            0.05,
+        )
     time.sleep(1)
     writer.finish()
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
     writer.check()
-    expect_equal({child["spec"]["name"]: child["pid"] for child in cluster.children("prefix=w-")}, before, "pids of the children")
+    expect_equal(
+        {child["spec"]["name"]: child["pid"] for child in cluster.children("prefix=w-")},
+        before,
+        "pids of the children",
+    )
 
 
 # On a busy machine they have taken 6 s to serve again; and children are asked to stop well before their lease ends.
@@ -222,7 +315,9 @@ def all_servers_may_be_killed_for_less_than_a_lease(cluster):
     cluster.wait_all_running(9)
     wait_until("w-3 has begun", lambda: cluster.starts("w-3"), 10 * cluster.slow)
     cluster.ask("POST", "/v1/children/w-3/stop?wait=stopped&timeout_ms=10000")
-    cluster.ask("PUT", "/v1/supervisors/shop", {"name": "shop", "max_children": 7}, status=(200, 201))
+    cluster.ask(
+        "PUT", "/v1/supervisors/shop", {"name": "shop", "max_children": 7}, status=(200, 201)
+    )
     writer = Writer(cluster, "write", 100)
     time.sleep(2)
     before = {child["spec"]["name"]: child for child in cluster.children("prefix=w-")}
@@ -230,33 +325,68 @@ def all_servers_may_be_killed_for_less_than_a_lease(cluster):
         cluster.kill(f"server-{server}")
     began = time.monotonic()
     time.sleep(0.5)
-    wait_until("a server answers again", lambda: cluster.ask("GET", "/v1/cluster", timeout=2)["leader"]["id"], 30 * cluster.slow, 0.05)
+    wait_until(
+        "a server answers again",
+        lambda: cluster.ask("GET", "/v1/cluster", timeout=2)["leader"]["id"],
+        30 * cluster.slow,
+        0.05,
+    )
     remark(f"a leader again after {time.monotonic() - began:.1f} s")
-    wait_until("all nodes are ready", lambda: [node["state"] for node in cluster.nodes()] == ["ready"] * 3, 20 * cluster.slow, 0.1)
+    wait_until(
+        "all nodes are ready",
+        lambda: [node["state"] for node in cluster.nodes()] == ["ready"] * 3,
+        20 * cluster.slow,
+        0.1,
+    )
     time.sleep(2)
     writer.finish()
     time.sleep(cluster.lease_ms / 1000)
     writer.check()
     for name, child in before.items():
         now = cluster.child(name)
-        for field in ("pid", "incarnation", "epoch", "state", "generation", "desired", "restarts", "node", "spec"):
+        for field in (
+            "pid",
+            "incarnation",
+            "epoch",
+            "state",
+            "generation",
+            "desired",
+            "restarts",
+            "node",
+            "spec",
+        ):
             expect_equal(now[field], child[field], f"{field} of {name}")
         expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
-    expect_equal(cluster.ask("GET", "/v1/supervisors/shop")["max_children"], 7, "max_children of shop")
+    expect_equal(
+        cluster.ask("GET", "/v1/supervisors/shop")["max_children"], 7, "max_children of shop"
+    )
 
 
 @scenario(seconds=180)
 def any_process_may_be_killed_during_a_storm_of_writes(cluster):
     """kill -9 of servers, agents and wardens in turn: no acknowledged write and no name is lost."""
-    cluster.apply([cluster.witness_spec("w", "beat=50", count=12, backoff={"reset_after_ms": 100},
-                                        restart_limit={"max": 1000, "within_ms": 1000})])
+    cluster.apply(
+        [
+            cluster.witness_spec(
+                "w",
+                "beat=50",
+                count=12,
+                backoff={"reset_after_ms": 100},
+                restart_limit={"max": 1000, "within_ms": 1000},
+            )
+        ]
+    )
     cluster.wait_all_running(12)
     writers = [Writer(cluster, f"storm{i}", 100) for i in range(3)]
     order = random.Random(7)
     for unit in order.sample(cluster.units(), len(cluster.units())):
         cluster.kill(unit)
         time.sleep(order.uniform(0.5, 2.0))
-    wait_until("all units are back", lambda: all(cluster.pid(unit) for unit in cluster.units()), 20 * cluster.slow)
+    wait_until(
+        "all units are back",
+        lambda: all(cluster.pid(unit) for unit in cluster.units()),
+        20 * cluster.slow,
+    )
     time.sleep(2)
     for writer in writers:
         writer.finish()
@@ -265,13 +395,29 @@ def any_process_may_be_killed_during_a_storm_of_writes(cluster):
     cluster.wait_all_running(12, 30, "prefix=w-")
     indexes = []
     for server in (1, 2, 3):
-        wait_until(f"server {server} is ready", lambda s=server: cluster.get("/readyz", server=s, timeout=1).status == 200, 20 * cluster.slow, 0.05)
+        wait_until(
+            f"server {server} is ready",
+            lambda s=server: cluster.get("/readyz", server=s, timeout=1).status == 200,
+            20 * cluster.slow,
+            0.05,
+        )
     applied = cluster.get("/v1/children?limit=1").index
     for server in (1, 2, 3):
-        found = cluster.get(f"/v1/children?stale&min_index={applied}&limit=1000&prefix=storm0", server=server, timeout=20).json["items"]
-        indexes.append({child["spec"]["name"]: (child["create_index"], child["generation"]) for child in found})
-    differing = [name for name in set().union(*indexes) if len({index.get(name) for index in indexes}) > 1]
-    expect(not differing, f"the servers do not hold the same: {[[index.get(name) for index in indexes] + [name] for name in differing[:5]]}")
+        found = cluster.get(
+            f"/v1/children?stale&min_index={applied}&limit=1000&prefix=storm0",
+            server=server,
+            timeout=20,
+        ).json["items"]
+        indexes.append(
+            {child["spec"]["name"]: (child["create_index"], child["generation"]) for child in found}
+        )
+    differing = [
+        name for name in set().union(*indexes) if len({index.get(name) for index in indexes}) > 1
+    ]
+    expect(
+        not differing,
+        f"the servers do not hold the same: {[[index.get(name) for index in indexes] + [name] for name in differing[:5]]}",
+    )
 
 
 @scenario(restart=False, seconds=60)
@@ -284,13 +430,26 @@ def without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster):
     answer = None
     deadline = time.monotonic() + 15 * cluster.slow
     while time.monotonic() < deadline:
-        answer = cluster.request("PUT", "/v1/children/after", {"name": "after", "command": ["/bin/true"]}, server=leader, timeout=20)
+        answer = cluster.request(
+            "PUT",
+            "/v1/children/after",
+            {"name": "after", "command": ["/bin/true"]},
+            server=leader,
+            timeout=20,
+        )
         expect(answer.status in (503, 504), f"a write without a quorum: {answer}")
         if answer.status == 503:
             break
     expect_equal(answer.status, 503, "a write without a quorum, in the end")
-    expect(answer.json["retryable"] and answer.headers["Retry-After"], f"503 without Retry-After: {answer}")
-    expect_equal(cluster.get("/v1/children/before?stale", server=leader).status, 200, "a stale read without a quorum")
+    expect(
+        answer.json["retryable"] and answer.headers["Retry-After"],
+        f"503 without Retry-After: {answer}",
+    )
+    expect_equal(
+        cluster.get("/v1/children/before?stale", server=leader).status,
+        200,
+        "a stale read without a quorum",
+    )
     consistent = cluster.get("/v1/children/before?consistent", server=leader, timeout=20)
     expect(consistent.status in (503, 504), f"a linearizable read without a quorum: {consistent}")
 
@@ -326,9 +485,17 @@ def names_that_five_clients_start_at_once_are_started_once(cluster):
         for i, name in enumerate(order):
             spec = cluster.witness_spec(name, "beat=500", env={"CLIENT": str(client)})
             try:
-                while True:  # a leader that is elected meanwhile lets clients ask again: the key says that it is the same request
-                    answer = cluster.request("POST", "/v1/supervisors/default/children", spec, server=1 + (client + i) % 3, timeout=30,
-                                             headers={"Idempotency-Key": f"{client}-{name}"})
+                while (
+                    True
+                ):  # a leader that is elected meanwhile lets clients ask again: the key says that it is the same request
+                    answer = cluster.request(
+                        "POST",
+                        "/v1/supervisors/default/children",
+                        spec,
+                        server=1 + (client + i) % 3,
+                        timeout=30,
+                        headers={"Idempotency-Key": f"{client}-{name}"},
+                    )
                     if answer.status not in (503, 504):
                         break
             except (OSError, http.client.HTTPException) as error:
@@ -343,17 +510,29 @@ def names_that_five_clients_start_at_once_are_started_once(cluster):
         client.join()
     expect(not faults, "; ".join(faults[:5]))
     for name, given in answers.items():
-        expect_equal(sorted(status for status, _, _ in given), [201, 409, 409, 409, 409], f"answers to five starts of {name}")
+        expect_equal(
+            sorted(status for status, _, _ in given),
+            [201, 409, 409, 409, 409],
+            f"answers to five starts of {name}",
+        )
         winner = next(client for status, client, _ in given if status == 201)
         for status, client, body in given:
             child = body if status == 201 else body["child"]
             expect(status == 201 or body["code"] == "exists", f"{name}: {body}")
-            expect_equal(child["spec"]["env"]["CLIENT"], str(winner), f"who started {name}, as client {client} was told")
+            expect_equal(
+                child["spec"]["env"]["CLIENT"],
+                str(winner),
+                f"who started {name}, as client {client} was told",
+            )
     running = cluster.wait_all_running(200, 60)
     # Processes are counted where they are, not as the servers report them.
     counted = witnesses(cluster)
     expect_equal(sorted(counted), sorted(names), "the names of the processes that run")
-    expect_equal(counted, {child["spec"]["name"]: [child["pid"]] for child in running}, "the processes of each name")
+    expect_equal(
+        counted,
+        {child["spec"]["name"]: [child["pid"]] for child in running},
+        "the processes of each name",
+    )
     time.sleep(cluster.lease_ms / 1000 + 1)
     expect_equal(witnesses(cluster), counted, "the processes, a lease later")
     for name in names:
@@ -368,7 +547,9 @@ def witnesses(cluster):
             with open(f"/proc/{pid}/cmdline", "rb") as file:
                 program = file.read().split(b"\0")[0].decode()
             with open(f"/proc/{pid}/environ", "rb") as file:
-                variables = dict(line.split("=", 1) for line in file.read().decode().split("\0") if "=" in line)
+                variables = dict(
+                    line.split("=", 1) for line in file.read().decode().split("\0") if "=" in line
+                )
         except OSError:
             continue  # it has ended meanwhile
         if program == cluster.witness:
@@ -396,11 +577,15 @@ def a_write_is_answered_with_what_it_wrote(cluster):
                 return
             child = answer.json
             if child["spec"]["env"]["VALUE"] != value:
-                faults.append(f"the PUT of {value} was answered with {child['spec']['env']['VALUE']}")
+                faults.append(
+                    f"the PUT of {value} was answered with {child['spec']['env']['VALUE']}"
+                )
             if answer.status == 201 and child["generation"] != 1:
                 faults.append(f"a new child has generation {child['generation']}")
             if not answer.headers["ETag"] == f'"{child["modify_index"]}"' == f'"{answer.index}"':
-                faults.append(f"ETag {answer.headers['ETag']}, modify index {child['modify_index']}, index {answer.index}")
+                faults.append(
+                    f"ETag {answer.headers['ETag']}, modify index {child['modify_index']}, index {answer.index}"
+                )
             if number % 3 == 0:
                 cluster.request("DELETE", "/v1/children/busy", server=1 + number % 3)
 

@@ -21,8 +21,13 @@ class Service:
         self.notices.settimeout(30 * cluster.slow)
         with open(base + ".log", "wb") as log:
             self.process = subprocess.Popen(
-                [cluster.brood, command, "--config", base + ".conf"], env=dict(os.environ, NOTIFY_SOCKET=base + ".notify"),
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+                [cluster.brood, command, "--config", base + ".conf"],
+                env=dict(os.environ, NOTIFY_SOCKET=base + ".notify"),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
 
     def hears(self, words):
         """Waits for a notice with these words. systemd takes those of the main process alone."""
@@ -42,7 +47,17 @@ class Service:
 @scenario(servers=1, agents=0, seconds=60)
 def systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(cluster):
     data = os.path.join(cluster.directory, "service")
-    agent = Service(cluster, "agent", [("name", "s1"), ("servers", cluster.url()), ("data-dir", data), ("label", "a=1"), ("label", "b=2")])
+    agent = Service(
+        cluster,
+        "agent",
+        [
+            ("name", "s1"),
+            ("servers", cluster.url()),
+            ("data-dir", data),
+            ("label", "a=1"),
+            ("label", "b=2"),
+        ],
+    )
     try:
         agent.hears("READY=1")
         wait_until("the node is there", lambda: cluster.nodes())
@@ -56,7 +71,11 @@ def systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(clu
         agent.hears("READY=1")
         expect(not process_lives(worker), "the former agent lives")
         wait_until("the next one has registered", lambda: cluster.node("s1")["session"] != session)
-        expect_equal({child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(3)}, before, "children after the agent was renewed")
+        expect_equal(
+            {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(3)},
+            before,
+            "children after the agent was renewed",
+        )
     finally:
         expect_equal(agent.stop(), 0, "the agent's exit code")
 
@@ -64,8 +83,17 @@ def systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(clu
 @scenario(servers=1, agents=0, seconds=60)
 def systemd_hears_when_a_server_answers_also_while_it_waits_for_others(cluster):
     port = free_port()
-    server = Service(cluster, "server", [
-        ("id", 1), ("data-dir", os.path.join(cluster.directory, "alone")), ("http", f"127.0.0.1:{port}"), ("raft", f"127.0.0.1:{port + 1}"),
-        ("bootstrap-expect", 3), ("join", f"127.0.0.1:{port},127.0.0.1:1,127.0.0.1:2")])
+    server = Service(
+        cluster,
+        "server",
+        [
+            ("id", 1),
+            ("data-dir", os.path.join(cluster.directory, "alone")),
+            ("http", f"127.0.0.1:{port}"),
+            ("raft", f"127.0.0.1:{port + 1}"),
+            ("bootstrap-expect", 3),
+            ("join", f"127.0.0.1:{port},127.0.0.1:1,127.0.0.1:2"),
+        ],
+    )
     server.hears("READY=1")
     expect_equal(server.stop(), 0, "the server's exit code")

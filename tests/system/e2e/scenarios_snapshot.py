@@ -37,7 +37,12 @@ class Pairs(threading.Thread):
 
     def __init__(self, cluster):
         super().__init__(daemon=True)
-        self.cluster, self.ending, self.acknowledged, self.fault = cluster, threading.Event(), 0, None
+        self.cluster, self.ending, self.acknowledged, self.fault = (
+            cluster,
+            threading.Event(),
+            0,
+            None,
+        )
         self.start()
 
     def run(self):
@@ -55,12 +60,17 @@ def a_snapshot_is_one_moment_and_has_all_that_was_acknowledged(cluster):
     pairs = Pairs(cluster)
     revision = 0
     for turn in range(12):
-        wait_until("writes go on", lambda seen=pairs.acknowledged: pairs.fault or pairs.acknowledged > seen + 3)
+        wait_until(
+            "writes go on",
+            lambda seen=pairs.acknowledged: pairs.fault or pairs.acknowledged > seen + 3,
+        )
         expect(pairs.fault is None, f"a write failed: {pairs.fault}")
         before = pairs.acknowledged
         held = save(cluster, "kept", server=1 + turn % 3)
         expect_equal(held["server_id"], 1 + turn % 3, "who saved it")
-        expect(held["children"] >= 2 * before, f"{before} pairs were acknowledged, and it has {held}")
+        expect(
+            held["children"] >= 2 * before, f"{before} pairs were acknowledged, and it has {held}"
+        )
         expect_equal(held["children"] % 2, 0, "half a pair is in it")
         expect(held["revision"] > revision, f"revision {held['revision']} after {revision}")
         revision = held["revision"]
@@ -80,12 +90,19 @@ def a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
     expect(shown.returncode == 0 and "children     3\n" in shown.stdout, f"inspect: {shown}")
     with open(file, "rb") as whole:
         content = whole.read()
-    for name, wrong, why in (("cut", content[:-100], "it was cut after"), ("changed", content[:90] + b"?" + content[91:], "damaged"),
-                             ("empty", b"", "it is empty"), ("other", b'{"name": "web"}\n' * 9, "no snapshot of brood")):
+    for name, wrong, why in (
+        ("cut", content[:-100], "it was cut after"),
+        ("changed", content[:90] + b"?" + content[91:], "damaged"),
+        ("empty", b"", "it is empty"),
+        ("other", b'{"name": "web"}\n' * 9, "no snapshot of brood"),
+    ):
         with open(path_of(cluster, name), "wb") as damaged:
             damaged.write(wrong)
         refused = cluster.run("snapshot", "inspect", path_of(cluster, name))
-        expect(refused.returncode == 1 and why in refused.stderr, f"inspect of one that is {name}: {refused}")
+        expect(
+            refused.returncode == 1 and why in refused.stderr,
+            f"inspect of one that is {name}: {refused}",
+        )
 
 
 @scenario(servers=1, agents=1, restart=False, seconds=60)
@@ -95,14 +112,23 @@ def a_save_that_fails_leaves_the_older_file_and_nothing_else(cluster):
         before = file.read()
     there = sorted(os.listdir(cluster.directory))
     nowhere = cluster.run("snapshot", "save", path_of(cluster, "missing/kept"))
-    expect(nowhere.returncode == 1 and "missing/kept" in nowhere.stderr, f"save into a folder that is not there: {nowhere}")
+    expect(
+        nowhere.returncode == 1 and "missing/kept" in nowhere.stderr,
+        f"save into a folder that is not there: {nowhere}",
+    )
     folder = cluster.run("snapshot", "save", cluster.testimony)
-    expect_equal((folder.returncode, folder.stdout), (1, ""), f"save in the place of a folder: {folder}")
+    expect_equal(
+        (folder.returncode, folder.stdout), (1, ""), f"save in the place of a folder: {folder}"
+    )
     os.kill(cluster.pid("server-1"), signal.SIGSTOP)
-    command = subprocess.Popen([cluster.brood, "--server", cluster.url(), "snapshot", "save", path_of(cluster, "kept")])
+    command = subprocess.Popen(
+        [cluster.brood, "--server", cluster.url(), "snapshot", "save", path_of(cluster, "kept")]
+    )
     wait_until("the save has begun", lambda: has_handler(command.pid, signal.SIGTERM))
     command.terminate()
-    expect_equal(command.wait(30 * cluster.slow), -signal.SIGTERM, "end of a save that is interrupted")
+    expect_equal(
+        command.wait(30 * cluster.slow), -signal.SIGTERM, "end of a save that is interrupted"
+    )
     os.kill(cluster.pid("server-1"), signal.SIGCONT)
     expect_equal(sorted(os.listdir(cluster.directory)), there, "what an interrupted save leaves")
     cluster.kill("server-1")
@@ -115,12 +141,15 @@ def a_save_that_fails_leaves_the_older_file_and_nothing_else(cluster):
 
 # ---------------------------------------------------------------- copies by themselves
 
+
 def copies_in(folder):
     return sorted(name for name in os.listdir(folder) if name.endswith(".snapshot"))
 
 
 def alarms_of(server):
-    return {alarm["code"]: alarm["detail"] for alarm in (cluster_of(server) or {"alarms": []})["alarms"]}
+    return {
+        alarm["code"]: alarm["detail"] for alarm in (cluster_of(server) or {"alarms": []})["alarms"]
+    }
 
 
 def held_in(cluster, folder, name):
@@ -143,12 +172,22 @@ def copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
             teller = next(server for server in servers if server.number == leader)
             wait_until("a write", lambda name=f"c-{turn}": teller.put(name), 10 * cluster.slow)
             count = turn + 1
-            wait_until("a copy has it, and there are three", lambda wanted=count: len(copies_in(folder)) == 3
-                       and held_in(cluster, folder, copies_in(folder)[-1])["children"] == wanted, 20 * cluster.slow)
-            expect_equal(held_in(cluster, folder, copies_in(folder)[-1])["server_id"], leader, "who made it")
+            wait_until(
+                "a copy has it, and there are three",
+                lambda wanted=count: len(copies_in(folder)) == 3
+                and held_in(cluster, folder, copies_in(folder)[-1])["children"] == wanted,
+                20 * cluster.slow,
+            )
+            expect_equal(
+                held_in(cluster, folder, copies_in(folder)[-1])["server_id"], leader, "who made it"
+            )
             if turn == 0:
                 teller.end()
-        expect_equal({os.stat(os.path.join(folder, name)).st_mode & 0o777 for name in copies_in(folder)}, {0o600}, "who may read them")
+        expect_equal(
+            {os.stat(os.path.join(folder, name)).st_mode & 0o777 for name in copies_in(folder)},
+            {0o600},
+            "who may read them",
+        )
 
 
 @scenario(servers=1, agents=1, seconds=120)
@@ -158,22 +197,42 @@ def copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
         return
     folder = path_of(cluster, "copies")
     with FirstServers(cluster, "copied", count=1) as servers:
-        server, = servers
+        (server,) = servers
         server.flags = ["--snapshot-dir", folder, "--snapshot-every", "1s", "--keep", "2"]
         server.start()
-        wait_until("it says that the folder is missing", lambda: folder in alarms_of(server).get("snapshot_failed", ""), 20 * cluster.slow)
+        wait_until(
+            "it says that the folder is missing",
+            lambda: folder in alarms_of(server).get("snapshot_failed", ""),
+            20 * cluster.slow,
+        )
         expect(server.put("before"), "a write")
         expect(not os.path.exists(folder), "the folder was made")
         disk = SmallDisk(folder, 16)
         try:
-            wait_until("copies are kept", lambda: len(copies_in(folder)) == 2 and "snapshot_failed" not in alarms_of(server), 20 * cluster.slow)
+            wait_until(
+                "copies are kept",
+                lambda: len(copies_in(folder)) == 2 and "snapshot_failed" not in alarms_of(server),
+                20 * cluster.slow,
+            )
             disk.fill()
-            wait_until("it says that there is no room", lambda: "kept free" in alarms_of(server).get("snapshot_failed", ""), 20 * cluster.slow)
+            wait_until(
+                "it says that there is no room",
+                lambda: "kept free" in alarms_of(server).get("snapshot_failed", ""),
+                20 * cluster.slow,
+            )
             expect_equal(len(copies_in(folder)), 2, "copies that are left")
             expect(server.put("meanwhile"), "a write")
             disk.empty()
-            wait_until("copies are kept again", lambda: held_in(cluster, folder, copies_in(folder)[-1])["children"] == 2
-                       and "snapshot_failed" not in alarms_of(server), 20 * cluster.slow)
-            wait_until("nothing is left of those that failed", lambda: not [name for name in os.listdir(folder) if "part" in name], 10)
+            wait_until(
+                "copies are kept again",
+                lambda: held_in(cluster, folder, copies_in(folder)[-1])["children"] == 2
+                and "snapshot_failed" not in alarms_of(server),
+                20 * cluster.slow,
+            )
+            wait_until(
+                "nothing is left of those that failed",
+                lambda: not [name for name in os.listdir(folder) if "part" in name],
+                10,
+            )
         finally:
             disk.unmount()

@@ -41,19 +41,32 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
             remark("a thread may not be halted here")
             return
         began = time.monotonic()
-        node = wait_until("the node is set aside", lambda: (lambda node: node if node["set_aside"] else None)(
-            cluster.node(name)), 30 * cluster.slow, 0.1)
+        node = wait_until(
+            "the node is set aside",
+            lambda: (lambda node: node if node["set_aside"] else None)(cluster.node(name)),
+            30 * cluster.slow,
+            0.1,
+        )
         expect("its agent hangs" in node["reason"], node)
         alarms = cluster.get("/v1/cluster").json["alarms"]
         expect(any(f"{name}: its agent hangs" in alarm["detail"] for alarm in alarms), alarms)
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
-        expect(cluster.child("other")["node"] != name, "a new child is placed where the agent hangs")
-        while time.monotonic() < began + max(STILL_SECONDS, 4 * cluster.lease_ms / 1000):  # the lease would have ended long since
+        expect(
+            cluster.child("other")["node"] != name, "a new child is placed where the agent hangs"
+        )
+        while time.monotonic() < began + max(
+            STILL_SECONDS, 4 * cluster.lease_ms / 1000
+        ):  # the lease would have ended long since
             expect(process_lives(child["pid"]), "the child was ended, for its agent hangs")
             time.sleep(0.1)
         expect_equal(cluster.node(name)["state"], "ready", "the node's state")
         expect("brood_nodes_set_aside 1\n" in cluster.get("/metrics").text, "no metric says so")
-    wait_until("the node is taken back", lambda: not cluster.node(name)["set_aside"], 30 * cluster.slow, 0.1)
+    wait_until(
+        "the node is taken back",
+        lambda: not cluster.node(name)["set_aside"],
+        30 * cluster.slow,
+        0.1,
+    )
     expect_equal(cluster.child("web")["pid"], child["pid"], "the child's process")
     expect_equal(cluster.child("web")["state"], "running", "the child's state")
 
@@ -61,11 +74,17 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
 def with_disk_of_its_own(cluster, name):
     """Starts the cluster anew with a file system for this agent's data alone. None: that cannot be had here."""
     new_mounts = 0x20000
-    if os.geteuid() != 0 or shutil.which("mkfs.ext4") is None or ctypes.CDLL(None).unshare(new_mounts) != 0:
+    if (
+        os.geteuid() != 0
+        or shutil.which("mkfs.ext4") is None
+        or ctypes.CDLL(None).unshare(new_mounts) != 0
+    ):
         return None
     cluster.stop()
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
-    image, disk = os.path.join(cluster.directory, "image"), os.path.join(cluster.directory, "data", f"agent-{name}")
+    image, disk = os.path.join(cluster.directory, "image"), os.path.join(
+        cluster.directory, "data", f"agent-{name}"
+    )
     shutil.rmtree(disk)
     os.mkdir(disk, 0o711)
     with open(image, "wb") as file:
@@ -93,8 +112,21 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
         remark("a disk of its own cannot be had here")
         return
     note = os.path.join(cluster.directory, "note")
-    cluster.put({"name": "listener", "command": ["/bin/bash", "-c", f"trap 'echo heard >{note}' USR1; echo it listens; while :; do sleep 0.05; done"]})
-    wait_until("it listens", lambda: "it listens" in cluster.get("/v1/children/listener/logs").text, 10 * cluster.slow)
+    cluster.put(
+        {
+            "name": "listener",
+            "command": [
+                "/bin/bash",
+                "-c",
+                f"trap 'echo heard >{note}' USR1; echo it listens; while :; do sleep 0.05; done",
+            ],
+        }
+    )
+    wait_until(
+        "it listens",
+        lambda: "it listens" in cluster.get("/v1/children/listener/logs").text,
+        10 * cluster.slow,
+    )
     for name in ("stopped", "crashed", "quiet"):
         cluster.put({"name": name, "command": ["/bin/sleep", "100000"]})
     pids = {name: cluster.child(name)["pid"] for name in ("stopped", "crashed", "quiet")}
@@ -104,30 +136,74 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
         wait_until("it is stopped", lambda: not process_lives(pids["stopped"]), 20 * cluster.slow)
         cluster.ask("POST", "/v1/children/listener/signal", {"signal": "SIGUSR1"})
         wait_until("the signal has come", lambda: os.path.exists(note), 20 * cluster.slow)
-        wait_until("an alarm says what is waited for", lambda: any(
-            "writing to '" in alarm["detail"] for alarm in cluster.get("/v1/cluster").json["alarms"]), 20 * cluster.slow, 0.1)
+        wait_until(
+            "an alarm says what is waited for",
+            lambda: any(
+                "writing to '" in alarm["detail"]
+                for alarm in cluster.get("/v1/cluster").json["alarms"]
+            ),
+            20 * cluster.slow,
+            0.1,
+        )
         expect("its agent hangs" not in cluster.node("n1")["reason"], cluster.node("n1"))
         expect(process_lives(pids["quiet"]), "a child was ended that has nothing to do with it")
     cluster.wait_state("stopped", "stopped", seconds=30 * cluster.slow)
-    wait_until("what had crashed runs again", lambda: cluster.child("crashed")["pid"] not in (None, pids["crashed"]), 60 * cluster.slow)
-    expect_equal(cluster.child("quiet")["pid"], pids["quiet"], "the process of a child that has nothing to do with it")
+    wait_until(
+        "what had crashed runs again",
+        lambda: cluster.child("crashed")["pid"] not in (None, pids["crashed"]),
+        60 * cluster.slow,
+    )
+    expect_equal(
+        cluster.child("quiet")["pid"],
+        pids["quiet"],
+        "the process of a child that has nothing to do with it",
+    )
 
 
 @scenario(servers=1, agents=1, seconds=120)
 def a_slow_disk_slows_a_burst_of_starts_and_fails_none(cluster):
-    steering, slow, other_files, count = os.path.join(cluster.directory, "steering"), 5, 8, 40  # see failing_disk.c
+    steering, slow, other_files, count = (
+        os.path.join(cluster.directory, "steering"),
+        5,
+        8,
+        40,
+    )  # see failing_disk.c
     with open(steering, "wb") as file:
-        file.write(struct.pack("=4I", slow, other_files, 0, 2 ** 31).ljust(4096, b"\0"))
+        file.write(struct.pack("=4I", slow, other_files, 0, 2**31).ljust(4096, b"\0"))
     cluster.stop()
-    cluster.programs["dev"].environment = {"LD_PRELOAD": os.path.join(cluster.build, "tests/system/torture/failing_disk.so"),
-                                           "BROOD_FAILING_DISK": steering, "BROOD_FAILING_DISK_DIR": os.path.join(cluster.data, "agent-n1")}
+    cluster.programs["dev"].environment = {
+        "LD_PRELOAD": os.path.join(cluster.build, "tests/system/torture/failing_disk.so"),
+        "BROOD_FAILING_DISK": steering,
+        "BROOD_FAILING_DISK_DIR": os.path.join(cluster.data, "agent-n1"),
+    }
     cluster.start()
-    cluster.apply([{"name": "once", "count": count, "command": ["/bin/sleep", "100000"], "restart": "temporary"}])
-    wait_until("each runs or has failed", lambda: all(child["state"] in ("running", "failed") for child in cluster.children()), 60 * cluster.slow, 0.1)
-    expect_equal([child["reason"] for child in cluster.children("state=failed")][:1], [], "reasons of failures")
+    cluster.apply(
+        [
+            {
+                "name": "once",
+                "count": count,
+                "command": ["/bin/sleep", "100000"],
+                "restart": "temporary",
+            }
+        ]
+    )
+    wait_until(
+        "each runs or has failed",
+        lambda: all(child["state"] in ("running", "failed") for child in cluster.children()),
+        60 * cluster.slow,
+        0.1,
+    )
+    expect_equal(
+        [child["reason"] for child in cluster.children("state=failed")][:1],
+        [],
+        "reasons of failures",
+    )
     with open(os.path.join(cluster.data, "agent-n1.log"), encoding="utf-8") as file:
         said = file.read()
-    expect(said.index("state=running") < said.rindex("start name="), "the agent heard nothing before it had started them all")
+    expect(
+        said.index("state=running") < said.rindex("start name="),
+        "the agent heard nothing before it had started them all",
+    )
     with open(steering, "rb") as file:
         expect(struct.unpack_from("=I", file.read(), 16)[0] >= count, "the disk was not slow")
 
@@ -150,22 +226,46 @@ def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(clus
     if disk is None:
         remark("a disk of its own cannot be had here")
         return
-    count, gate, done = 1000, os.path.join(cluster.directory, "gate"), os.path.join(cluster.directory, "done")
+    count, gate, done = (
+        1000,
+        os.path.join(cluster.directory, "gate"),
+        os.path.join(cluster.directory, "done"),
+    )
     script = 'flock -s "$1" cat "$1"; echo >>"$2"; exec sleep 100000'
     with open(gate, "wb") as closed, open(done, "wb"):
         closed.write(b"line\n" * 40000)
         closed.flush()
         fcntl.flock(closed, fcntl.LOCK_EX)
-        cluster.apply([{"name": "loud", "count": count, "command": ["/bin/sh", "-c", script, "sh", gate, done]}])
+        cluster.apply(
+            [
+                {
+                    "name": "loud",
+                    "count": count,
+                    "command": ["/bin/sh", "-c", script, "sh", gate, done],
+                }
+            ]
+        )
         pids = {child["pid"] for child in cluster.wait_all_running(count, 90)}
         agent = cluster.pid("agent-n1")
         before_mib = peak_memory_mib(agent)
         with frozen(disk):
             end = time.monotonic() + max(STILL_SECONDS, 2 * cluster.lease_ms / 1000)
             fcntl.flock(closed, fcntl.LOCK_UN)
-            wait_until("an alarm names the disk", lambda: any(
-                "writing the output of" in alarm["detail"] for alarm in cluster.get("/v1/cluster").json["alarms"]), 30 * cluster.slow, 0.2)
-            wait_until("all have written everything", lambda: os.path.getsize(done) >= count, 90 * cluster.slow, 0.2)
+            wait_until(
+                "an alarm names the disk",
+                lambda: any(
+                    "writing the output of" in alarm["detail"]
+                    for alarm in cluster.get("/v1/cluster").json["alarms"]
+                ),
+                30 * cluster.slow,
+                0.2,
+            )
+            wait_until(
+                "all have written everything",
+                lambda: os.path.getsize(done) >= count,
+                90 * cluster.slow,
+                0.2,
+            )
             time.sleep(max(0, end - time.monotonic()))
             expect_equal(cluster.node("n1")["state"], "ready", "the node's state")
     expect(all(process_lives(pid) for pid in pids), "a child was ended")
@@ -191,12 +291,19 @@ def an_agent_replaces_its_dead_warden_although_a_reader_of_logs_hangs(cluster):
             os.close(os.open(os.path.join(logs, "output.log"), os.O_WRONLY | os.O_NONBLOCK))
             return True
         return False
-    with contextlib.closing(http.client.HTTPConnection(cluster.url(1).removeprefix("http://"))) as connection:
+
+    with contextlib.closing(
+        http.client.HTTPConnection(cluster.url(1).removeprefix("http://"))
+    ) as connection:
         connection.request("GET", "/v1/children/web/logs")
         wait_until("the agent reads the log", has_reader, 15 * cluster.slow)
         agent = cluster.pid("agent-n1")
         cluster.kill("warden-n1", signal.SIGKILL)
-        wait_until("the child runs again", lambda: cluster.child("web")["pid"] not in (None, pid), 15 * cluster.slow)
+        wait_until(
+            "the child runs again",
+            lambda: cluster.child("web")["pid"] not in (None, pid),
+            15 * cluster.slow,
+        )
         expect_equal(cluster.pid("warden-n1"), agent, "the new warden")
 
 
@@ -211,13 +318,34 @@ def a_program_that_cannot_be_opened_holds_up_its_own_start_and_check_alone(clust
         fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # which is ignored
         fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
         end = time.monotonic() + STILL_SECONDS
-        cluster.put({"name": "late", "command": ["remote", "-c", "exec sleep 1000"], "env": env}, wait=None)
-        cluster.put({"name": "checked", "command": ["sleep", "1000"], "env": env,
-                     "ready": {"type": "command", "command": ["remote", "-c", ":"], "timeout_ms": 600000}}, wait=None)
-        wait_until("the program is being opened", lambda: fcntl.fcntl(file, fcntl.F_GETLEASE) != fcntl.F_WRLCK, 15 * cluster.slow)
+        cluster.put(
+            {"name": "late", "command": ["remote", "-c", "exec sleep 1000"], "env": env}, wait=None
+        )
+        cluster.put(
+            {
+                "name": "checked",
+                "command": ["sleep", "1000"],
+                "env": env,
+                "ready": {
+                    "type": "command",
+                    "command": ["remote", "-c", ":"],
+                    "timeout_ms": 600000,
+                },
+            },
+            wait=None,
+        )
+        wait_until(
+            "the program is being opened",
+            lambda: fcntl.fcntl(file, fcntl.F_GETLEASE) != fcntl.F_WRLCK,
+            15 * cluster.slow,
+        )
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
         time.sleep(max(0, end - time.monotonic()))
-        expect_equal([cluster.child(name)["state"] for name in ("late", "checked")], ["starting"] * 2, "those that wait")
+        expect_equal(
+            [cluster.child(name)["state"] for name in ("late", "checked")],
+            ["starting"] * 2,
+            "those that wait",
+        )
         expect(not cluster.node("n1")["set_aside"], cluster.node("n1"))
     cluster.wait_all_running(4)
     expect(process_lives(steady), "a child was ended that has nothing to do with it")
@@ -240,12 +368,21 @@ enum nss_status _nss_away_initgroups_dyn(const char *user, gid_t group, long *st
 def with_silent_directory_server(cluster, seconds):
     """Starts the cluster anew where groups come from a server as well that answers so late. False: that cannot be had here."""
     new_mounts = 0x20000
-    if os.geteuid() != 0 or shutil.which("cc") is None or ctypes.CDLL(None).unshare(new_mounts) != 0:
+    if (
+        os.geteuid() != 0
+        or shutil.which("cc") is None
+        or ctypes.CDLL(None).unshare(new_mounts) != 0
+    ):
         return False
     cluster.stop()
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
     module = os.path.join(cluster.directory, "libnss_away.so.2")
-    subprocess.run(["cc", "-shared", "-fPIC", "-x", "c", "-o", module, "-"], input=AWAY % seconds, text=True, check=True)
+    subprocess.run(
+        ["cc", "-shared", "-fPIC", "-x", "c", "-o", module, "-"],
+        input=AWAY % seconds,
+        text=True,
+        check=True,
+    )
     services = os.path.join(cluster.directory, "nsswitch.conf")
     with open(services, "w", encoding="ascii") as file:
         file.write("passwd: files\ngroup: files away\nhosts: files dns\n")
@@ -266,11 +403,30 @@ def a_silent_directory_server_holds_up_the_starts_that_need_it_alone(cluster):
     for name in ("late", "given-up"):
         cluster.put({"name": name, "command": ["/bin/sleep", "1000"], "user": "daemon"}, wait=None)
     cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
-    expect_equal(cluster.child("late")["state"], "starting", "the one that waits, when another one runs already")
+    expect_equal(
+        cluster.child("late")["state"],
+        "starting",
+        "the one that waits, when another one runs already",
+    )
     expect_equal(cluster.child("late")["incarnation"] or 0, 0, "the starts of the one that waits")
-    wait_until("an alarm says what is waited for", lambda: any(
-        "looking up user 'daemon'" in alarm["detail"] for alarm in cluster.get("/v1/cluster").json["alarms"]), seconds, 0.1)
+    wait_until(
+        "an alarm says what is waited for",
+        lambda: any(
+            "looking up user 'daemon'" in alarm["detail"]
+            for alarm in cluster.get("/v1/cluster").json["alarms"]
+        ),
+        seconds,
+        0.1,
+    )
     cluster.ask("POST", "/v1/children/given-up/stop?wait=stopped", {}, status=(200, 202))
-    expect_equal(cluster.child("late")["state"], "starting", "the one that waits, when the other one has been stopped")
+    expect_equal(
+        cluster.child("late")["state"],
+        "starting",
+        "the one that waits, when the other one has been stopped",
+    )
     cluster.wait_state("late", "running", seconds=seconds + 20)
-    expect_equal(cluster.child("steady")["pid"], steady["pid"], "the process of a child that has nothing to do with it")
+    expect_equal(
+        cluster.child("steady")["pid"],
+        steady["pid"],
+        "the process of a child that has nothing to do with it",
+    )

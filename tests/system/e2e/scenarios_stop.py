@@ -18,7 +18,11 @@ def worker(cluster, name, seconds):
 
 def put_working(cluster, name, script, **fields):
     cluster.put({"name": name, "command": ["/bin/bash", "-c", script], **fields})
-    wait_until(f"{name} works", lambda: "working" in cluster.get(f"/v1/children/{name}/logs").text, 20 * cluster.slow)
+    wait_until(
+        f"{name} works",
+        lambda: "working" in cluster.get(f"/v1/children/{name}/logs").text,
+        20 * cluster.slow,
+    )
 
 
 @scenario(servers=1, agents=1, seconds=90)
@@ -28,7 +32,9 @@ def a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
         script, note = worker(cluster, name, 0.3)
         with open(f"{note}.sh", "w") as file:
             file.write(script)
-        put_working(cluster, name, f"{before}bash {note}.sh; echo the worker has ended", shutdown_ms=8000)
+        put_working(
+            cluster, name, f"{before}bash {note}.sh; echo the worker has ended", shutdown_ms=8000
+        )
         cluster.ask("POST", f"/v1/children/{name}/stop?wait=stopped", {})
         expect(os.path.exists(note), f"{name}: the work was not saved")
         expect_equal(cluster.child(name)["reason"], "it was asked to stop", "reason")
@@ -42,23 +48,48 @@ def a_stop_that_had_to_kill_is_no_good_stop(cluster):
         put_working(cluster, f"slow-{command}", script, shutdown_ms=300)
         done = cluster.run(command, f"slow-{command}")
         expect_equal(done.returncode, 11, f"exit code of brood {command}")
-        expect("did not end within 300 ms after SIGTERM" in done.stderr, f"brood {command} says: {done.stderr}")
+        expect(
+            "did not end within 300 ms after SIGTERM" in done.stderr,
+            f"brood {command} says: {done.stderr}",
+        )
         if command == "stop":
             child = cluster.child("slow-stop")
-            expect_equal((child["state"], child["failure"]), ("stopped", "stop_timeout"), "what is shown of it")
+            expect_equal(
+                (child["state"], child["failure"]),
+                ("stopped", "stop_timeout"),
+                "what is shown of it",
+            )
             expect("was killed" in child["reason"], child["reason"])
-    expect_equal(len([event for event in cluster.events() if event["type"] == "killed"]), 3, "events")
-    expect("brood_stops_killed_total 3" in cluster.get("/metrics").text, "the metric does not count them")
+    expect_equal(
+        len([event for event in cluster.events() if event["type"] == "killed"]), 3, "events"
+    )
+    expect(
+        "brood_stops_killed_total 3" in cluster.get("/metrics").text,
+        "the metric does not count them",
+    )
 
 
 @scenario(servers=1, agents=1, seconds=60)
 def a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
     detach = "setsid" if cluster.has_cgroups() else ""  # only a cgroup finds it in another session
-    script = f"{detach} sleep 1000 & echo $!; until grep -qx sleep /proc/$!/comm; do sleep 0.02; done"
-    cluster.put({"name": "daemon", "command": ["/bin/sh", "-c", script], "restart": "transient"}, wait=None)
+    script = (
+        f"{detach} sleep 1000 & echo $!; until grep -qx sleep /proc/$!/comm; do sleep 0.02; done"
+    )
+    cluster.put(
+        {"name": "daemon", "command": ["/bin/sh", "-c", script], "restart": "transient"}, wait=None
+    )
     child = cluster.wait_state("daemon", "completed", seconds=20 * cluster.slow)
-    expect("must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"], child["reason"])
-    pid = int(wait_until("its output is read", lambda: cluster.get("/v1/children/daemon/logs").text.split(), 10 * cluster.slow)[-1])
+    expect(
+        "must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"],
+        child["reason"],
+    )
+    pid = int(
+        wait_until(
+            "its output is read",
+            lambda: cluster.get("/v1/children/daemon/logs").text.split(),
+            10 * cluster.slow,
+        )[-1]
+    )
     expect(not process_lives(pid), "it lives on")
 
 
@@ -68,15 +99,38 @@ def who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluster):
     script, note = worker(cluster, "old", 33)
     put_working(cluster, "old", script, shutdown_ms=100000)
     late = ["/bin/sh", "-c", 'test $(($(date +%s) - $(stat -c %Y "$BROOD_DATA_DIR"/begun))) -ge 33']
-    slow = {"command": ["/bin/sh", "-c", 'touch "$BROOD_DATA_DIR"/begun; exec sleep 100000'],
-            "ready": {"type": "command", "command": late, "timeout_ms": 90000}}
-    never = {"command": ["/bin/sleep", "100000"], "ready": {"type": "command", "command": ["/bin/false"], "timeout_ms": 12000}}
+    slow = {
+        "command": ["/bin/sh", "-c", 'touch "$BROOD_DATA_DIR"/begun; exec sleep 100000'],
+        "ready": {"type": "command", "command": late, "timeout_ms": 90000},
+    }
+    never = {
+        "command": ["/bin/sleep", "100000"],
+        "ready": {"type": "command", "command": ["/bin/false"], "timeout_ms": 12000},
+    }
     cluster.put({"name": "slow-1", **slow}, wait=None)
     with concurrent.futures.ThreadPoolExecutor() as threads:
-        replaced = threads.submit(cluster.run, "run", "old", "--shutdown", "100s", "--", "/bin/sleep", "100000", timeout=90)
+        replaced = threads.submit(
+            cluster.run,
+            "run",
+            "old",
+            "--shutdown",
+            "100s",
+            "--",
+            "/bin/sleep",
+            "100000",
+            timeout=90,
+        )
         restarted = threads.submit(cluster.run, "restart", "slow-1", timeout=90)
-        in_vain = threads.submit(cluster.request, "PUT", "/v1/children/never?wait=running", {"name": "never", **never}, timeout=90)
-        answer = cluster.request("PUT", "/v1/children/slow-2?wait=running", {"name": "slow-2", **slow}, timeout=90)
+        in_vain = threads.submit(
+            cluster.request,
+            "PUT",
+            "/v1/children/never?wait=running",
+            {"name": "never", **never},
+            timeout=90,
+        )
+        answer = cluster.request(
+            "PUT", "/v1/children/slow-2?wait=running", {"name": "slow-2", **slow}, timeout=90
+        )
     for command, done in (("run", replaced.result()), ("restart", restarted.result())):
         expect_equal(done.returncode, 0, f"exit code of {command}: {done.stdout}{done.stderr}")
     expect(os.path.exists(note), "the old one was killed")
@@ -116,7 +170,17 @@ time.sleep(%f)
 @scenario(servers=1, agents=1, seconds=60)
 def a_daemon_that_asks_for_more_time_to_stop_is_not_killed(cluster):
     seconds = 2 * cluster.slow
-    cluster.put({"name": "db", "command": [sys.executable, "-c", EXTENDER % (seconds + 1)], "ready": {"type": "notify"},
-                 "shutdown_ms": int(seconds * 1000)})
+    cluster.put(
+        {
+            "name": "db",
+            "command": [sys.executable, "-c", EXTENDER % (seconds + 1)],
+            "ready": {"type": "notify"},
+            "shutdown_ms": int(seconds * 1000),
+        }
+    )
     done = cluster.run("stop", "db")
-    expect_equal((done.returncode, cluster.child("db")["last_exit"]["code"]), (0, 0), "exit codes of brood stop and of the child")
+    expect_equal(
+        (done.returncode, cluster.child("db")["last_exit"]["code"]),
+        (0, 0),
+        "exit codes of brood stop and of the child",
+    )

@@ -14,7 +14,16 @@ import threading
 import time
 
 from closed import Authority
-from harness import call, expect, expect_equal, free_port, isolate_mounts, remark, scenario, wait_until
+from harness import (
+    call,
+    expect,
+    expect_equal,
+    free_port,
+    isolate_mounts,
+    remark,
+    scenario,
+    wait_until,
+)
 from programs import Program, Server, connect, exchange
 from writer import NOWHERE
 
@@ -32,26 +41,58 @@ def https(address, context):
 
 
 def expect_answer(connection, path, status, words="", method="GET", **headers):
-    answer = exchange(connection, method, path, headers={name.replace("_", "-"): value for name, value in headers.items()})
-    expect(answer.status == status and words in answer.text, f"{method} {path} {headers}: expected {status} '{words}', got {answer}")
+    answer = exchange(
+        connection,
+        method,
+        path,
+        headers={name.replace("_", "-"): value for name, value in headers.items()},
+    )
+    expect(
+        answer.status == status and words in answer.text,
+        f"{method} {path} {headers}: expected {status} '{words}', got {answer}",
+    )
 
 
 def expect_refused(cluster, words, *arguments, wrapper=()):
-    done = subprocess.run([*wrapper, cluster.brood, *arguments], capture_output=True, text=True, timeout=30 * cluster.slow, check=False)
-    expect(done.returncode > 0 and words in done.stderr and done.stderr.count("\n") == 1,
-           f"{arguments}: expected one line with '{words}', got {done.returncode} {done.stderr!r}")
+    done = subprocess.run(
+        [*wrapper, cluster.brood, *arguments],
+        capture_output=True,
+        text=True,
+        timeout=30 * cluster.slow,
+        check=False,
+    )
+    expect(
+        done.returncode > 0 and words in done.stderr and done.stderr.count("\n") == 1,
+        f"{arguments}: expected one line with '{words}', got {done.returncode} {done.stderr!r}",
+    )
 
 
 def shifted(cluster, seconds):
     """A command that runs its arguments with the time of day off by so much."""
     step = pathlib.Path(cluster.directory, "step")
     step.write_text(str(seconds))
-    return ["env", f"LD_PRELOAD={cluster.build}/tests/system/partitions/clock.so", f"BROOD_CLOCK_STEP={step}", "ASAN_OPTIONS=verify_asan_link_order=0"]
+    return [
+        "env",
+        f"LD_PRELOAD={cluster.build}/tests/system/partitions/clock.so",
+        f"BROOD_CLOCK_STEP={step}",
+        "ASAN_OPTIONS=verify_asan_link_order=0",
+    ]
 
 
 def issue_shifted(cluster, seconds, name):
     """A client's certificate for one day, which begins so many seconds from now."""
-    call(*shifted(cluster, seconds), cluster.brood, "tls", "cert", "--dir", cluster.authority.directory, "--client", name, "--days", "1")
+    call(
+        *shifted(cluster, seconds),
+        cluster.brood,
+        "tls",
+        "cert",
+        "--dir",
+        cluster.authority.directory,
+        "--client",
+        name,
+        "--days",
+        "1",
+    )
     return cluster.authority.files("client", name)
 
 
@@ -64,27 +105,52 @@ def alarms(cluster):
 
 
 def cpu_s(program):
-    fields = pathlib.Path(f"/proc/{program.process.pid}/stat").read_text().rpartition(")")[2].split()
+    fields = (
+        pathlib.Path(f"/proc/{program.process.pid}/stat").read_text().rpartition(")")[2].split()
+    )
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def check_protocol(cluster):
     for address in (cluster.address(), agent_address(cluster, "n1")):
-        answer = exchange(http.client.HTTPConnection(address, timeout=60), "PUT", "/v1/children/plain", {"pad": "x" * 100000})
-        expect(answer.status == 400 and "https://" in answer.json["detail"], f"plain HTTP: {answer}")
+        answer = exchange(
+            http.client.HTTPConnection(address, timeout=60),
+            "PUT",
+            "/v1/children/plain",
+            {"pad": "x" * 100000},
+        )
+        expect(
+            answer.status == 400 and "https://" in answer.json["detail"], f"plain HTTP: {answer}"
+        )
     expect_refused(cluster, "speaks TLS", "-s", f"http://{cluster.address()}", "ps")
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         context, session = cluster.authority.context(), None
         context.maximum_version = version
         for resumed in (False, True):
-            with context.wrap_socket(dial(cluster.address()), server_hostname="localhost", session=session) as stream:
+            with context.wrap_socket(
+                dial(cluster.address()), server_hostname="localhost", session=session
+            ) as stream:
                 stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                expect(stream.recv(1000).startswith(b"HTTP/1.1 200"), f"no answer with {version.name}")
+                expect(
+                    stream.recv(1000).startswith(b"HTTP/1.1 200"), f"no answer with {version.name}"
+                )
                 expect_equal(stream.session_reused, resumed, f"resumption with {version.name}")
                 session = stream.session
     for version, code in (("-tls1_1", 1), ("-tls1_2", 0)):
-        done = subprocess.run(["openssl", "s_client", version, "-cipher", "ALL:@SECLEVEL=0", "-connect", cluster.address()],
-                              input=b"", capture_output=True, check=False)
+        done = subprocess.run(
+            [
+                "openssl",
+                "s_client",
+                version,
+                "-cipher",
+                "ALL:@SECLEVEL=0",
+                "-connect",
+                cluster.address(),
+            ],
+            input=b"",
+            capture_output=True,
+            check=False,
+        )
         expect_equal(done.returncode, code, f"exit code of s_client {version}")
 
 
@@ -113,10 +179,15 @@ def check_client_certificates(cluster, foreign):
         file.write(pathlib.Path(authority.ca).read_text() * 8)
     # The status at a server's /livez, and at an agent's route for logs.
     for files, of_server, of_agent, words in (
-            (authority.files("server", 1), 200, 404, ""), (authority.files("agent", "n1"), 200, 403, ""), ((), 200, 401, ""),
-            (authority.issue("client", "server-1"), 200, 403, ""), (foreign.issue("server", 1), 401, 401, "no authority"),
-            (issue_shifted(cluster, -YEAR_S, "old"), 401, 401, "the clock here says"),
-            (issue_shifted(cluster, YEAR_S, "early"), 401, 401, "not valid yet"), (long_chain, 401, 401, "more than 8")):
+        (authority.files("server", 1), 200, 404, ""),
+        (authority.files("agent", "n1"), 200, 403, ""),
+        ((), 200, 401, ""),
+        (authority.issue("client", "server-1"), 200, 403, ""),
+        (foreign.issue("server", 1), 401, 401, "no authority"),
+        (issue_shifted(cluster, -YEAR_S, "old"), 401, 401, "the clock here says"),
+        (issue_shifted(cluster, YEAR_S, "early"), 401, 401, "not valid yet"),
+        (long_chain, 401, 401, "more than 8"),
+    ):
         context = authority.context(*files)
         expect_answer(https(cluster.address(), context), "/livez", of_server, words)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -130,42 +201,98 @@ def check_own_files(cluster, foreign):
     good, key = authority.files("server", 1)
     cut, large = (pathlib.Path(cluster.directory, name) for name in ("cut.pem", "large.pem"))
     cut.write_text(pathlib.Path(good).read_text()[:300])
-    large.write_text(pathlib.Path(good).read_text() + "\n" * 2 ** 20)
+    large.write_text(pathlib.Path(good).read_text() + "\n" * 2**20)
 
     def flags(certificate, key):
         return ["--tls-ca", authority.ca, "--tls-cert", certificate, "--tls-key", key]
 
-    for words, files in (("holds no certificate", (cut, key)), ("is larger than", (large, key)), ("holds no key", (good, good)),
-                         ("does not belong", (good, foreign.files("server", 1)[1])), ("no authority", foreign.files("server", 1)),
-                         ("not for its id", authority.issue("server", 2)), ("not for its id", authority.issue("agent", "server-1"))):
+    for words, files in (
+        ("holds no certificate", (cut, key)),
+        ("is larger than", (large, key)),
+        ("holds no key", (good, good)),
+        ("does not belong", (good, foreign.files("server", 1)[1])),
+        ("no authority", foreign.files("server", 1)),
+        ("not for its id", authority.issue("server", 2)),
+        ("not for its id", authority.issue("agent", "server-1")),
+    ):
         expect_refused(cluster, words, *server, "127.0.0.1:1", *flags(*files))
     expect_refused(cluster, "--host 127.0.0.9", *server, "127.0.0.9:1", *flags(good, key))
     expect_refused(cluster, "n1.agent.brood", *agent, *flags(*authority.issue("agent", "n2")))
     for seconds in (YEAR_S, -YEAR_S):
-        expect_refused(cluster, "the clock here says", *server, "127.0.0.1:1", *flags(good, key), wrapper=shifted(cluster, seconds))
-        expect_refused(cluster, "clock", "-s", cluster.url(), "--cacert", authority.ca, "ps", wrapper=shifted(cluster, seconds))
+        expect_refused(
+            cluster,
+            "the clock here says",
+            *server,
+            "127.0.0.1:1",
+            *flags(good, key),
+            wrapper=shifted(cluster, seconds),
+        )
+        expect_refused(
+            cluster,
+            "clock",
+            "-s",
+            cluster.url(),
+            "--cacert",
+            authority.ca,
+            "ps",
+            wrapper=shifted(cluster, seconds),
+        )
     for more in ([], ["--insecure=false"]):
         expect_refused(cluster, "or --insecure", *server, "192.0.2.1:1", *more)
         expect_refused(cluster, "or --insecure", *agent, "--http", "0.0.0.0:0", *more)
-    for url, *trust in ([cluster.url()], [cluster.url(), "--cacert", foreign.ca], [f"https://other.localhost:{cluster.port}", "--cacert", authority.ca]):
+    for url, *trust in (
+        [cluster.url()],
+        [cluster.url(), "--cacert", foreign.ca],
+        [f"https://other.localhost:{cluster.port}", "--cacert", authority.ca],
+    ):
         expect_refused(cluster, "its certificate is not", "-s", url, *trust, "ps")
-    for words, *arguments in (("never replaced", "ca"), ("give one of", "cert"), ("a name has", "cert", "--agent", "../x"),
-                              ("only for --server", "cert", "--agent", "n1", "--host", "127.0.0.1"),
-                              ("for roles", "cert", "--server", "3", "--host", "server-1.brood")):
+    for words, *arguments in (
+        ("never replaced", "ca"),
+        ("give one of", "cert"),
+        ("a name has", "cert", "--agent", "../x"),
+        ("only for --server", "cert", "--agent", "n1", "--host", "127.0.0.1"),
+        ("for roles", "cert", "--server", "3", "--host", "server-1.brood"),
+    ):
         expect_refused(cluster, words, "tls", *arguments, "--dir", authority.directory)
-    expect_equal({entry.stat().st_mode & 0o777 for entry in os.scandir(authority.directory)}, {0o600}, "modes of the files")
+    expect_equal(
+        {entry.stat().st_mode & 0o777 for entry in os.scandir(authority.directory)},
+        {0o600},
+        "modes of the files",
+    )
 
 
 def check_other_node(cluster):
     """A node with a good certificate claims the name, and then the port, of n1."""
-    other = https(cluster.address(), cluster.authority.context(*cluster.authority.issue("agent", "n2")))
+    other = https(
+        cluster.address(), cluster.authority.context(*cluster.authority.issue("agent", "n2"))
+    )
     for forwarded in ({}, {"X_Brood_Forwarded": "1"}):
-        expect_answer(other, "/v1/agents/n1/assignments", 403, X_Brood_Certificate="n1.agent.brood 1 9999999999", **forwarded)
-    cluster.put({"name": "lure", "command": ["/bin/true"], "placement": {"require": ["lure == yes"]}}, wait=None)
-    registration = {"id": "x", "boot_id": "x", "labels": {"lure": "yes"}, "http": agent_address(cluster, "n1"), "http_key": "A" * 43 + "="}
+        expect_answer(
+            other,
+            "/v1/agents/n1/assignments",
+            403,
+            X_Brood_Certificate="n1.agent.brood 1 9999999999",
+            **forwarded,
+        )
+    cluster.put(
+        {"name": "lure", "command": ["/bin/true"], "placement": {"require": ["lure == yes"]}},
+        wait=None,
+    )
+    registration = {
+        "id": "x",
+        "boot_id": "x",
+        "labels": {"lure": "yes"},
+        "http": agent_address(cluster, "n1"),
+        "http_key": "A" * 43 + "=",
+    }
     session = exchange(other, "PUT", "/v1/agents/n2", registration).json["session"]
-    wait_until("the server refuses a port that lacks the registered key", lambda: exchange(other, "POST", "/v1/agents/n2/lease", {"session": session}) and
-               "pinned" in cluster.get("/v1/children/lure/logs").text, 10 * cluster.slow, 0.1)
+    wait_until(
+        "the server refuses a port that lacks the registered key",
+        lambda: exchange(other, "POST", "/v1/agents/n2/lease", {"session": session})
+        and "pinned" in cluster.get("/v1/children/lure/logs").text,
+        10 * cluster.slow,
+        0.1,
+    )
 
 
 def begin_handshake(cluster, address):
@@ -186,25 +313,60 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     check_client_certificates(cluster, foreign)
     check_own_files(cluster, foreign)
 
-    waiting = [begin_handshake(cluster, address) for address in (cluster.address(), agent_address(cluster, "n1"))]
+    waiting = [
+        begin_handshake(cluster, address)
+        for address in (cluster.address(), agent_address(cluster, "n1"))
+    ]
     begun, used = time.monotonic(), cpu_s(cluster.server(1))
-    kept = https(cluster.address(), cluster.authority.context(*issue_shifted(cluster, int(1 + 2 * cluster.slow) - 86400, "brief")))
+    kept = https(
+        cluster.address(),
+        cluster.authority.context(
+            *issue_shifted(cluster, int(1 + 2 * cluster.slow) - 86400, "brief")
+        ),
+    )
     expect_answer(kept, "/livez", 200)
     expect_equal(alarms(cluster), {}, "alarms")
     cluster.authority.issue("agent", "n1", "--days", "20")
     cluster.authority.issue("server", 1, "--days", "10")
-    wait_until("a certificate expires on an open connection", lambda: exchange(kept, "GET", "/livez").status == 401, 10 * cluster.slow, 0.2)
-    expect(cpu_s(cluster.server(1)) - used < 0.25 * (time.monotonic() - begun), "the server is busy while it waits for a handshake")
-    wait_until("both ends are alarms", lambda: set(alarms(cluster)) == {"certificate_expires", "agent_certificate_expires"}, 10 * cluster.slow, 0.1)
-    expect_equal(cluster.server(1).metrics("brood_certificate_days_left", "brood_agent_certificate_days_left"), (10, 20), "days left")
+    wait_until(
+        "a certificate expires on an open connection",
+        lambda: exchange(kept, "GET", "/livez").status == 401,
+        10 * cluster.slow,
+        0.2,
+    )
+    expect(
+        cpu_s(cluster.server(1)) - used < 0.25 * (time.monotonic() - begun),
+        "the server is busy while it waits for a handshake",
+    )
+    wait_until(
+        "both ends are alarms",
+        lambda: set(alarms(cluster)) == {"certificate_expires", "agent_certificate_expires"},
+        10 * cluster.slow,
+        0.1,
+    )
+    expect_equal(
+        cluster.server(1).metrics(
+            "brood_certificate_days_left", "brood_agent_certificate_days_left"
+        ),
+        (10, 20),
+        "days left",
+    )
 
     check_other_node(cluster)
 
     os.truncate(cluster.authority.files("server", 1)[0], 300)
-    wait_until("a cut file is refused", lambda: "holds no certificate" in alarms(cluster).get("credentials_refused", "") and
-               re.search("HTTPS keeps.*holds no certificate", cluster.server(1).said()), 10 * cluster.slow, 0.1)
+    wait_until(
+        "a cut file is refused",
+        lambda: "holds no certificate" in alarms(cluster).get("credentials_refused", "")
+        and re.search("HTTPS keeps.*holds no certificate", cluster.server(1).said()),
+        10 * cluster.slow,
+        0.1,
+    )
     expect_equal(cluster.server(1).get("/livez").status, 200, "status on a new connection")
-    waiting += [begin_handshake(cluster, address) for address in (cluster.address(), agent_address(cluster, "n1"))]
+    waiting += [
+        begin_handshake(cluster, address)
+        for address in (cluster.address(), agent_address(cluster, "n1"))
+    ]
     for program in reversed(cluster.programs.values()):
         expect_equal(program.stop(), 0, f"exit code of {program.name}, with a handshake under way")
 
@@ -218,32 +380,74 @@ def who_is_given_a_ca_trusts_none_of_the_systems(cluster):
     call("cp", cluster.authority.ca, "/etc/ssl/certs/ca-certificates.crt")
     del cluster.environment["BROOD_CACERT"]
     expect_equal(cluster.run("ps").returncode, 0, "exit code with the system's CAs")
-    cluster.environment["BROOD_CACERT"] = Authority(cluster.brood, os.path.join(cluster.directory, "foreign")).ca
+    cluster.environment["BROOD_CACERT"] = Authority(
+        cluster.brood, os.path.join(cluster.directory, "foreign")
+    ).ca
     done = cluster.run("ps")
-    expect(done.returncode != 0 and "its certificate is not" in done.stderr, f"with another CA: exit code {done.returncode}: {done.stderr}")
+    expect(
+        done.returncode != 0 and "its certificate is not" in done.stderr,
+        f"with another CA: exit code {done.returncode}: {done.stderr}",
+    )
 
 
 @scenario(servers=1, agents=1)
 def every_route_refuses_a_foreign_host_or_origin(cluster):
-    paths = [re.sub(r"{\w+}", "x", path) for path in cluster.get("/openapi.json").json["paths"]] + ["/", "/app.js", "/none"]
+    paths = [re.sub(r"{\w+}", "x", path) for path in cluster.get("/openapi.json").json["paths"]] + [
+        "/",
+        "/app.js",
+        "/none",
+    ]
     server, agent = connect(cluster.address()), connect(cluster.node("n1")["http"])
     sources = (f"127.1.{i}.{k}" for i in range(256) for k in range(256))
-    for connection, path in [(server, path) for path in paths] + [(agent, LOGS), (agent, "/v1/messages")]:
-        for method in ("GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS", "PROPFIND", "MOVE"):
+    for connection, path in [(server, path) for path in paths] + [
+        (agent, LOGS),
+        (agent, "/v1/messages"),
+    ]:
+        for method in (
+            "GET",
+            "HEAD",
+            "PUT",
+            "POST",
+            "PATCH",
+            "DELETE",
+            "OPTIONS",
+            "PROPFIND",
+            "MOVE",
+        ):
             connection.close()
-            connection.source_address = (next(sources), 0)  # many refusals to one address would be slowed down
-            for headers in ({"Host": "other.example"}, {"Host": "127.0.0.1.other.example:80"}, {"Host": "lan", "Origin": "http://lan"},
-                            {"Origin": "http://127.0.0.1:1"}, {"Origin": "null"}, {"Sec_Fetch_Site": "same-site"}):
+            connection.source_address = (
+                next(sources),
+                0,
+            )  # many refusals to one address would be slowed down
+            for headers in (
+                {"Host": "other.example"},
+                {"Host": "127.0.0.1.other.example:80"},
+                {"Host": "lan", "Origin": "http://lan"},
+                {"Origin": "http://127.0.0.1:1"},
+                {"Origin": "null"},
+                {"Sec_Fetch_Site": "same-site"},
+            ):
                 expect_answer(connection, path, 403, method=method, **headers)
     for host in ("localhost:8080", "[::1]:1", "10.0.0.1"):
-        expect_answer(server, "/v1/nodes", 200, Host=host, Origin=f"http://{host}", Sec_Fetch_Site="same-origin")
+        expect_answer(
+            server,
+            "/v1/nodes",
+            200,
+            Host=host,
+            Origin=f"http://{host}",
+            Sec_Fetch_Site="same-origin",
+        )
     expect_answer(server, "/", 200, Sec_Fetch_Site="cross-site", Sec_Fetch_Dest="document")
     remark(f"{len(paths)} paths")
 
     proxied = Server(cluster, 1, cluster.address(2), [cluster.address(2)], "proxied")
     proxied.flags = ["--insecure", "--allow-host", "other.example"]
     cluster.programs[proxied.name] = proxied.start()
-    wait_until("--insecure is an alarm", lambda: '"insecure"' in proxied.get("/v1/cluster?stale").text, 10 * cluster.slow)
+    wait_until(
+        "--insecure is an alarm",
+        lambda: '"insecure"' in proxied.get("/v1/cluster?stale").text,
+        10 * cluster.slow,
+    )
     for host, status in (("Other.example:443", 200), ("another.example", 403)):
         expect_answer(connect(proxied.http), "/livez", status, Host=host)
 
@@ -256,12 +460,19 @@ def nothing_in_the_clear(cluster, words):
         yield
         return
     file = pathlib.Path(cluster.directory, "packets")
-    dump = Program(cluster, "tcpdump", ["tcpdump", "-i", "lo", "-Z", "root", "-B", "65536", "-U", "-w", file]).start()
+    dump = Program(
+        cluster, "tcpdump", ["tcpdump", "-i", "lo", "-Z", "root", "-B", "65536", "-U", "-w", file]
+    ).start()
     try:
         wait_until("tcpdump listens", lambda: "listening" in dump.said(), 10 * cluster.slow)
         yield
         exchange(http.client.HTTPConnection(cluster.address()), "GET", "/last-of-all")
-        wait_until("the last packet is recorded", lambda: b"last-of-all" in file.read_bytes(), 10 * cluster.slow, 0.2)
+        wait_until(
+            "the last packet is recorded",
+            lambda: b"last-of-all" in file.read_bytes(),
+            10 * cluster.slow,
+            0.2,
+        )
     finally:
         dump.end(signal.SIGINT)
     expect("\n0 packets dropped" in dump.said(), dump.said())
@@ -275,7 +486,13 @@ class SteadyWriter(threading.Thread):
 
     def __init__(self, address, name, rate):
         super().__init__(daemon=True, name=name)
-        self.address, self.rate, self.count, self.failures, self.ending = address, rate, 0, [], threading.Event()
+        self.address, self.rate, self.count, self.failures, self.ending = (
+            address,
+            rate,
+            0,
+            [],
+            threading.Event(),
+        )
         self.start()
 
     def run(self):
@@ -285,7 +502,12 @@ class SteadyWriter(threading.Thread):
             if self.count % 10 == 0:
                 connection.close()
             try:
-                answer = exchange(connection, "PUT", f"/v1/children/{self.name}", {"command": ["/bin/true", str(self.count)], **NOWHERE})
+                answer = exchange(
+                    connection,
+                    "PUT",
+                    f"/v1/children/{self.name}",
+                    {"command": ["/bin/true", str(self.count)], **NOWHERE},
+                )
                 expect(answer.status in (200, 201), repr(answer))
             except Exception as error:
                 self.failures.append(repr(error))
@@ -296,14 +518,36 @@ def many_writes(cluster):
     """Up to 2,000 a second at the leader, by wrk: Python's threads manage half of the thousand that are wanted."""
     script = pathlib.Path(cluster.directory, "writes.lua")
     body = json.dumps({"command": ["/bin/true", "%d"], **NOWHERE})
-    script.write_text(f"""n = 0
+    script.write_text(
+        f"""n = 0
         function delay() return {int(32 * cluster.slow ** 2)} end
-        function request() n = n + 1; return wrk.format("PUT", "/v1/children/private-many-" .. n % 100, nil, ([=[{body}]=]):format(n)) end""")
-    with subprocess.Popen(["wrk", "-t1", "-c64", "-d1h", "--timeout", "30s", "-s", script, "-H", "Content-Type: application/json",
-                           "-H", f"Authorization: Bearer {cluster.token}", cluster.url(cluster.wait_leader())],
-                          stdout=subprocess.PIPE, text=True) as wrk:
+        function request() n = n + 1; return wrk.format("PUT", "/v1/children/private-many-" .. n % 100, nil, ([=[{body}]=]):format(n)) end"""
+    )
+    with subprocess.Popen(
+        [
+            "wrk",
+            "-t1",
+            "-c64",
+            "-d1h",
+            "--timeout",
+            "30s",
+            "-s",
+            script,
+            "-H",
+            "Content-Type: application/json",
+            "-H",
+            f"Authorization: Bearer {cluster.token}",
+            cluster.url(cluster.wait_leader()),
+        ],
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as wrk:
         try:
-            wait_until("wrk writes", lambda: cluster.get("/v1/children/private-many-0").status == 200, 10 * cluster.slow)
+            wait_until(
+                "wrk writes",
+                lambda: cluster.get("/v1/children/private-many-0").status == 200,
+                10 * cluster.slow,
+            )
             yield
         finally:
             wrk.send_signal(signal.SIGINT)
@@ -319,18 +563,29 @@ def replace_all_certificates(cluster, new):
     def change(programs, action):
         def changes():
             return [program.said().count("HTTPS uses the new") for program in programs]
+
         before = changes()
         action()
-        wait_until("the new files are in force", lambda: all(map(int.__lt__, before, changes())), 10 * cluster.slow, 0.05)
+        wait_until(
+            "the new files are in force",
+            lambda: all(map(int.__lt__, before, changes())),
+            10 * cluster.slow,
+            0.05,
+        )
 
     def trust(*authorities):
         both = pathlib.Path(old.ca + ".new")
-        both.write_text("".join(pathlib.Path(authority.ca).read_text() for authority in authorities))
+        both.write_text(
+            "".join(pathlib.Path(authority.ca).read_text() for authority in authorities)
+        )
         both.rename(old.ca)
 
     change(cluster.programs.values(), lambda: trust(old, new))
     for name, program in cluster.programs.items():
-        change([program], lambda: list(map(os.rename, new.issue(*name.split("-")), old.files(*name.split("-")))))
+        change(
+            [program],
+            lambda: list(map(os.rename, new.issue(*name.split("-")), old.files(*name.split("-")))),
+        )
     change(cluster.programs.values(), lambda: trust(new))
 
 
@@ -338,15 +593,28 @@ def replace_all_certificates(cluster, new):
 def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
     new = Authority(cluster.brood, os.path.join(cluster.directory, "new"))
     cluster.context.load_verify_locations(new.ca)
-    stolen = https(cluster.address(), cluster.authority.context(*cluster.authority.issue("client", "thief")))
+    stolen = https(
+        cluster.address(), cluster.authority.context(*cluster.authority.issue("client", "thief"))
+    )
     names = [f"private-{number}" for number in cluster.numbers()]
-    with nothing_in_the_clear(cluster, ["private-", "/bin/true", "/v1/agents", "agent.brood", "Bearer", cluster.token]):
+    with nothing_in_the_clear(
+        cluster, ["private-", "/bin/true", "/v1/agents", "agent.brood", "Bearer", cluster.token]
+    ):
         for name in names:
             cluster.put(cluster.witness_spec(name))
-        cluster.put({"name": "talker", "channel": True, "command": ["/bin/sh", "-c", "echo private-output; exec cat <&$BROOD_CHANNEL_FD"]})
+        cluster.put(
+            {
+                "name": "talker",
+                "channel": True,
+                "command": ["/bin/sh", "-c", "echo private-output; exec cat <&$BROOD_CHANNEL_FD"],
+            }
+        )
         expect_answer(stolen, "/livez", 200)
         begun = time.monotonic()
-        writers = [SteadyWriter(cluster.address(1 + i % 3), f"private-load-{i}", 10 / cluster.slow) for i in range(6)]
+        writers = [
+            SteadyWriter(cluster.address(1 + i % 3), f"private-load-{i}", 10 / cluster.slow)
+            for i in range(6)
+        ]
         with many_writes(cluster):
             replace_all_certificates(cluster, new)
         for writer in writers:
@@ -355,35 +623,78 @@ def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
             writer.join()
         count = sum(writer.count for writer in writers)
         remark(f"{count / (time.monotonic() - begun):.0f} through all servers")
-        expect_equal([failure for writer in writers for failure in writer.failures][:3], [], "failed writes")
+        expect_equal(
+            [failure for writer in writers for failure in writer.failures][:3], [], "failed writes"
+        )
         expect_answer(stolen, "/livez", 401, "no authority")
 
         # Raft's connections outlast a change, so a restart shows that the new files are good there too.
         cluster.context = new.context()
         leader = cluster.server(cluster.wait_leader())
         follower = 1 + leader.number % 3
-        cluster.put({"name": "before", "command": ["/bin/true"], **NOWHERE}, wait=None, server=follower)
+        cluster.put(
+            {"name": "before", "command": ["/bin/true"], **NOWHERE}, wait=None, server=follower
+        )
         leader.end()
         # The follower's kept connections are dead. Nothing is sent on them, so the outcome is never unknown.
-        cluster.put({"name": "after", "command": ["/bin/true"], **NOWHERE}, wait=None, server=follower, status=(201, 503))
+        cluster.put(
+            {"name": "after", "command": ["/bin/true"], **NOWHERE},
+            wait=None,
+            server=follower,
+            status=(201, 503),
+        )
         cluster.start()
         for number in cluster.numbers():
-            done = cluster.run("send", "talker", json.dumps(f"private-message-{number}"), server=number)
+            done = cluster.run(
+                "send", "talker", json.dumps(f"private-message-{number}"), server=number
+            )
             expect_equal(done.returncode, 0, f"brood send ({done.stderr})")
-            wait_until("the message is in the output", lambda: f"private-message-{number}" in cluster.run("logs", "talker", server=number).stdout,
-                       10 * cluster.slow)
+            wait_until(
+                "the message is in the output",
+                lambda: f"private-message-{number}"
+                in cluster.run("logs", "talker", server=number).stdout,
+                10 * cluster.slow,
+            )
     expect_equal([len(cluster.starts(name)) for name in names], [1, 1, 1], "starts of each child")
-    wait_until("brood status finds all well with the servers", lambda: not alarms(cluster), 10 * cluster.slow)
-    expect("did not report" not in cluster.run("status").stdout, "brood status does not reach every server")
+    wait_until(
+        "brood status finds all well with the servers",
+        lambda: not alarms(cluster),
+        10 * cluster.slow,
+    )
+    expect(
+        "did not report" not in cluster.run("status").stdout,
+        "brood status does not reach every server",
+    )
 
 
 @scenario(servers=1, agents=0)
 def a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(cluster):
     authority = Authority(cluster.brood, os.path.join(cluster.directory, "tls"))
     certificate, key = authority.files("server", 1)
-    call("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=older", "-keyout", key, "-out", certificate,
-         "-CA", authority.ca, "-CAkey", f"{authority.directory}/ca.key", "-addext", "subjectAltName=DNS:server-1.brood",
-         "-addext", "basicConstraints=CA:FALSE", "-addext", "extendedKeyUsage=serverAuth,clientAuth")
+    call(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ed25519",
+        "-nodes",
+        "-subj",
+        "/CN=older",
+        "-keyout",
+        key,
+        "-out",
+        certificate,
+        "-CA",
+        authority.ca,
+        "-CAkey",
+        f"{authority.directory}/ca.key",
+        "-addext",
+        "subjectAltName=DNS:server-1.brood",
+        "-addext",
+        "basicConstraints=CA:FALSE",
+        "-addext",
+        "extendedKeyUsage=serverAuth,clientAuth",
+    )
     address = f"127.0.0.1:{free_port()}"
     server = cluster.programs["older"] = Server(cluster, 1, address, [address], name="older")
     server.flags = ["--tls-ca", authority.ca, "--tls-cert", certificate, "--tls-key", key]

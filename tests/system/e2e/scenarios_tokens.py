@@ -27,7 +27,10 @@ def output(cluster, *arguments, code=0, **options):
 
 
 def unauthorized(answer, words):
-    expect(answer.status == 401 and words in answer.json["detail"], f"expected 401 with '{words}': {answer}")
+    expect(
+        answer.status == 401 and words in answer.json["detail"],
+        f"expected 401 with '{words}': {answer}",
+    )
     expect(answer.headers["WWW-Authenticate"].startswith("Bearer"), "a 401 without a challenge")
 
 
@@ -41,28 +44,55 @@ def begin(cluster, path, headers, server):
 
 def check_bad_tokens(cluster, server):
     good = cluster.token
-    for header, words in ((None, "no token"), (f"Bearer {good[:-1]}", "not known"), (f"Bearer {good[:9]}", "32 to 256"),
-                          (f"Bearer {good[::-1]}", "not known"), (f"Bearer {good * 40}", "32 to 256"), (f"Bearer {good} {good}", "only letters"),
-                          (f"Basic {good}", "Bearer TOKEN"), ("Bearer", "Bearer TOKEN")):
+    for header, words in (
+        (None, "no token"),
+        (f"Bearer {good[:-1]}", "not known"),
+        (f"Bearer {good[:9]}", "32 to 256"),
+        (f"Bearer {good[::-1]}", "not known"),
+        (f"Bearer {good * 40}", "32 to 256"),
+        (f"Bearer {good} {good}", "only letters"),
+        (f"Basic {good}", "Bearer TOKEN"),
+        ("Bearer", "Bearer TOKEN"),
+    ):
         answer = cluster.get("/v1/children?stale", server=server, headers={"Authorization": header})
         unauthorized(answer, words)
         expect(good[:9] not in answer.text, f"a token is quoted: {answer}")
-    unauthorized(cluster.get("/v1/children", server=server, headers={"authorization": f"Bearer {good}"}), "one Authorization header")
-    posing = {**bearer(None), "X-Brood-Forwarded": "2", "X-Brood-Certificate": "server-2.brood 1 4000000000"}
-    unauthorized(cluster.request("POST", "/v1/tokens/recover", server=server, headers=posing), "server's certificate")
+    unauthorized(
+        cluster.get("/v1/children", server=server, headers={"authorization": f"Bearer {good}"}),
+        "one Authorization header",
+    )
+    posing = {
+        **bearer(None),
+        "X-Brood-Forwarded": "2",
+        "X-Brood-Certificate": "server-2.brood 1 4000000000",
+    }
+    unauthorized(
+        cluster.request("POST", "/v1/tokens/recover", server=server, headers=posing),
+        "server's certificate",
+    )
 
 
 def check_waiting(cluster, server):
     """A query that waits shows nothing that has been forbidden meanwhile."""
     made = new_token(cluster, "watcher", "read supervisor:shop")
-    watcher, wait = bearer(made["secret"]), f"index={cluster.get('/v1/cluster').index}&wait_ms=600000"
+    watcher, wait = (
+        bearer(made["secret"]),
+        f"index={cluster.get('/v1/cluster').index}&wait_ms=600000",
+    )
     foreign = begin(cluster, f"/v1/children/late-{server}?{wait}", watcher, server)
-    queries = [begin(cluster, f"/v1/children/nobody?{wait}{stale}", watcher, server) for stale in ("", "&stale")]
+    queries = [
+        begin(cluster, f"/v1/children/nobody?{wait}{stale}", watcher, server)
+        for stale in ("", "&stale")
+    ]
     stream = begin(cluster, "/v1/events?name=nobody", watcher, server).getresponse()
     cluster.put(dict(SPEC, name=f"late-{server}"), wait=None)
     expect_equal(foreign.getresponse().status, 403, "a child that was made in another scope")
     output(cluster, "token", "revoke", "watcher")
-    expect_equal([query.getresponse().status for query in queries] + [stream.status], [401, 401, 200], "queries of a revoked token")
+    expect_equal(
+        [query.getresponse().status for query in queries] + [stream.status],
+        [401, 401, 200],
+        "queries of a revoked token",
+    )
     with contextlib.suppress(http.client.IncompleteRead):
         stream.read()  # or it times out
 
@@ -70,48 +100,105 @@ def check_waiting(cluster, server):
 def check_slow_body(cluster):
     made, body = new_token(cluster, "slow", "deploy all"), json.dumps(SPEC).encode()
     connection = connect(cluster.address(1), 20 * cluster.slow)
-    connection.request("PUT", "/v1/children/slow", body[:5], {**bearer(made["secret"]), "Content-Length": str(len(body))})
+    connection.request(
+        "PUT",
+        "/v1/children/slow",
+        body[:5],
+        {**bearer(made["secret"]), "Content-Length": str(len(body))},
+    )
     cluster.ask("DELETE", f"/v1/tokens/{made['id']}", status=204)
     connection.send(body[5:])
-    expect_equal((connection.getresponse().status, cluster.get("/v1/children/slow").status), (401, 404), "revoked within its body")
+    expect_equal(
+        (connection.getresponse().status, cluster.get("/v1/children/slow").status),
+        (401, 404),
+        "revoked within its body",
+    )
 
 
 def check_audit(cluster, leader, follower):
-    secret = output(cluster, "token", "create", "ci", "--deploy", "supervisor:default", "--user", USER, "--ttl", "1h")
+    secret = output(
+        cluster,
+        "token",
+        "create",
+        "ci",
+        "--deploy",
+        "supervisor:default",
+        "--user",
+        USER,
+        "--ttl",
+        "1h",
+    )
     connection = connect(cluster.address(follower))
     connection.source_address = ("127.0.0.77", 0)
     headers = {**bearer(secret), "X-Request-Id": "build-4711", "X-Brood-From": "10.9.9.9"}
     answer = exchange(connection, "PUT", "/v1/children/web", SPEC, headers)
     event = cluster.ask("GET", "/v1/children/web/events")["items"][0]
-    expect_equal((event["by"], event["from"], event["request_id"]), ("token:ci", "127.0.0.77", "build-4711"), "who has made it")
+    expect_equal(
+        (event["by"], event["from"], event["request_id"]),
+        ("token:ci", "127.0.0.77", "build-4711"),
+        "who has made it",
+    )
     for command in (("events",), ("show", "web")):
-        expect("[token:ci from 127.0.0.77, request build-4711]" in output(cluster, "--token", secret, *command, server=leader), f"{command}")
+        expect(
+            "[token:ci from 127.0.0.77, request build-4711]"
+            in output(cluster, "--token", secret, *command, server=leader),
+            f"{command}",
+        )
     line = rf'audit: by=token:ci token=t-\d+ from=127.0.0.77 request_id=build-4711 outcome=done method=PUT path="/v1/children/web" index={answer.index}\n'
-    wait_until("one server has one line", lambda: len(re.findall(line, "".join(server.said() for server in cluster.running()))) == 1)
-    expect("'admin'" in output(cluster, "--token", secret, "token", code=9), "the missing right is named")
-    expect("deploy supervisor:default as " + USER in output(cluster, "--token", secret, "token", "self"), "brood token self")
-    expect_equal(exchange(connection, "POST", "/v1/tokens/bootstrap").status, 403, "bootstrap from another address")
+    wait_until(
+        "one server has one line",
+        lambda: len(re.findall(line, "".join(server.said() for server in cluster.running()))) == 1,
+    )
+    expect(
+        "'admin'" in output(cluster, "--token", secret, "token", code=9),
+        "the missing right is named",
+    )
+    expect(
+        "deploy supervisor:default as " + USER
+        in output(cluster, "--token", secret, "token", "self"),
+        "brood token self",
+    )
+    expect_equal(
+        exchange(connection, "POST", "/v1/tokens/bootstrap").status,
+        403,
+        "bootstrap from another address",
+    )
     local = pathlib.Path(cluster.server(follower).directory, "local-token").read_text().split()[0]
-    unauthorized(exchange(connection, "POST", "/v1/tokens/recover", headers=bearer(local)), "not known")
+    unauthorized(
+        exchange(connection, "POST", "/v1/tokens/recover", headers=bearer(local)), "not known"
+    )
     return secret
 
 
 def check_refusals(cluster, number):
     def counted():
-        return int(re.search(r'brood_refusals_total{code="unauthorized"} (\d+)', cluster.get("/metrics", server=number).text)[1])
+        return int(
+            re.search(
+                r'brood_refusals_total{code="unauthorized"} (\d+)',
+                cluster.get("/metrics", server=number).text,
+            )[1]
+        )
+
     connection, before, began = connect(cluster.address(number)), counted(), time.monotonic()
     connection.source_address = ("127.0.0.88", 0)
     for _ in range(30):
-        unauthorized(exchange(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)), "not known")
+        unauthorized(
+            exchange(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)), "not known"
+        )
     seconds = time.monotonic() - began
     lines = cluster.server(number).said().count("from=127.0.0.88")
-    expect(seconds > 0.9 and 1 <= lines <= seconds + 1, f"30 refusals took {seconds:.2f} s, and {lines} lines")
+    expect(
+        seconds > 0.9 and 1 <= lines <= seconds + 1,
+        f"30 refusals took {seconds:.2f} s, and {lines} lines",
+    )
     expect_equal(counted() - before, 30, "refusals that were counted")
 
 
 def check_lost_leader(cluster, leader):
     """The leader dies with a revocation that it has sent, but not acknowledged. The others agree on it; repeated, it holds."""
-    made, others = new_token(cluster, "doomed", "read all"), [number for number in cluster.numbers() if number != leader]
+    made, others = new_token(cluster, "doomed", "read all"), [
+        number for number in cluster.numbers() if number != leader
+    ]
     connection = connect(cluster.address(leader))
     exchange(connection, "GET", "/livez")
     for number in others:
@@ -128,7 +215,14 @@ def check_lost_leader(cluster, leader):
     remark(f"the interrupted revocation had {'not ' * (again.status == 204)}taken effect")
     cluster.start()
     for number in cluster.numbers():
-        unauthorized(cluster.get(f"/v1/children?stale&min_index={again.index}", server=number, headers=bearer(made["secret"])), "revoked")
+        unauthorized(
+            cluster.get(
+                f"/v1/children?stale&min_index={again.index}",
+                server=number,
+                headers=bearer(made["secret"]),
+            ),
+            "revoked",
+        )
 
 
 @scenario(closed=True, agents=0, seconds=120)
@@ -140,38 +234,86 @@ def bad_revoked_and_lost_tokens_are_answered_and_every_write_says_who(cluster):
         check_bad_tokens(cluster, server)
         check_waiting(cluster, server)
     for _ in range(20):  # a follower asks the leader about a token that it does not have yet
-        cluster.ask("GET", "/v1/tokens/self", server=follower, headers=holder(cluster, "fresh", "read all"))
+        cluster.ask(
+            "GET", "/v1/tokens/self", server=follower, headers=holder(cluster, "fresh", "read all")
+        )
     check_slow_body(cluster)
     secret = check_audit(cluster, leader, follower)
     check_refusals(cluster, leader)
     first = cluster.token
     output(cluster, "token", "revoke", "bootstrap")
     expect("recover-token" in output(cluster, "token", "bootstrap", code=4), "a second bootstrap")
-    cluster.use_token(subprocess.check_output([cluster.brood, "server", "recover-token", "--data-dir", cluster.server(follower).directory], text=True).strip())
-    expect_equal(cluster.ask("GET", "/v1/tokens/self")["created_by"], f"server:{follower}", "who has made the new admin token")
+    cluster.use_token(
+        subprocess.check_output(
+            [
+                cluster.brood,
+                "server",
+                "recover-token",
+                "--data-dir",
+                cluster.server(follower).directory,
+            ],
+            text=True,
+        ).strip()
+    )
+    expect_equal(
+        cluster.ask("GET", "/v1/tokens/self")["created_by"],
+        f"server:{follower}",
+        "who has made the new admin token",
+    )
     check_lost_leader(cluster, cluster.wait_leader())
-    unauthorized(cluster.get("/v1/children", headers=bearer(first)), "not known")  # although a server has read its file again
-    found = subprocess.run(["grep", "-rlF", "-f-", "--exclude-dir=tls", cluster.directory], input="\n".join((first, secret, cluster.token)),
-                           capture_output=True, text=True, check=False)
+    unauthorized(
+        cluster.get("/v1/children", headers=bearer(first)), "not known"
+    )  # although a server has read its file again
+    found = subprocess.run(
+        ["grep", "-rlF", "-f-", "--exclude-dir=tls", cluster.directory],
+        input="\n".join((first, secret, cluster.token)),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     expect_equal(found.stdout, "", "files with a token in them")
 
 
 @scenario(closed=True, servers=0, agents=0)
 def the_first_token_is_given_once_and_a_wrong_clock_destroys_none(cluster):
-    server = cluster.programs["server-1"] = Server(cluster, 1, cluster.address(1), [cluster.address(1)])
+    server = cluster.programs["server-1"] = Server(
+        cluster, 1, cluster.address(1), [cluster.address(1)]
+    )
     server.flags, server.wrapper, cluster.server_count = ["--tokens"], shifted(cluster, 0), 1
     cluster.url, cluster.environment = lambda _: f"http://{server.http}", {}
     cluster.start()
     unauthorized(cluster.get("/v1/children", headers=bearer("x" * 40)), "brood token bootstrap")
     files = [os.path.join(cluster.directory, f"first-{i}") for i in range(4)]
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        codes = sorted(pool.map(lambda file: cluster.run("token", "bootstrap", "-f", file).returncode, files))
+        codes = sorted(
+            pool.map(lambda file: cluster.run("token", "bootstrap", "-f", file).returncode, files)
+        )
     (file,) = filter(os.path.exists, files)
-    expect_equal((codes, os.stat(file).st_mode & 0o777), ([0, 4, 4, 4], 0o600), "four who bootstrap at once")
+    expect_equal(
+        (codes, os.stat(file).st_mode & 0o777), ([0, 4, 4, 4], 0o600), "four who bootstrap at once"
+    )
     admin = bearer(pathlib.Path(file).read_text().strip())
-    wait_until("it has reported its release to itself", lambda: cluster.ask("GET", "/v1/cluster", headers=admin)["servers"][0]["version"])
-    brief = bearer(output(cluster, "--token-file", file, "token", "create", "brief", "--read", "all", "--ttl", "1h"))
-    query = begin(cluster, f"/v1/children/nobody?index={cluster.get('/livez').index}&wait_ms=600000", brief, 1)
+    wait_until(
+        "it has reported its release to itself",
+        lambda: cluster.ask("GET", "/v1/cluster", headers=admin)["servers"][0]["version"],
+    )
+    brief = bearer(
+        output(
+            cluster,
+            "--token-file",
+            file,
+            "token",
+            "create",
+            "brief",
+            "--read",
+            "all",
+            "--ttl",
+            "1h",
+        )
+    )
+    query = begin(
+        cluster, f"/v1/children/nobody?index={cluster.get('/livez').index}&wait_ms=600000", brief, 1
+    )
     shifted(cluster, YEAR_S)
     expect_equal(query.getresponse().status, 401, "a query whose token has expired")
     unauthorized(cluster.get("/v1/children", headers=brief), "expired")
@@ -184,7 +326,12 @@ def the_first_token_is_given_once_and_a_wrong_clock_destroys_none(cluster):
 
 
 def joining_agent(cluster, node, token, folder=None):
-    agent = Agent(cluster, node, os.path.join(cluster.data, folder or f"agent-{node}"), ",".join(cluster.addresses()))
+    agent = Agent(
+        cluster,
+        node,
+        os.path.join(cluster.data, folder or f"agent-{node}"),
+        ",".join(cluster.addresses()),
+    )
     agent.flags, agent.environment = ["--tls-ca", cluster.authority.ca], {"BROOD_JOIN_TOKEN": token}
     cluster.programs[agent.name] = agent
     return agent.start()
@@ -192,29 +339,55 @@ def joining_agent(cluster, node, token, folder=None):
 
 def expect_no_join(cluster, node, token, words):
     agent = joining_agent(cluster, node, token, f"impostor-{len(cluster.programs)}")
-    expect(agent.process.wait(20 * cluster.slow) == 9 and words in agent.said(), f"{node} without a right to join: {agent.said()}")
+    expect(
+        agent.process.wait(20 * cluster.slow) == 9 and words in agent.said(),
+        f"{node} without a right to join: {agent.said()}",
+    )
 
 
 def check_stolen(cluster, stolen):
     """With the token of n2, against the child of n1."""
     child, session = cluster.child("on-n1"), cluster.node("n2")["session"]
-    ended = {"session": session, "children": [{"name": "on-n1", "epoch": child["epoch"], "incarnation": 9, "state": "failed", "ended": True}]}
+    ended = {
+        "session": session,
+        "children": [
+            {
+                "name": "on-n1",
+                "epoch": child["epoch"],
+                "incarnation": 9,
+                "state": "failed",
+                "ended": True,
+            }
+        ],
+    }
     cluster.ask("POST", "/v1/agents/n1/reports", ended, 403, headers=stolen)
     cluster.ask("POST", "/v1/agents/n2/reports", ended, headers=stolen)
     expect_equal(cluster.child("on-n1"), child, "the child of another node")
-    expect("on-n1" not in json.dumps(cluster.ask("GET", "/v1/agents/n2/assignments", headers=stolen)), "it reads another's spec")
+    expect(
+        "on-n1" not in json.dumps(cluster.ask("GET", "/v1/agents/n2/assignments", headers=stolen)),
+        "it reads another's spec",
+    )
     astray = {"id": "x", "boot_id": "x", "http": f"{cluster.address(1)}/v1/cluster?x=:1"}
-    expect_equal(cluster.ask("PUT", "/v1/agents/n2", astray, 400, headers=stolen)["field"], "/http", "a path as a node's address")
+    expect_equal(
+        cluster.ask("PUT", "/v1/agents/n2", astray, 400, headers=stolen)["field"],
+        "/http",
+        "a path as a node's address",
+    )
 
 
 @scenario(closed=True, agents=1, seconds=120)
 def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
     def wait_node(node, state):
-        wait_until(f"{node} is {state}", lambda: cluster.node(node)["state"] == state, 20 * cluster.slow)
+        wait_until(
+            f"{node} is {state}", lambda: cluster.node(node)["state"] == state, 20 * cluster.slow
+        )
+
     cluster.put(cluster.witness_spec("on-n1"))
     token = output(cluster, "token", "join", "n2")
     expect_no_join(cluster, "n3", token, "a join token for that node")
-    expect_no_join(cluster, "n2", new_token(cluster, "n2", kind="join", ttl_ms=1)["secret"], "expired")
+    expect_no_join(
+        cluster, "n2", new_token(cluster, "n2", kind="join", ttl_ms=1)["secret"], "expired"
+    )
     agent = joining_agent(cluster, "n2", token)
     wait_node("n2", "ready")
     expect_no_join(cluster, "n2", token, "used up")
@@ -227,12 +400,27 @@ def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
             kept.rename(f"{kept}.offered")
         agent.start()
         wait_node("n2", "ready")
-    expect_equal(cluster.put({"name": "on-n2", "command": ["/bin/sh", "-c", "echo hello; exec sleep 100000"]})["node"], "n2", "its node")
+    expect_equal(
+        cluster.put(
+            {"name": "on-n2", "command": ["/bin/sh", "-c", "echo hello; exec sleep 100000"]}
+        )["node"],
+        "n2",
+        "its node",
+    )
     wait_until("its output is read", lambda: "hello" in cluster.get("/v1/children/on-n2/logs").text)
     stolen, unused = bearer(kept.read_text().strip()), output(cluster, "token", "join", "n2")
     check_stolen(cluster, stolen)
-    certified = https(cluster.address(1), cluster.authority.context(*cluster.authority.files("agent", "n1")))
-    expect_equal([exchange(certified, "GET", f"/v1/agents/{node}/assignments").status for node in ("n1", "n2")], [200, 403], "by certificate")
+    certified = https(
+        cluster.address(1), cluster.authority.context(*cluster.authority.files("agent", "n1"))
+    )
+    expect_equal(
+        [
+            exchange(certified, "GET", f"/v1/agents/{node}/assignments").status
+            for node in ("n1", "n2")
+        ],
+        [200, 403],
+        "by certificate",
+    )
 
     output(cluster, "node", "revoke", "n22", code=3)
     for node in ("n1", "n2"):
@@ -242,27 +430,53 @@ def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
     expect_no_join(cluster, "n2", unused, "revoked")
     agent.stop()
     joining_agent(cluster, "n2", output(cluster, "token", "join", "n2"))
-    expect_equal({child["node"] for child in cluster.wait_all_running(2)}, {"n2"}, "where the children run")
+    expect_equal(
+        {child["node"] for child in cluster.wait_all_running(2)}, {"n2"}, "where the children run"
+    )
     unauthorized(cluster.get("/v1/agents/n2/assignments", headers=stolen), "not known")
     cluster.ask("DELETE", "/v1/nodes/n1", status=204)
-    unauthorized(exchange(certified, "PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}), "was revoked")
+    unauthorized(
+        exchange(certified, "PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}), "was revoked"
+    )
 
 
 @scenario(closed=True, agents=0, seconds=120)
 def servers_join_return_and_leave_where_tokens_are_required(cluster):
     def wait_voters(*numbers):
-        wait_until(f"{numbers} vote", lambda: [(server["id"], server["role"], bool(server["version"])) for server in
-                                               cluster.ask("GET", "/v1/cluster")["servers"]] == [(n, "voter", True) for n in numbers], 40 * cluster.slow, 0.1)
+        wait_until(
+            f"{numbers} vote",
+            lambda: [
+                (server["id"], server["role"], bool(server["version"]))
+                for server in cluster.ask("GET", "/v1/cluster")["servers"]
+            ]
+            == [(n, "voter", True) for n in numbers],
+            40 * cluster.slow,
+            0.1,
+        )
+
     wait_voters(1, 2, 3)
     damaged = cluster.server(3)
     damaged.stop()
     lose_vote(damaged)
     damaged.start()
-    wait_until("it asks for a certificate of its new id", lambda: "server-4.brood" in damaged.said(), 30 * cluster.slow)
+    wait_until(
+        "it asks for a certificate of its new id",
+        lambda: "server-4.brood" in damaged.said(),
+        30 * cluster.slow,
+    )
     for new, old in zip(cluster.authority.issue("server", 4), cluster.authority.files("server", 3)):
         os.rename(new, old)
     wait_voters(1, 2, 4)
     joining = cluster.programs["server-5"] = cluster.new_server(5).start()
-    wait_until("it serves", lambda: programs.fetch(joining.http, "GET", "/v1/tokens/self").status == 200, 30 * cluster.slow)
-    wait_until("it is removed", lambda: cluster.request("DELETE", "/v1/cluster/servers/5").status < 300, 30 * cluster.slow, 0.2)
+    wait_until(
+        "it serves",
+        lambda: programs.fetch(joining.http, "GET", "/v1/tokens/self").status == 200,
+        30 * cluster.slow,
+    )
+    wait_until(
+        "it is removed",
+        lambda: cluster.request("DELETE", "/v1/cluster/servers/5").status < 300,
+        30 * cluster.slow,
+        0.2,
+    )
     expect_equal(joining.process.wait(30 * cluster.slow), 78, "the exit code of a removed server")

@@ -13,7 +13,18 @@ from writer import Load
 CHILDREN, RATE = 12, 500
 MISSED = 3000  # writes
 # The first release refuses a server.json with any other field.
-FIRST_FIELDS = {"id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id"}
+FIRST_FIELDS = {
+    "id",
+    "raft",
+    "http",
+    "phase",
+    "members",
+    "token",
+    "cluster",
+    "former_ids",
+    "known",
+    "cluster_id",
+}
 
 
 def restart_servers(cluster):
@@ -21,41 +32,82 @@ def restart_servers(cluster):
     leader = wait_until("somebody leads", cluster.leader)
     for server in sorted(range(1, cluster.server_count + 1), key=lambda number: number == leader):
         before = cluster.kill(f"server-{server}", signal.SIGTERM)
-        wait_until(f"server {server} is another process", lambda s=server, b=before: cluster.pid(f"server-{s}") not in (None, b),
-                   20 * cluster.slow)
-        wait_until(f"server {server} is ready", lambda s=server: cluster.get("/readyz", server=s).status == 200, 20 * cluster.slow)
+        wait_until(
+            f"server {server} is another process",
+            lambda s=server, b=before: cluster.pid(f"server-{s}") not in (None, b),
+            20 * cluster.slow,
+        )
+        wait_until(
+            f"server {server} is ready",
+            lambda s=server: cluster.get("/readyz", server=s).status == 200,
+            20 * cluster.slow,
+        )
 
 
 def restart_agents(cluster):
     """The network half of each agent; the warden, the parent of the children, stays as it is."""
     for number in range(1, cluster.agent_count + 1):
         before = cluster.kill(f"agent-n{number}")
-        wait_until(f"agent {number} is another process", lambda n=number, b=before: cluster.pid(f"agent-n{n}") not in (None, b),
-                   20 * cluster.slow)
-        wait_until(f"n{number} is ready", lambda n=number: cluster.node(f"n{n}")["state"] == "ready", 20 * cluster.slow)
+        wait_until(
+            f"agent {number} is another process",
+            lambda n=number, b=before: cluster.pid(f"agent-n{n}") not in (None, b),
+            20 * cluster.slow,
+        )
+        wait_until(
+            f"n{number} is ready",
+            lambda n=number: cluster.node(f"n{n}")["state"] == "ready",
+            20 * cluster.slow,
+        )
 
 
 def wardens_said(cluster, word):
     logs = pathlib.Path(cluster.data).glob("agent-*.log")
-    return [line for log in logs for line in log.read_text().splitlines() if line.startswith(f"brood-warden: {word}")]
+    return [
+        line
+        for log in logs
+        for line in log.read_text().splitlines()
+        if line.startswith(f"brood-warden: {word}")
+    ]
 
 
 def expect_one_state(cluster):
     """What two releases have made of the same log, one after the other, is the same on every server."""
+
     def shown(server):
-        return [[child[field] for field in ("state", "pid", "epoch", "generation", "create_index", "modify_index")]
-                for child in cluster.children("stale&prefix=w", server=server)]
+        return [
+            [
+                child[field]
+                for field in ("state", "pid", "epoch", "generation", "create_index", "modify_index")
+            ]
+            for child in cluster.children("stale&prefix=w", server=server)
+        ]
+
     for server in range(2, cluster.server_count + 1):
-        wait_until(f"server {server} shows what server 1 does", lambda s=server: shown(s) == shown(1))
+        wait_until(
+            f"server {server} shows what server 1 does", lambda s=server: shown(s) == shown(1)
+        )
 
 
 @scenario(servers=1, agents=1)
 def a_server_stores_no_field_that_would_keep_the_former_release_from_starting(cluster):
     with open(os.path.join(cluster.data, "server-1", "server.json"), encoding="utf-8") as file:
         stored = set(json.load(file))
-    known = {"id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id"}
+    known = {
+        "id",
+        "raft",
+        "http",
+        "phase",
+        "members",
+        "token",
+        "cluster",
+        "former_ids",
+        "known",
+        "cluster_id",
+    }
     expect_equal(stored - known, set(), "new fields in server.json")
-    expect_equal(cluster.get("/v1/cluster/self").json["tls"], False, "what it tells the other servers of TLS")
+    expect_equal(
+        cluster.get("/v1/cluster/self").json["tls"], False, "what it tells the other servers of TLS"
+    )
 
 
 @scenario(kind=Cluster, seconds=120)
@@ -64,12 +116,24 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     back = cluster.server(leader % 3 + 1)
     back.stop()
     others = [server.http for server in cluster.running()]
-    load = Load(cluster.build, others, "--clients", 64, "--rate", 5000 / cluster.slow ** 2, "--names", 10 ** 6, "--seconds", 100 * cluster.slow)
+    load = Load(
+        cluster.build,
+        others,
+        "--clients",
+        64,
+        "--rate",
+        5000 / cluster.slow**2,
+        "--names",
+        10**6,
+        "--seconds",
+        100 * cluster.slow,
+    )
 
     def index():
         answer = cluster.get("/v1/children?limit=1", server=leader)
         expect_equal(answer.status, 200, "a read")
         return answer.index
+
     wait_until("it has missed much", lambda: index() > MISSED, 60 * cluster.slow, 0.1)
     load.finish(end=True)
     missed = wait_until("the two answer", index, 10 * cluster.slow)
@@ -78,6 +142,7 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     def has_leader():
         answer = back.get("/readyz")
         return answer if "[+] leader" in answer.text else None
+
     first = wait_until("it knows its leader", has_leader, 20 * cluster.slow, 0.001)
     alarms = [alarm["code"] for alarm in back.get("/v1/cluster?stale").json["alarms"]]
     if "[-] log" in back.get("/readyz").text:
@@ -85,7 +150,9 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     wait_until("it is ready", lambda: back.get("/readyz").status == 200, 30 * cluster.slow, 0.001)
     found = back.get("/v1/children?stale&limit=1").index
     expect(found >= missed, f"it is ready at index {found} of {missed}")
-    remark("seen catching up" if "[-] log" in first.text else "it had caught up before it was asked")
+    remark(
+        "seen catching up" if "[-] log" in first.text else "it had caught up before it was asked"
+    )
 
 
 # Timed: under a lease of 3 s, children are stopped when no renewal is granted for 1.35 s.
@@ -96,26 +163,56 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
         cluster.put(cluster.witness_spec(f"w{number}"), wait=None)
     cluster.wait_all_running(CHILDREN)
     # So many names that each write has its own.
-    load = Load(cluster.build, cluster.addresses(), "--clients", 64, "--rate", RATE / cluster.slow ** 2, "--names", 10 ** 6,
-                "--seconds", 180 * cluster.slow)
+    load = Load(
+        cluster.build,
+        cluster.addresses(),
+        "--clients",
+        64,
+        "--rate",
+        RATE / cluster.slow**2,
+        "--names",
+        10**6,
+        "--seconds",
+        180 * cluster.slow,
+    )
     former = os.environ.get("BROOD_FORMER", cluster.build)
     there, back = (restart_servers, restart_agents), (restart_agents, restart_servers)
     for build, steps in ((cluster.build, there), (former, back)):
         cluster.install(build)
         for restart in steps:
             restart(cluster)
-            time.sleep(1.2 * cluster.lease_ms / 1000)  # each lease must have been renewed between the two releases
+            time.sleep(
+                1.2 * cluster.lease_ms / 1000
+            )  # each lease must have been renewed between the two releases
         expect_one_state(cluster)
         with open(os.path.join(cluster.data, "server-1", "server.json"), encoding="utf-8") as file:
-            expect_equal(json.load(file).keys() - FIRST_FIELDS, set(), "fields in server.json that prevent a downgrade")
+            expect_equal(
+                json.load(file).keys() - FIRST_FIELDS,
+                set(),
+                "fields in server.json that prevent a downgrade",
+            )
     for number in range(CHILDREN):
-        expect_equal(len(cluster.starts(f"w{number}")), 1, f"starts of w{number} ({wardens_said(cluster, f'w{number}: ')})")
+        expect_equal(
+            len(cluster.starts(f"w{number}")),
+            1,
+            f"starts of w{number} ({wardens_said(cluster, f'w{number}: ')})",
+        )
     found = load.finish(end=True)
-    expect(found["acknowledged"] and not found["failed"] and not found["unanswered"], f"the writes: {found}")
-    written = sorted((int(child["spec"]["env"]["COUNT"]), child["generation"]) for child in cluster.children("prefix=k"))
-    expect(written == [(number, 1) for number in range(int(found["acknowledged"]))],
-           f"{len(written)} children are not what {found['acknowledged']:.0f} acknowledged writes made, once each")
-    remark(f"{len(written)} writes acknowledged, {found['rate']:.0f} a second, none lost; longest pause {found['longest_gap']:.0f} ms")
+    expect(
+        found["acknowledged"] and not found["failed"] and not found["unanswered"],
+        f"the writes: {found}",
+    )
+    written = sorted(
+        (int(child["spec"]["env"]["COUNT"]), child["generation"])
+        for child in cluster.children("prefix=k")
+    )
+    expect(
+        written == [(number, 1) for number in range(int(found["acknowledged"]))],
+        f"{len(written)} children are not what {found['acknowledged']:.0f} acknowledged writes made, once each",
+    )
+    remark(
+        f"{len(written)} writes acknowledged, {found['rate']:.0f} a second, none lost; longest pause {found['longest_gap']:.0f} ms"
+    )
 
 
 @scenario(servers=1, agents=1, lease_ms=60000)
@@ -128,26 +225,56 @@ def an_agent_gets_no_spec_of_which_it_would_ignore_a_part(cluster):
         return {"name": name, "command": ["/bin/sleep", "1000"], **fields}
 
     too_old = "its agent is too old for this spec"
-    newer = {"sandbox": {"no_new_privileges": True}, "secrets": {"KEY": "value"}, "reload": {"signal": "SIGHUP"},
-             "artifacts": [{"url": "http://127.0.0.1:9/a", "sha256": "0" * 64}]}
+    newer = {
+        "sandbox": {"no_new_privileges": True},
+        "secrets": {"KEY": "value"},
+        "reload": {"signal": "SIGHUP"},
+        "artifacts": [{"url": "http://127.0.0.1:9/a", "sha256": "0" * 64}],
+    }
     cluster.put(spec("settled", stop_mode="all"))
     session = register()
-    expect(too_old in cluster.ask("POST", "/v1/children/settled/move", {"node": "old"}, status=409)["detail"], "a move there")
+    expect(
+        too_old
+        in cluster.ask("POST", "/v1/children/settled/move", {"node": "old"}, status=409)["detail"],
+        "a move there",
+    )
     cluster.ask("PATCH", "/v1/nodes/n1", {"eligible": False})
     for field, value in newer.items():
         cluster.put(spec(field, **{field: value}), wait=None)
-        wait_until(f"a child with {field} says why it waits", lambda f=field: too_old in cluster.child(f)["reason"])
+        wait_until(
+            f"a child with {field} says why it waits",
+            lambda f=field: too_old in cluster.child(f)["reason"],
+        )
 
     cluster.put(spec("plain"), wait=None)
-    status = {"name": "plain", "epoch": cluster.wait_state("plain", "starting")["epoch"], "incarnation": 1, "state": "running", "pid": 7}
+    status = {
+        "name": "plain",
+        "epoch": cluster.wait_state("plain", "starting")["epoch"],
+        "incarnation": 1,
+        "state": "running",
+        "pid": 7,
+    }
     cluster.ask("POST", "/v1/agents/old/reports", {"session": session, "children": [status]})
     cluster.put(spec("plain", reload=newer["reload"]), wait=None)
-    expect(too_old in cluster.ask("POST", "/v1/children/plain/reload", status=409)["detail"], "a reload that nobody would do")
-    expect(too_old in cluster.apply([spec("plain", artifacts=newer["artifacts"])])["plan"][0]["reason"], "the plan")
-    expect_equal(cluster.child("plain")["state"], "stopping", "a child whose node would never fetch")
+    expect(
+        too_old in cluster.ask("POST", "/v1/children/plain/reload", status=409)["detail"],
+        "a reload that nobody would do",
+    )
+    expect(
+        too_old
+        in cluster.apply([spec("plain", artifacts=newer["artifacts"])])["plan"][0]["reason"],
+        "the plan",
+    )
+    expect_equal(
+        cluster.child("plain")["state"], "stopping", "a child whose node would never fetch"
+    )
 
     register(spec_level=1)
     for field in newer:
         cluster.wait_state(field, "starting")
     register()
-    expect_equal({(child["state"], child["reason"]) for child in map(cluster.child, newer)}, {("stopping", too_old)}, "after a downgrade")
+    expect_equal(
+        {(child["state"], child["reason"]) for child in map(cluster.child, newer)},
+        {("stopping", too_old)},
+        "after a downgrade",
+    )

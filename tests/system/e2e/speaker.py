@@ -21,7 +21,9 @@ def reply(message, body):
 def dispatch(message, body):
     word = body.get("do") if isinstance(body, dict) else None
     if word == "note":
-        with open(body["file"], "a", encoding="ascii") as notes:  # a killed agent may take output with it that it had read
+        with open(
+            body["file"], "a", encoding="ascii"
+        ) as notes:  # a killed agent may take output with it that it had read
             print(body["n"], file=notes)
         return
     print("heard", json.dumps(body), flush=True)
@@ -40,11 +42,24 @@ def dispatch(message, body):
         reply(message, b"1")
         reply(message, b"2")
     elif word == "noise":  # what no agent should stumble over
-        for line in (b"", b"{", b"\xff\xfe", b'{"type":"reply","id":"x"}', b'{"type":"reply","id":1,"body":0}', b"x" * 300000, b"[]"):
+        for line in (
+            b"",
+            b"{",
+            b"\xff\xfe",
+            b'{"type":"reply","id":"x"}',
+            b'{"type":"reply","id":1,"body":0}',
+            b"x" * 300000,
+            b"[]",
+        ):
             say(line)
         reply(message, b'"after the noise"')
     else:
-        reply(message, json.dumps({"pid": os.getpid(), "fence": os.environ["BROOD_FENCE"], "body": body}).encode())
+        reply(
+            message,
+            json.dumps(
+                {"pid": os.getpid(), "fence": os.environ["BROOD_FENCE"], "body": body}
+            ).encode(),
+        )
 
 
 def main():

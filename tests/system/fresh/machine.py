@@ -30,14 +30,28 @@ def why_not(directory):
             return f"the program {program} is not installed"
     os.makedirs(directory, exist_ok=True)
     overlay = "mkdir lower upper work && mount -t overlay overlay -o lowerdir=lower,upperdir=upper,workdir=work,volatile lower"
-    with tempfile.TemporaryDirectory(dir=directory) as trial:  # in a container it may be on an overlay itself
-        done = subprocess.run(["unshare", "--mount", "--net", "sh", "-c", overlay], cwd=trial, capture_output=True, text=True, check=False)
-    return f"no overlay can be mounted in {directory}: {' '.join(done.stderr.split())}" if done.returncode else None
+    with tempfile.TemporaryDirectory(
+        dir=directory
+    ) as trial:  # in a container it may be on an overlay itself
+        done = subprocess.run(
+            ["unshare", "--mount", "--net", "sh", "-c", overlay],
+            cwd=trial,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+    return (
+        f"no overlay can be mounted in {directory}: {' '.join(done.stderr.split())}"
+        if done.returncode
+        else None
+    )
 
 
 def mirror():
     """The first address in this machine's own apt sources that has Debian itself."""
-    addresses = re.findall(r"^'(\S+/debian)/dists/", call("apt-get", "--print-uris", "update"), re.MULTILINE)
+    addresses = re.findall(
+        r"^'(\S+/debian)/dists/", call("apt-get", "--print-uris", "update"), re.MULTILINE
+    )
     return addresses[0] if addresses else "http://deb.debian.org/debian"
 
 
@@ -75,7 +89,10 @@ class Cgroups:
 
     def __init__(self, name):
         with open("/proc/self/cgroup", encoding="utf-8") as file:
-            own = {controllers: path for _, controllers, path in (line.strip().split(":", 2) for line in file)}
+            own = {
+                controllers: path
+                for _, controllers, path in (line.strip().split(":", 2) for line in file)
+            }
         with open("/proc/self/mountinfo", encoding="utf-8") as file:
             mounts = [line.split() for line in file if " - cgroup" in line]
         self.directories = []
@@ -89,7 +106,9 @@ class Cgroups:
     def enter(self):
         """Called between fork and exec. Some hierarchies (cpuset) refuse processes until they are configured."""
         for directory in self.directories:
-            with contextlib.suppress(OSError), open(f"{directory}/cgroup.procs", "w", encoding="utf-8") as file:
+            with contextlib.suppress(OSError), open(
+                f"{directory}/cgroup.procs", "w", encoding="utf-8"
+            ) as file:
                 file.write("0")
 
     def remove(self):
@@ -118,15 +137,26 @@ class Machine:
         unfinished = f"{self.base}.unfinished"
         shutil.rmtree(unfinished, ignore_errors=True)
         scripts = "/usr/share/debootstrap/scripts"
-        script = release if os.path.exists(f"{scripts}/{release}") else "sid"  # newer than this machine's debootstrap
-        call("debootstrap", "--variant=minbase", "--include=git,ca-certificates,sudo", release, unfinished, address, f"{scripts}/{script}")
+        script = (
+            release if os.path.exists(f"{scripts}/{release}") else "sid"
+        )  # newer than this machine's debootstrap
+        call(
+            "debootstrap",
+            "--variant=minbase",
+            "--include=git,ca-certificates,sudo",
+            release,
+            unfinished,
+            address,
+            f"{scripts}/{script}",
+        )
         call("chroot", unfinished, "useradd", "--create-home", "--shell", "/bin/bash", "ann")
         for path, text in {
-                "sudoers.d/ann": "ann ALL=(ALL) NOPASSWD: ALL\n",
-                "hosts": f"127.0.0.1 localhost fresh {self.address.hostname}\n::1 localhost\n",
-                "resolv.conf": "",
-                # A mirror may be stale, and testing's package lists expire after a week.
-                "apt/apt.conf.d/valid": 'Acquire::Check-Valid-Until "false";\n'}.items():
+            "sudoers.d/ann": "ann ALL=(ALL) NOPASSWD: ALL\n",
+            "hosts": f"127.0.0.1 localhost fresh {self.address.hostname}\n::1 localhost\n",
+            "resolv.conf": "",
+            # A mirror may be stale, and testing's package lists expire after a week.
+            "apt/apt.conf.d/valid": 'Acquire::Check-Valid-Until "false";\n',
+        }.items():
             with open(f"{unfinished}/etc/{path}", "w", encoding="utf-8") as file:
                 file.write(text)
         os.rename(unfinished, self.base)
@@ -134,18 +164,40 @@ class Machine:
     def boot(self, packages):
         port = self.address.port or {"http": 80, "https": 443}[self.address.scheme]
         with open("/proc/self/ns/net", encoding="utf-8") as own:
-            expect(libc.unshare(CLONE_NEWNET) == 0, f"make a network namespace: {os.strerror(ctypes.get_errno())}")
+            expect(
+                libc.unshare(CLONE_NEWNET) == 0,
+                f"make a network namespace: {os.strerror(ctypes.get_errno())}",
+            )
             try:
                 call("ip", "link", "set", "lo", "up")
                 self.listener = socket.create_server(("127.0.0.1", port))
                 self.shell = subprocess.Popen(
-                    ["unshare", "--mount", "--pid", "--ipc", "--uts", "--fork", "--kill-child", f"{HERE}/boot", self.base, self.directory, packages],
-                    stdout=subprocess.PIPE, text=True, preexec_fn=self.enter)
+                    [
+                        "unshare",
+                        "--mount",
+                        "--pid",
+                        "--ipc",
+                        "--uts",
+                        "--fork",
+                        "--kill-child",
+                        f"{HERE}/boot",
+                        self.base,
+                        self.directory,
+                        packages,
+                    ],
+                    stdout=subprocess.PIPE,
+                    text=True,
+                    preexec_fn=self.enter,
+                )
             finally:
                 libc.setns(own.fileno(), CLONE_NEWNET)
-        threading.Thread(target=relay, args=(self.listener, (self.address.hostname, port)), daemon=True).start()
+        threading.Thread(
+            target=relay, args=(self.listener, (self.address.hostname, port)), daemon=True
+        ).start()
         expect(self.shell.stdout.readline() == "up\n", "the machine did not start")
-        with open(f"/proc/{self.shell.pid}/task/{self.shell.pid}/children", encoding="utf-8") as file:
+        with open(
+            f"/proc/{self.shell.pid}/task/{self.shell.pid}/children", encoding="utf-8"
+        ) as file:
             self.first = file.read().strip()
 
     def enter(self):
@@ -154,13 +206,31 @@ class Machine:
         self.cgroups.enter()
 
     def run(self, user, command, **options):
-        inside = ["nsenter", "--target", self.first, "--mount", "--pid", "--ipc", "--uts", "--net", "--root", "--wd=/"]
-        return subprocess.run([*inside, "su", "-", user, "-c", command], preexec_fn=self.enter, check=False, **options)
+        inside = [
+            "nsenter",
+            "--target",
+            self.first,
+            "--mount",
+            "--pid",
+            "--ipc",
+            "--uts",
+            "--net",
+            "--root",
+            "--wd=/",
+        ]
+        return subprocess.run(
+            [*inside, "su", "-", user, "-c", command], preexec_fn=self.enter, check=False, **options
+        )
 
     def reach_npm(self):
         """Opens the way to npm's registry. Node.js there trusts the authorities that it was given here, as behind a proxy."""
-        with open("/proc/self/ns/net", encoding="utf-8") as own, open(f"/proc/{self.first}/ns/net", encoding="utf-8") as its:
-            expect(libc.setns(its.fileno(), CLONE_NEWNET) == 0, f"enter the machine's network: {os.strerror(ctypes.get_errno())}")
+        with open("/proc/self/ns/net", encoding="utf-8") as own, open(
+            f"/proc/{self.first}/ns/net", encoding="utf-8"
+        ) as its:
+            expect(
+                libc.setns(its.fileno(), CLONE_NEWNET) == 0,
+                f"enter the machine's network: {os.strerror(ctypes.get_errno())}",
+            )
             try:
                 listener = socket.create_server((NPM_RELAY, 443))
             finally:
@@ -169,7 +239,11 @@ class Machine:
         self.run("root", f"echo {NPM_RELAY} {NPM_REGISTRY} >>/etc/hosts").check_returncode()
         if authorities := os.environ.get("NODE_EXTRA_CA_CERTS"):
             with open(authorities, "rb") as file:
-                self.run("root", "cat >/etc/npm.pem && echo NODE_EXTRA_CA_CERTS=/etc/npm.pem >>/etc/environment", stdin=file).check_returncode()
+                self.run(
+                    "root",
+                    "cat >/etc/npm.pem && echo NODE_EXTRA_CA_CERTS=/etc/npm.pem >>/etc/environment",
+                    stdin=file,
+                ).check_returncode()
 
     def leave_mirror(self):
         """Frees the mirror's port, usually 80."""

@@ -10,13 +10,32 @@ import time
 from harness import Failure
 from servers import SERVERS
 
-NAMES_AT_ONCE, PLACED = 5, 3  # so many names are in use at a time, and so many of them have processes
+NAMES_AT_ONCE, PLACED = (
+    5,
+    3,
+)  # so many names are in use at a time, and so many of them have processes
 NAMES_FOR_S = 8.0  # then new names: each unknown outcome makes the search for a name's order longer
-PATIENCE_S = (0.7, 1.5, 4.0)  # timeouts vary by client: some outwait a stopped server, which then finds old requests
+PATIENCE_S = (
+    0.7,
+    1.5,
+    4.0,
+)  # timeouts vary by client: some outwait a stopped server, which then finds old requests
 TRIES = 6  # of a POST with one Idempotency-Key
 
-WEIGHTS = {"put": 14, "set": 10, "insert": 3, "touch": 2, "create": 12, "delete": 7, "stop": 4, "start": 4, "restart": 2, "get": 26,
-           "where": 6, "check": 10}
+WEIGHTS = {
+    "put": 14,
+    "set": 10,
+    "insert": 3,
+    "touch": 2,
+    "create": 12,
+    "delete": 7,
+    "stop": 4,
+    "start": 4,
+    "restart": 2,
+    "get": 26,
+    "where": 6,
+    "check": 10,
+}
 
 
 class History:
@@ -27,7 +46,9 @@ class History:
         self.lock = threading.Lock()
         self.begun_ns = time.monotonic_ns()
         self.names, self.known, self.unknown = set(), 0, 0
-        self.facts = {}  # name → what answers showed of it: (index, modify index, value, generation, desired)
+        self.facts = (
+            {}
+        )  # name → what answers showed of it: (index, modify index, value, generation, desired)
         self.faults = []
 
     def now(self):
@@ -53,8 +74,17 @@ class History:
             self.file.write(f"{name} {client} {invoked} {returned} {asked} => {answered}\n")
 
     def add_fact(self, name, index, child):
-        shown = (index, child["modify_index"], child["spec"]["env"]["VALUE"], child["generation"], child["desired"]) \
-            if child else (index, 0, None, None, None)
+        shown = (
+            (
+                index,
+                child["modify_index"],
+                child["spec"]["env"]["VALUE"],
+                child["generation"],
+                child["desired"],
+            )
+            if child
+            else (index, 0, None, None, None)
+        )
         with self.lock:
             self.facts.setdefault(name, set()).add(shown)
 
@@ -67,15 +97,22 @@ def is_placed(name):
 
 
 def spec_of(name, value):
-    spec = {"name": name, "command": ["/bin/sleep", "100000"], "env": {"VALUE": value}, "shutdown_ms": 200}
+    spec = {
+        "name": name,
+        "command": ["/bin/sleep", "100000"],
+        "env": {"VALUE": value},
+        "shutdown_ms": 200,
+    }
     if not is_placed(name):
         spec["placement"] = {"require": ["planet == mars"]}
     return spec
 
 
 def shown_of(child):
-    return (f" value={child['spec']['env']['VALUE']} generation={child['generation']} desired={child['desired']}"
-            f" modify={child['modify_index']} fence={child['fence'] or 0}")
+    return (
+        f" value={child['spec']['env']['VALUE']} generation={child['generation']} desired={child['desired']}"
+        f" modify={child['modify_index']} fence={child['fence'] or 0}"
+    )
 
 
 class Answer:
@@ -95,7 +132,13 @@ class Client(threading.Thread):
 
     def __init__(self, number, cluster, history, seed, pause_s, end_at):
         super().__init__(daemon=True)
-        self.number, self.cluster, self.history, self.pause_s, self.end_at = number, cluster, history, pause_s, end_at
+        self.number, self.cluster, self.history, self.pause_s, self.end_at = (
+            number,
+            cluster,
+            history,
+            pause_s,
+            end_at,
+        )
         self.order = random.Random(f"{seed}-{number}")
         place = number if isinstance(number, int) else 1
         self.servers = SERVERS if place % 2 else (SERVERS[place // 2 % 3],)
@@ -109,16 +152,22 @@ class Client(threading.Thread):
     def exchange(self, server, method, path, body=None, headers=None):
         connection = self.connections.pop(server, None)
         if connection is None:
-            connection = http.client.HTTPConnection(self.cluster.address(server), timeout=self.patience_s)
+            connection = http.client.HTTPConnection(
+                self.cluster.address(server), timeout=self.patience_s
+            )
             try:
                 connection.connect()
             except OSError:
                 connection.close()
                 return Answer(0)
         try:
-            connection.request(method, path, body, {"Content-Type": "application/json", **(headers or {})})
+            connection.request(
+                method, path, body, {"Content-Type": "application/json", **(headers or {})}
+            )
             response = connection.getresponse()
-            answer = Answer(response.status, response.read(), int(response.headers["X-Brood-Index"] or 0))
+            answer = Answer(
+                response.status, response.read(), int(response.headers["X-Brood-Index"] or 0)
+            )
         except (OSError, http.client.HTTPException):
             connection.close()
             return Answer(None)
@@ -157,7 +206,9 @@ class Client(threading.Thread):
             self.create(name, server)
         else:
             self.change(kind, name, server)
-            if self.order.random() < 0.3:  # at once, while a follower has not heard that it is committed
+            if (
+                self.order.random() < 0.3
+            ):  # at once, while a follower has not heard that it is committed
                 self.read("get", name, self.order.choice(self.servers))
 
     def fresh_value(self):
@@ -180,11 +231,21 @@ class Client(threading.Thread):
         words, headers = self.condition(kind, name)
         if kind in ("put", "set", "insert", "touch"):
             value = self.fresh_value()
-            asked, method, path, body = f"put value={value}{words}", "PUT", f"/v1/children/{name}", json.dumps(spec_of(name, value))
+            asked, method, path, body = (
+                f"put value={value}{words}",
+                "PUT",
+                f"/v1/children/{name}",
+                json.dumps(spec_of(name, value)),
+            )
         elif kind == "delete":
             asked, method, path, body = f"delete{words}", "DELETE", f"/v1/children/{name}", None
         else:
-            asked, method, path, body = f"{kind}{words}", "POST", f"/v1/children/{name}/{kind}", None
+            asked, method, path, body = (
+                f"{kind}{words}",
+                "POST",
+                f"/v1/children/{name}/{kind}",
+                None,
+            )
         invoked = self.history.now()
         answer = self.exchange(server, method, path, body, headers)
         returned = self.history.now()
@@ -193,18 +254,26 @@ class Client(threading.Thread):
         if answer.status is None:
             self.history.add(name, self.number, invoked, "-", asked, "unknown")
             return
-        self.history.add(name, self.number, invoked, returned, asked, self.outcome(name, asked, answer))
+        self.history.add(
+            name, self.number, invoked, returned, asked, self.outcome(name, asked, answer)
+        )
 
     def outcome(self, name, asked, answer):
-        done = {"put": {201: "created", 200: "updated"}, "delete": {202: "accepted"}}.get(asked.split()[0], {200: "done"})
+        done = {"put": {201: "created", 200: "updated"}, "delete": {202: "accepted"}}.get(
+            asked.split()[0], {200: "done"}
+        )
         word = done.get(answer.status)
         if word:
             if word == "accepted":
                 return word
             self.learn(name, answer, answer.json)
             return word + shown_of(answer.json)
-        word = {(404, "not_found"): "missing", (412, "precondition"): "precondition", (409, "exists"): "exists",
-                (409, "conflict"): "removing"}.get((answer.status, answer.code))
+        word = {
+            (404, "not_found"): "missing",
+            (412, "precondition"): "precondition",
+            (409, "exists"): "exists",
+            (409, "conflict"): "removing",
+        }.get((answer.status, answer.code))
         if word is None:
             raise Failure(f"{asked} of {name} was answered {answer.status} {answer.body[:300]!r}")
         child = answer.json.get("child")
@@ -219,23 +288,36 @@ class Client(threading.Thread):
         first, maybe_sent = self.history.now(), False
         for _ in range(TRIES):
             invoked = self.history.now()
-            answer = self.exchange(server, "POST", "/v1/supervisors/default/children", body, headers)
+            answer = self.exchange(
+                server, "POST", "/v1/supervisors/default/children", body, headers
+            )
             returned = self.history.now()
             if answer.status in (0, None):
                 maybe_sent = maybe_sent or answer.status is None
                 server = self.order.choice(SERVERS)
                 time.sleep(self.order.uniform(0.05, 0.5))
                 continue
-            if answer.status == 201 or (maybe_sent and answer.status == 404 and "has gone" in answer.json["detail"]):
+            if answer.status == 201 or (
+                maybe_sent and answer.status == 404 and "has gone" in answer.json["detail"]
+            ):
                 if answer.status == 201:
                     self.learn(name, answer, answer.json)
                 # A repeated one shows what has become of the child since.
                 shown = "" if maybe_sent else shown_of(answer.json)
-                self.history.add(name, self.number, first if maybe_sent else invoked, returned, asked, "created" + shown)
+                self.history.add(
+                    name,
+                    self.number,
+                    first if maybe_sent else invoked,
+                    returned,
+                    asked,
+                    "created" + shown,
+                )
                 return
             if maybe_sent:  # an earlier one may still be under way
                 self.history.add(name, self.number, first, "-", asked, "unknown")
-            self.history.add(name, self.number, invoked, returned, asked, self.outcome(name, asked, answer))
+            self.history.add(
+                name, self.number, invoked, returned, asked, self.outcome(name, asked, answer)
+            )
             return
         if maybe_sent:
             self.history.add(name, self.number, first, "-", asked, "unknown")
@@ -247,7 +329,12 @@ class Client(threading.Thread):
         elif kind == "check":
             latest = self.seen.get(name)
             fence = self.order.choice(latest)[1] if latest else 65537
-            method, path, body, asked = "POST", f"/v1/names/{name}/check", json.dumps({"fence": fence}), f"check fence={fence}"
+            method, path, body, asked = (
+                "POST",
+                f"/v1/names/{name}/check",
+                json.dumps({"fence": fence}),
+                f"check fence={fence}",
+            )
         invoked = self.history.now()
         answer = self.exchange(server, method, path, body)
         returned = self.history.now()
@@ -289,7 +376,11 @@ class StaleReader(Client):
         name = f"name{window}-{self.order.randrange(NAMES_AT_ONCE)}"
         least = self.latest[0] if self.order.random() < 0.3 else 0
         run = self.cluster.server(self.server).runs
-        answer = self.exchange(self.server, "GET", f"/v1/children/{name}?stale" + (f"&min_index={least}&wait_ms=1500" if least else ""))
+        answer = self.exchange(
+            self.server,
+            "GET",
+            f"/v1/children/{name}?stale" + (f"&min_index={least}&wait_ms=1500" if least else ""),
+        )
         if answer.status not in (200, 404):
             return
         self.reads += 1
@@ -297,10 +388,14 @@ class StaleReader(Client):
         self.history.add_fact(name, answer.index, answer.json if answer.status == 200 else None)
         self.latest[0] = max(self.latest[0], answer.index)
         if answer.index < least:
-            raise Failure(f"server {self.server} showed index {answer.index} when asked for {least} at least")
+            raise Failure(
+                f"server {self.server} showed index {answer.index} when asked for {least} at least"
+            )
         if run == self.cluster.server(self.server).runs:
             if self.last[0] == run and answer.index < self.last[1]:
-                raise Failure(f"server {self.server} showed index {answer.index} after {self.last[1]}")
+                raise Failure(
+                    f"server {self.server} showed index {answer.index} after {self.last[1]}"
+                )
             self.last = (run, answer.index)
 
 
@@ -311,12 +406,18 @@ def check_facts(facts):
         for fact in sorted(shown, key=lambda fact: fact[:2]):
             index, modify = fact[:2]
             if modify > index:
-                raise Failure(f"{name}: at index {index} an answer showed a change of {modify}, which is later")
+                raise Failure(
+                    f"{name}: at index {index} an answer showed a change of {modify}, which is later"
+                )
             if before is not None:
                 same = before[1] == modify
                 if same and before[2:] != fact[2:]:
-                    raise Failure(f"{name}: two answers differ although the modify index {modify} is the same: {before} and {fact}")
+                    raise Failure(
+                        f"{name}: two answers differ although the modify index {modify} is the same: {before} and {fact}"
+                    )
                 if not same and (index == before[0] or 0 < modify <= before[0]):
-                    raise Failure(f"{name}: two answers belong to different sequences of states: {before} and {fact}")
+                    raise Failure(
+                        f"{name}: two answers belong to different sequences of states: {before} and {fact}"
+                    )
             before = fact
     return sum(len(shown) for shown in facts.values())

@@ -16,11 +16,25 @@ class Faults(threading.Thread):
         self.ending = threading.Event()
         self.counts = {}
         self.error = None
-        self.faults = [self.kill_leader, self.kill_leader, self.stop_leader, self.stop_leader, self.kill_follower,
-                       self.stop_follower, self.end_leader, self.kill_all, self.hand_over]
+        self.faults = [
+            self.kill_leader,
+            self.kill_leader,
+            self.stop_leader,
+            self.stop_leader,
+            self.kill_follower,
+            self.stop_follower,
+            self.end_leader,
+            self.kill_all,
+            self.hand_over,
+        ]
         if cluster.can_cut:
-            self.faults += [self.cut_leader_off, self.cut_leader_off, self.silence_leader, self.deafen_leader,
-                            self.cut_two_followers]
+            self.faults += [
+                self.cut_leader_off,
+                self.cut_leader_off,
+                self.silence_leader,
+                self.deafen_leader,
+                self.cut_two_followers,
+            ]
 
     def run(self):
         # Even a short run includes the faults that are hardest on a leader.
@@ -109,7 +123,9 @@ class Faults(threading.Thread):
     def cut_leader_off(self):
         leader = self.leader()
         others = self.followers(leader)
-        self.cut_for_a_while([(leader, other) for other in others] + [(other, leader) for other in others])
+        self.cut_for_a_while(
+            [(leader, other) for other in others] + [(other, leader) for other in others]
+        )
 
     def silence_leader(self):
         leader = self.leader()

@@ -34,8 +34,17 @@ class Servers(Cluster):
 
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags = [*self.desk.flags(number, tls=False), "--lease-ms", "3000", "--election-ms", "300", "--heartbeat-ms", "30",
-                        "--snapshot-threshold", "500"]
+        server.flags = [
+            *self.desk.flags(number, tls=False),
+            "--lease-ms",
+            "3000",
+            "--election-ms",
+            "300",
+            "--heartbeat-ms",
+            "30",
+            "--snapshot-threshold",
+            "500",
+        ]
         if self.can_cut:
             user = FIRST_USER + number
             server.options.update(user=user, group=user, extra_groups=[])
@@ -45,7 +54,20 @@ class Servers(Cluster):
 
     def _rules(self, action, source, target):
         user, port = FIRST_USER + source, self.server(target).port
-        call("ip", "rule", action, "pref", "50", "uidrange", f"{user}-{user}", "ipproto", TCP, "dport", f"{port}-{port + 1}", "blackhole")
+        call(
+            "ip",
+            "rule",
+            action,
+            "pref",
+            "50",
+            "uidrange",
+            f"{user}-{user}",
+            "ipproto",
+            TCP,
+            "dport",
+            f"{port}-{port + 1}",
+            "blackhole",
+        )
 
     def cut(self, source, target):
         """Nothing that `source` sends on connections to `target` arrives; those of `target` to `source` go on."""

@@ -40,16 +40,31 @@ children:
     groups: [web]
     placement: {apart_from: ["group:web"]}
 """
-RELEASE = ["cc -DVERSION={version} -o web web.c", "build=$(brood push web)", "brood apply -f web.yaml --var build=$build --wait"]
+RELEASE = [
+    "cc -DVERSION={version} -o web web.c",
+    "build=$(brood push web)",
+    "brood apply -f web.yaml --var build=$build --wait",
+]
 
 
 def release(cluster, version, exit_code, serving):
     """Returns what the commands have printed."""
-    done = subprocess.run(["sh", "-ec", "\n".join(RELEASE).format(version=version)], cwd=cluster.workspace, text=True, check=False,
-                          env=dict(os.environ, PATH=f"{cluster.build}:{os.environ['PATH']}", BROOD_ADDR=cluster.url()),
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    done = subprocess.run(
+        ["sh", "-ec", "\n".join(RELEASE).format(version=version)],
+        cwd=cluster.workspace,
+        text=True,
+        check=False,
+        env=dict(
+            os.environ, PATH=f"{cluster.build}:{os.environ['PATH']}", BROOD_ADDR=cluster.url()
+        ),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    )
     expect_equal(done.returncode, exit_code, f"the release of version {version}:\n{done.stdout}")
-    answers = {child["node"]: fetch(f"{child['address']}:{child['ports']['http']}", "GET", "/").text for child in cluster.children()}
+    answers = {
+        child["node"]: fetch(f"{child['address']}:{child['ports']['http']}", "GET", "/").text
+        for child in cluster.children()
+    }
     expect_equal(answers, dict.fromkeys(cluster.agents, str(serving)), "the versions that answer")
     return done.stdout
 
@@ -88,9 +103,15 @@ def a_build_is_pushed_upgraded_broken_and_taken_back_on_machines_that_share_no_f
 
     follower = 1 + cluster.wait_leader() % 3
     filler = fill_disk(cluster, f"server-{follower}", 30 << 20)
-    wait_until("it has noticed", lambda: "disk_low" in cluster.get("/v1/cluster?stale", server=follower).text)
+    wait_until(
+        "it has noticed",
+        lambda: "disk_low" in cluster.get("/v1/cluster?stale", server=follower).text,
+    )
     said = release(cluster, 5, exit_code=4, serving=2)
     expect(f"server {follower} has no room" in said, f"a full disk on one server: {said}")
     filler.unlink()
-    wait_until("it has noticed", lambda: "disk_low" not in cluster.get("/v1/cluster?stale", server=follower).text)
+    wait_until(
+        "it has noticed",
+        lambda: "disk_low" not in cluster.get("/v1/cluster?stale", server=follower).text,
+    )
     release(cluster, 5, exit_code=0, serving=5)

@@ -50,12 +50,28 @@ def certificates_authority_and_secret_are_replaced_under_writes_while_connection
     cluster.front = leader
     before = (leader, cluster.get("/v1/cluster").json["term"])
     old_authority, old_secret = desk.read("ca.pem"), desk.read("peer-secret")
-    load = Load(cluster.build, [cluster.address(leader)], "--clients", 64, "--rate", RATE, "--names", 1600, "--seconds", 120 * cluster.slow)
+    load = Load(
+        cluster.build,
+        [cluster.address(leader)],
+        "--clients",
+        64,
+        "--rate",
+        RATE,
+        "--names",
+        1600,
+        "--seconds",
+        120 * cluster.slow,
+    )
     breaker = Breaker(cluster)
 
     def rest():
         broken = breaker.broken + 2
-        wait_until("two more connections have been broken", lambda: breaker.broken >= broken, 20 * cluster.slow, 0.05)
+        wait_until(
+            "two more connections have been broken",
+            lambda: breaker.broken >= broken,
+            20 * cluster.slow,
+            0.05,
+        )
         watch(cluster, before)
 
     desk.new()
@@ -67,10 +83,15 @@ def certificates_authority_and_secret_are_replaced_under_writes_while_connection
     breaker.join()
     found = load.finish(end=True)
     faults = ("failed", "unanswered", "retried_503", "retried_504", "retried_broken")
-    expect(found["acknowledged"] and not any(found[fault] for fault in faults), f"a write failed or was repeated: {found}")
+    expect(
+        found["acknowledged"] and not any(found[fault] for fault in faults),
+        f"a write failed or was repeated: {found}",
+    )
     alarms = [alarm["code"] for alarm in watch(cluster, before)["alarms"]]
     expect("credentials_refused" not in alarms, f"alarms: {alarms}")
-    remark(f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, {breaker.broken} broken connections, no election")
+    remark(
+        f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, {breaker.broken} broken connections, no election"
+    )
 
 
 @scenario(short=True, sealed=True)
@@ -82,17 +103,28 @@ def new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
 
     def alarm():
         """This server's own: with its connections it may have lost its lead."""
-        return {alarm["code"]: alarm["detail"] for alarm in cluster.get("/v1/cluster?stale").json["alarms"]}.get("credentials_refused", "")
+        return {
+            alarm["code"]: alarm["detail"]
+            for alarm in cluster.get("/v1/cluster?stale").json["alarms"]
+        }.get("credentials_refused", "")
+
     other = next(machine for machine in cluster.servers if machine != server)
-    for text, why in ((good[:len(good) // 2], "holds no certificate"), ("", "holds no certificate"),
-                      (desk.read("server.pem", desk.place(other)), "does not belong to the certificate")):
+    for text, why in (
+        (good[: len(good) // 2], "holds no certificate"),
+        ("", "holds no certificate"),
+        (desk.read("server.pem", desk.place(other)), "does not belong to the certificate"),
+    ):
         desk.put(server, "server.pem", text)
         wait_until(f"an alarm says: {why}", lambda w=why: w in alarm(), 10 * cluster.slow, 0.1)
         pid = cluster.pid(f"server-{leader}")
         for descriptor in connections(pid, RAFT_PORT):
             break_connection(pid, descriptor)
-        wait_until("all servers are heard again", lambda: all(each["reachable"] for each in cluster.get("/v1/cluster").json["servers"]),
-                   10 * cluster.slow, 0.05)
+        wait_until(
+            "all servers are heard again",
+            lambda: all(each["reachable"] for each in cluster.get("/v1/cluster").json["servers"]),
+            10 * cluster.slow,
+            0.05,
+        )
         cluster.wait_leader()
     desk.put(server, "server.pem", good)
     cluster.signal(server, signal.SIGHUP)  # it reads them at once, and goes on

@@ -28,17 +28,30 @@ def lose_and_await(cluster, machine, sever, heard_s=0.0):
     began = time.monotonic_ns()
     moved = cluster.await_moved(names, began, cluster.bound())
     slowest, bound = max(moved.values()), cluster.bound() + heard_s
-    expect(slowest <= bound, f"{machine}: names ran elsewhere after {slowest:.2f} s, the bound is {bound:.2f} s")
+    expect(
+        slowest <= bound,
+        f"{machine}: names ran elsewhere after {slowest:.2f} s, the bound is {bound:.2f} s",
+    )
     cluster.wires.mend()
-    wait_until(f"{machine} is back", lambda: cluster.node(machine)["state"] == "ready", 15 * cluster.slow, 0.05)
-    expect(not [name for name in names if cluster.child(name)["node"] == machine], "old ones were adopted")
+    wait_until(
+        f"{machine} is back",
+        lambda: cluster.node(machine)["state"] == "ready",
+        15 * cluster.slow,
+        0.05,
+    )
+    expect(
+        not [name for name in names if cluster.child(name)["node"] == machine],
+        "old ones were adopted",
+    )
     return len(names), slowest
 
 
 @scenario(short=True)
 def the_names_of_a_node_that_is_cut_off_run_elsewhere_in_time(cluster):
     cluster.witnesses(9)
-    others = {name: pid for name, pid in pids(cluster).items() if name not in on(cluster.places(), "n1")}
+    others = {
+        name: pid for name, pid in pids(cluster).items() if name not in on(cluster.places(), "n1")
+    }
     count, slowest = lose_and_await(cluster, "n1", lambda: cluster.wires.cut("n1"))
     remark(f"{count} names after {slowest:.2f} s of at most {cluster.bound():.2f} s")
     now = pids(cluster)
@@ -51,8 +64,12 @@ def a_node_that_hears_but_is_not_heard_and_one_that_is_heard_but_hears_nothing_a
     cluster.witnesses(9)
     count, slowest = lose_and_await(cluster, "n2", lambda: cluster.wires.sever([("n2", None)]))
     # On an established connection the next renewal still arrives and is granted; only its answer is lost.
-    more, other = lose_and_await(cluster, "n3", lambda: cluster.wires.sever([(None, "n3")]), 0.3 * cluster.lease_ms / 1000)
-    remark(f"{count} names after {slowest:.2f} s, {more} that were still heard for a while after {other:.2f} s")
+    more, other = lose_and_await(
+        cluster, "n3", lambda: cluster.wires.sever([(None, "n3")]), 0.3 * cluster.lease_ms / 1000
+    )
+    remark(
+        f"{count} names after {slowest:.2f} s, {more} that were still heard for a while after {other:.2f} s"
+    )
 
 
 @scenario(short=True, lease_ms=3000)
@@ -71,7 +88,10 @@ def a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process
     time.sleep(cluster.lease_ms / 1000 * 1.5)
     late = [name for name, when in lonely.acknowledged if when > elected]
     lonely.ending.set()
-    expect(not late, f"the leader that was cut off has acknowledged {late[:3]} after server {successor} was elected")
+    expect(
+        not late,
+        f"the leader that was cut off has acknowledged {late[:3]} after server {successor} was elected",
+    )
     expect_equal(pids(cluster), before, "pids and epochs while the old leader is away")
     cluster.wires.mend()
     cluster.wait_ready()
@@ -81,7 +101,9 @@ def a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process
     writer.check()
     lonely.check()
     expect_equal(pids(cluster), before, "pids and epochs at the end")
-    remark(f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
+    remark(
+        f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s"
+    )
 
 
 @scenario(short=True, agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "250"])
@@ -91,7 +113,11 @@ def a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
 
     def until_replaced(fault):
         leader = cluster.wait_leader()
-        wait_until("all follow it", lambda: {named_by(number) for number in cluster.numbers()} == {leader}, 20)
+        wait_until(
+            "all follow it",
+            lambda: {named_by(number) for number in cluster.numbers()} == {leader},
+            20,
+        )
         began = time.monotonic()
         fault(f"s{leader}")
         wait_until("another leads", lambda: named_by(1 + leader % 3) not in (None, leader), 20)
@@ -111,13 +137,19 @@ def nodes_that_reach_only_the_followers_keep_their_children(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
     leader = f"s{cluster.leader()}"
-    cluster.wires.sever([pair for node in ("n1", "n2") for pair in ((node, leader), (leader, node))])
+    cluster.wires.sever(
+        [pair for node in ("n1", "n2") for pair in ((node, leader), (leader, node))]
+    )
     time.sleep(3 * cluster.lease_ms / 1000)
     expect_equal(pids(cluster), before, "pids and epochs")
     expect_equal([node["state"] for node in cluster.nodes()], ["ready"] * 3, "states of the nodes")
     for number in range(3):  # the fewest children first: one of them is placed on each
         cluster.put(cluster.witness_spec(f"late-{number}", "beat=50"))
-    expect_equal({cluster.child(f"late-{number}")["node"] for number in range(3)}, {"n1", "n2", "n3"}, "where new ones run")
+    expect_equal(
+        {cluster.child(f"late-{number}")["node"] for number in range(3)},
+        {"n1", "n2", "n3"},
+        "where new ones run",
+    )
 
 
 @scenario(lease_ms=3000)
@@ -132,7 +164,9 @@ def a_leader_that_is_not_heard_or_does_not_hear_is_replaced_and_no_child_notices
         writer = Writer(cluster, f"write-{direction}", 50, others)
         time.sleep(0.5)
         peers = [f"s{server}" for server in others]
-        cluster.wires.sever([(machine, peer) if direction == "out" else (peer, machine) for peer in peers])
+        cluster.wires.sever(
+            [(machine, peer) if direction == "out" else (peer, machine) for peer in peers]
+        )
         cluster.wait_leader(leader)
         time.sleep(cluster.lease_ms / 1000)
         cluster.wires.mend()
@@ -154,7 +188,9 @@ def a_blip_that_is_as_long_as_is_promised_restarts_nothing(cluster):
         cluster.wires.mend()
         time.sleep(cluster.lease_ms / 1000 / 2)
     expect_equal(pids(cluster), before, "pids and epochs")
-    remark(f"blips of {blip_s(cluster.lease_ms / 1000):.2f} s at a lease of {cluster.lease_ms / 1000:.0f} s")
+    remark(
+        f"blips of {blip_s(cluster.lease_ms / 1000):.2f} s at a lease of {cluster.lease_ms / 1000:.0f} s"
+    )
 
 
 @scenario(lease_ms=3000)
@@ -193,7 +229,12 @@ def all_cut_from_all_for_longer_than_a_lease_ends_everything_and_then_all_runs_a
     """Nobody can decide anything, so each node fences its own; nothing is lost."""
     cluster.witnesses(6)
     cluster.wires.cut("s1", "s2", "s3", "n1", "n2", "n3")
-    wait_until("no child lives any more", lambda: not cluster.census.living(), cluster.lease_ms / 1000 + 0.5, 0.01)
+    wait_until(
+        "no child lives any more",
+        lambda: not cluster.census.living(),
+        cluster.lease_ms / 1000 + 0.5,
+        0.01,
+    )
     time.sleep(cluster.lease_ms / 1000)
     began = time.monotonic()
     cluster.wires.mend()
@@ -204,12 +245,21 @@ def all_cut_from_all_for_longer_than_a_lease_ends_everything_and_then_all_runs_a
 
 def groups_of(cluster, server):
     """group → its members, as this server has them."""
-    return {group["name"]: [member["name"] for member in cluster.get(f"/v1/groups/{group['name']}?stale", server=server).json["members"]]
-            for group in cluster.get("/v1/groups?stale", server=server).json["items"]}
+    return {
+        group["name"]: [
+            member["name"]
+            for member in cluster.get(f"/v1/groups/{group['name']}?stale", server=server).json[
+                "members"
+            ]
+        ]
+        for group in cluster.get("/v1/groups?stale", server=server).json["items"]
+    }
 
 
 @scenario(short=True)
-def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_are_there_afterwards(cluster):
+def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_are_there_afterwards(
+    cluster,
+):
     """Every agent from the others, then one with a server from the rest: what Swarm merges afterwards, here never runs twice."""
     cluster.witnesses(10, groups=["workers"])
     before = pids(cluster)
@@ -225,7 +275,9 @@ def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_a
     cluster.front, behind = 2, on(cluster.places(), "n1")
     expect(behind, "nothing runs on n1")
     began = time.monotonic_ns()
-    cluster.wires.sever([pair for a in ("s1", "n1") for b in ("s2", "s3", "n2", "n3") for pair in ((a, b), (b, a))])
+    cluster.wires.sever(
+        [pair for a in ("s1", "n1") for b in ("s2", "s3", "n2", "n3") for pair in ((a, b), (b, a))]
+    )
     leader = cluster.wait_leader(1)
     cluster.front = leader
     moved = cluster.await_moved(behind, began, cluster.bound(leader=True))
@@ -236,8 +288,13 @@ def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_a
     cluster.wait_ready()
     cluster.wait_all_running(10, query="prefix=w-")
     for server in (1, 2, 3):
-        wait_until(f"the groups are complete on server {server}",
-                   lambda s=server: groups_of(cluster, s) == {"early": sorted(names[:5] + names[9:]), "workers": names}, 10 * cluster.slow, 0.05)
+        wait_until(
+            f"the groups are complete on server {server}",
+            lambda s=server: groups_of(cluster, s)
+            == {"early": sorted(names[:5] + names[9:]), "workers": names},
+            10 * cluster.slow,
+            0.05,
+        )
     now = pids(cluster)
     for name in names:
         if name not in behind:
@@ -247,19 +304,35 @@ def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_a
 
 def wait_elsewhere(cluster, child):
     """Waits until the child runs on another node, and returns it."""
+
     def there():
         found = cluster.child(child["spec"]["name"])
-        return found if found["node"] not in (None, child["node"]) and found["state"] == "running" else None
-    return wait_until(f"{child['spec']['name']} runs elsewhere", there, 2 * cluster.bound() + 10 * cluster.slow, 0.05)
+        return (
+            found
+            if found["node"] not in (None, child["node"]) and found["state"] == "running"
+            else None
+        )
+
+    return wait_until(
+        f"{child['spec']['name']} runs elsewhere",
+        there,
+        2 * cluster.bound() + 10 * cluster.slow,
+        0.05,
+    )
 
 
 def living(cluster, name):
     """The nodes where starts of it have living processes."""
-    return sorted(os.path.relpath(place, cluster.cgroup).split(os.sep)[0] for place in cluster.census.living().get(name, []))
+    return sorted(
+        os.path.relpath(place, cluster.cgroup).split(os.sep)[0]
+        for place in cluster.census.living().get(name, [])
+    )
 
 
 @scenario(short=True)
-def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one_and_hands_over_when_it_is_back(cluster):
+def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one_and_hands_over_when_it_is_back(
+    cluster,
+):
     """A fenced child runs beside it, and must never run twice."""
     cluster.may_overlap.add("twice")
     cluster.ask("PATCH", "/v1/nodes/n1", {"labels": {"wire": "cut"}})
@@ -273,24 +346,78 @@ def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one
     expect(process_lives(older["pid"]) and process_lives(newer["pid"]), "not both of them live")
     expect_equal(living(cluster, "twice"), sorted(["n1", newer["node"]]), "where two of it live")
     expect_equal(living(cluster, "once"), [successor["node"]], "where the one that is fenced lives")
-    expect(newer["fence"] > older["fence"], f"the newer one has fence {newer['fence']}, the older {older['fence']}")
-    expect("'n1'" in newer["reason"], f"the reason does not say where the older one is: {newer['reason']!r}")
+    expect(
+        newer["fence"] > older["fence"],
+        f"the newer one has fence {newer['fence']}, the older {older['fence']}",
+    )
+    expect(
+        "'n1'" in newer["reason"],
+        f"the reason does not say where the older one is: {newer['reason']!r}",
+    )
     expect_equal(told(cluster, "twice", "asked"), [], "who was told while the wire is cut")
     cluster.wires.mend()
-    wait_until("only the newer one lives", lambda: living(cluster, "twice") == [newer["node"]], 20 * cluster.slow)
-    wait_until("it has the state of the older one", lambda: told(cluster, "twice", "resolved"), 20 * cluster.slow)
+    wait_until(
+        "only the newer one lives",
+        lambda: living(cluster, "twice") == [newer["node"]],
+        20 * cluster.slow,
+    )
+    wait_until(
+        "it has the state of the older one",
+        lambda: told(cluster, "twice", "resolved"),
+        20 * cluster.slow,
+    )
     handed = told(cluster, "twice", "handed")
-    expect_equal([fence for fence, _ in told(cluster, "twice", "asked")], [older["fence"]], "who was told of another")
+    expect_equal(
+        [fence for fence, _ in told(cluster, "twice", "asked")],
+        [older["fence"]],
+        "who was told of another",
+    )
     expect_equal([fence for fence, _ in handed], [older["fence"]], "who has handed a state over")
-    expect_equal(told(cluster, "twice", "resolved"), [(newer["fence"], handed[0][1])], "who was given which state")
-    wait_until("n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05)
-    after = wait_until("nothing waits", lambda: (lambda c: c if c["handoff"] is None else None)(cluster.child("twice")), 10 * cluster.slow)
-    expect_equal((after["pid"], after["node"], after["fence"]), (newer["pid"], newer["node"], newer["fence"]), "the newer one")
+    expect_equal(
+        told(cluster, "twice", "resolved"),
+        [(newer["fence"], handed[0][1])],
+        "who was given which state",
+    )
+    wait_until(
+        "n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05
+    )
+    after = wait_until(
+        "nothing waits",
+        lambda: (lambda c: c if c["handoff"] is None else None)(cluster.child("twice")),
+        10 * cluster.slow,
+    )
+    expect_equal(
+        (after["pid"], after["node"], after["fence"]),
+        (newer["pid"], newer["node"], newer["fence"]),
+        "the newer one",
+    )
     expect("'n1'" not in after["reason"], f"it is said to live twice still: {after['reason']!r}")
-    types = [word for word in event_types(cluster, "twice") if word in ("overlap", "conflict", "conflict_resolved", "handoff_delivered")]
-    expect_equal(types, ["overlap", "conflict", "conflict_resolved", "handoff_delivered"], "its timeline")
-    expect_equal({name for name, _, _ in cluster.census.overlaps}, {"twice"}, "names of which two were seen at once")
-    expect_equal(cluster.child("once")["pid"], successor["pid"], "the pid of the one that is fenced")
-    expect_equal([fence for _, fence, _, _, _ in cluster.starts("once")], [fenced["fence"], successor["fence"]], "its starts")
-    expect_equal(told(cluster, "once", "handed") + told(cluster, "once", "resolved"), [], "what it has handed over or was given")
-    remark(f"two of it lived until the wire was whole; the newer one has {handed[0][1]} of the older")
+    types = [
+        word
+        for word in event_types(cluster, "twice")
+        if word in ("overlap", "conflict", "conflict_resolved", "handoff_delivered")
+    ]
+    expect_equal(
+        types, ["overlap", "conflict", "conflict_resolved", "handoff_delivered"], "its timeline"
+    )
+    expect_equal(
+        {name for name, _, _ in cluster.census.overlaps},
+        {"twice"},
+        "names of which two were seen at once",
+    )
+    expect_equal(
+        cluster.child("once")["pid"], successor["pid"], "the pid of the one that is fenced"
+    )
+    expect_equal(
+        [fence for _, fence, _, _, _ in cluster.starts("once")],
+        [fenced["fence"], successor["fence"]],
+        "its starts",
+    )
+    expect_equal(
+        told(cluster, "once", "handed") + told(cluster, "once", "resolved"),
+        [],
+        "what it has handed over or was given",
+    )
+    remark(
+        f"two of it lived until the wire was whole; the newer one has {handed[0][1]} of the older"
+    )

@@ -26,11 +26,15 @@ def move_away(cluster, machine, sever, limit):
     sever()
     began = time.monotonic_ns()
     slowest = max(cluster.await_moved(names, began, limit).values())
-    expect(slowest <= limit, f"names of {machine} ran elsewhere after {slowest:.2f} s, the bound is {limit:.2f} s")
+    expect(
+        slowest <= limit,
+        f"names of {machine} ran elsewhere after {slowest:.2f} s, the bound is {limit:.2f} s",
+    )
     return slowest
 
 
 # ------------------------------------------------------------ halted, killed
+
 
 @scenario(short=True, lease_ms=3000)
 def a_leader_that_is_halted_for_longer_than_a_lease_changes_nothing_when_it_wakes(cluster):
@@ -56,9 +60,13 @@ def a_halted_agent_loses_its_names_in_time_and_returns_without_them(cluster):
     """The lease is not renewed, and the warden enforces its expiry."""
     cluster.witnesses(9, "stubborn", "fork")
     names = on(cluster.places(), "n1")
-    slowest = move_away(cluster, "n1", lambda: cluster.kill("agent-n1", signal.SIGSTOP), cluster.bound())
+    slowest = move_away(
+        cluster, "n1", lambda: cluster.kill("agent-n1", signal.SIGSTOP), cluster.bound()
+    )
     cluster.kill("agent-n1", signal.SIGCONT)
-    wait_until("n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05)
+    wait_until(
+        "n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05
+    )
     expect(not set(on(cluster.places(), "n1")) & set(names), "old ones were adopted")
     remark(f"{len(names)} names after {slowest:.2f} s of at most {cluster.bound():.2f} s")
 
@@ -71,7 +79,9 @@ def the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_it_wak
     cluster.kill("warden-n1", signal.SIGSTOP)
     time.sleep(2 * cluster.lease_ms / 1000)
     cluster.kill("warden-n1", signal.SIGCONT)
-    wait_until("all names testify", lambda: cluster.testimony_reader.count_living() == 6, cluster.bound())
+    wait_until(
+        "all names testify", lambda: cluster.testimony_reader.count_living() == 6, cluster.bound()
+    )
     cluster.wait_all_running(6, query="prefix=w-")
     for name, child in cluster.places().items():
         expect_equal(child["node"], before[name]["node"], f"the node of {name}")
@@ -89,7 +99,9 @@ def a_halted_warden_on_a_node_that_is_cut_off_is_outlived_by_its_fence(cluster):
     cluster.census.check()
     cluster.kill("warden-n1", signal.SIGCONT)
     cluster.wires.mend()
-    wait_until("n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05)
+    wait_until(
+        "n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05
+    )
 
 
 @scenario(short=True, lease_ms=3000, seconds=90)
@@ -103,7 +115,11 @@ def kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_name(cl
         starts = said().count("agent of node=")
         cluster.crash(f"agent-n{number}")
         # Until then the two would die together, and nothing here starts them again.
-        wait_until("the next agent has begun", lambda: said().count("agent of node=") > starts, 10 * cluster.slow)
+        wait_until(
+            "the next agent has begun",
+            lambda: said().count("agent of node=") > starts,
+            10 * cluster.slow,
+        )
         cluster.crash(f"warden-n{number}")
         cluster.crash(f"server-{number}")
         cluster.front = number % 3 + 1
@@ -115,8 +131,10 @@ def kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_name(cl
     writer.finish()
     writer.check()
     expect(longest <= cluster.bound(leader=True), f"a name had no process for {longest:.2f} s")
-    remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s; "
-           f"no name without a process for longer than {longest:.2f} s")
+    remark(
+        f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s; "
+        f"no name without a process for longer than {longest:.2f} s"
+    )
 
 
 @scenario(short=True, seconds=90)
@@ -124,13 +142,17 @@ def the_names_of_a_machine_that_is_switched_off_with_the_leader_run_elsewhere_in
     cluster.witnesses(9)
     leader = cluster.leader()
     cluster.front = leader % 3 + 1
-    took = move_away(cluster, "n2", lambda: cluster.power_off("n2", f"s{leader}"), cluster.bound(leader=True))
+    took = move_away(
+        cluster, "n2", lambda: cluster.power_off("n2", f"s{leader}"), cluster.bound(leader=True)
+    )
     cluster.wires.mend()
     cluster.boot("n2")
     cluster.boot(f"s{leader}")
     cluster.wait_ready()
     cluster.put(cluster.witness_spec("late", "beat=50"))
-    expect_equal(cluster.child("late")["node"], "n2", "the node with the fewest children, once it is back")
+    expect_equal(
+        cluster.child("late")["node"], "n2", "the node with the fewest children, once it is back"
+    )
     remark(f"after {took:.2f} s of at most {cluster.bound(leader=True):.2f} s")
 
 
@@ -150,18 +172,24 @@ def a_follower_that_goes_with_a_node_makes_its_names_wait_no_longer(cluster):
 
 # ------------------------------------------------------------ clocks
 
+
 @scenario(short=True, offsets={"s1": HOUR, "s3": 3 * HOUR, "n1": 2 * HOUR, "n2": HOUR})
 def machines_that_were_booted_hours_apart_agree_on_durations(cluster):
     """Time namespaces: the clocks since boot, by which leases are counted, differ by hours."""
     cluster.witnesses(9)
     took = move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
     cluster.wires.mend()
-    wait_until("n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05)
+    wait_until(
+        "n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05
+    )
     remark(f"after {took:.2f} s of at most {cluster.bound():.2f} s")
 
 
 def step_files(directory):
-    return {machine: [f"BROOD_CLOCK_STEP={os.path.join(directory, 'step-' + machine)}"] for machine in ("s1", "s2", "s3", "n1", "n2", "n3")}
+    return {
+        machine: [f"BROOD_CLOCK_STEP={os.path.join(directory, 'step-' + machine)}"]
+        for machine in ("s1", "s2", "s3", "n1", "n2", "n3")
+    }
 
 
 @scenario(short=True, preload=step_files)
@@ -179,7 +207,9 @@ def a_time_of_day_that_steps_by_an_hour_moves_nothing(cluster):
     writer.finish()
     writer.check()
     expect_equal(state_of(cluster), before, "pids and epochs")
-    expect(writer.longest_pause() < 1 * cluster.slow, f"no write for {writer.longest_pause():.2f} s")
+    expect(
+        writer.longest_pause() < 1 * cluster.slow, f"no write for {writer.longest_pause():.2f} s"
+    )
 
 
 def rates(rate):
@@ -187,18 +217,27 @@ def rates(rate):
 
 
 @scenario(preload=rates(1.02))
-def servers_whose_clocks_run_2_percent_faster_than_the_nodes_do_not_give_names_away_too_early(cluster):
+def servers_whose_clocks_run_2_percent_faster_than_the_nodes_do_not_give_names_away_too_early(
+    cluster,
+):
     """1 % too fast there and 1 % too slow here: as far apart as is promised."""
     cluster.witnesses(9, "stubborn")
     for node in ("n1", "n2", "n3"):
         move_away(cluster, node, lambda: cluster.wires.cut(node), cluster.bound())
         cluster.wires.mend()
-        wait_until(f"{node} is back", lambda: cluster.node(node)["state"] == "ready", 15 * cluster.slow, 0.05)
+        wait_until(
+            f"{node} is back",
+            lambda: cluster.node(node)["state"] == "ready",
+            15 * cluster.slow,
+            0.05,
+        )
     cluster.census.check()
 
 
 @scenario(preload=rates(3))
-def servers_whose_clocks_run_three_times_too_fast_break_the_promise_and_the_witness_sees_it(cluster):
+def servers_whose_clocks_run_three_times_too_fast_break_the_promise_and_the_witness_sees_it(
+    cluster,
+):
     """Far outside of what is promised: this shows that the census and the testimony would see two at once."""
     cluster.witnesses(9, "stubborn")
     move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
@@ -209,6 +248,7 @@ def servers_whose_clocks_run_three_times_too_fast_break_the_promise_and_the_witn
 
 
 # ------------------------------------------------------------ disks
+
 
 def full_disk(cluster, server):
     """Fills the disk of a server to the last byte."""
@@ -225,6 +265,7 @@ def full_disk(cluster, server):
 
 def make_leader(cluster, server):
     """Halts the others for a moment until it leads."""
+
     def leads():
         leader = cluster.leader()
         if leader == server:
@@ -235,6 +276,7 @@ def make_leader(cluster, server):
         finally:
             cluster.kill(f"server-{leader}", signal.SIGCONT)
         return None
+
     wait_until(f"server {server} leads", leads, 20 * cluster.slow)
     cluster.wait_ready()
 
@@ -258,4 +300,6 @@ def a_leader_whose_disk_is_full_hands_over_and_nothing_is_lost_nor_stands_still(
     now = state_of(cluster)
     for name, child in before.items():
         expect(now[name] == child or now[name][1] > child[1], f"{name} was {child}, is {now[name]}")
-    remark(f"{len(writer.acknowledged)} writes; names of a node moved after {took:.2f} s while its disk was full")
+    remark(
+        f"{len(writer.acknowledged)} writes; names of a node moved after {took:.2f} s while its disk was full"
+    )

@@ -17,7 +17,10 @@ from watch import Census, Testimony
 
 NET = "10.77.0"
 HTTP_PORT, RAFT_PORT = 4700, 4701
-KILL_BUDGET, START = 0.5, 0.5  # seconds: K of the lease's arithmetic, and what placing and starting may take
+KILL_BUDGET, START = (
+    0.5,
+    0.5,
+)  # seconds: K of the lease's arithmetic, and what placing and starting may take
 
 
 def cgroup_root():
@@ -40,12 +43,22 @@ def why_not():
     root = cgroup_root()
     if root is None or not os.access(os.path.join(root, "cgroup.procs"), os.W_OK):
         return "there is no cgroup v2 tree that may be written"
-    trial = ("ip link add name s1 type veth peer name eth0 && ip link add name br0 type bridge && "
-             "nft add table bridge trial && nft add chain bridge trial c '{ type filter hook forward priority 0; }' && "
-             "nft add rule bridge trial c iifname s1 numgen random mod 100 '<' 5 drop")
-    tried = subprocess.run(["unshare", "--net", "--mount", "sh", "-c", trial], capture_output=True, text=True, check=False)
+    trial = (
+        "ip link add name s1 type veth peer name eth0 && ip link add name br0 type bridge && "
+        "nft add table bridge trial && nft add chain bridge trial c '{ type filter hook forward priority 0; }' && "
+        "nft add rule bridge trial c iifname s1 numgen random mod 100 '<' 5 drop"
+    )
+    tried = subprocess.run(
+        ["unshare", "--net", "--mount", "sh", "-c", trial],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     if tried.returncode != 0:
-        return "a network namespace with a bridge and a filter cannot be made: " + tried.stderr.strip().replace("\n", " ")
+        return (
+            "a network namespace with a bridge and a filter cannot be made: "
+            + tried.stderr.strip().replace("\n", " ")
+        )
     return None
 
 
@@ -55,13 +68,30 @@ class Wires:
     def __init__(self, forwarder, log):
         self.forwarder, self.log = forwarder, log
         self.rules, self.slow = [], {}  # slow: machine → its forwarder
-        for command in ("link add name br0 type bridge", f"addr add {NET}.254/24 dev br0", "link set dev br0 up"):
+        for command in (
+            "link add name br0 type bridge",
+            f"addr add {NET}.254/24 dev br0",
+            "link set dev br0 up",
+        ):
             call("ip", *command.split())
 
     def add(self, machine, address):
         inside = ["ip", "-n", machine]
         call("ip", "netns", "add", machine)
-        call("ip", "link", "add", "name", machine, "type", "veth", "peer", "name", "eth0", "netns", machine)
+        call(
+            "ip",
+            "link",
+            "add",
+            "name",
+            machine,
+            "type",
+            "veth",
+            "peer",
+            "name",
+            "eth0",
+            "netns",
+            machine,
+        )
         call("ip", "link", "set", "dev", machine, "master", "br0", "up")
         call(*inside, "link", "set", "dev", "lo", "up")
         call(*inside, "addr", "add", f"{address}/24", "dev", "eth0")
@@ -71,11 +101,20 @@ class Wires:
         return machine + "y" if machine in self.slow else machine
 
     def _apply(self):
-        lines = ["table bridge faults", "delete table bridge faults", "table bridge faults {", "chain forward {",
-                 "type filter hook forward priority 0; policy accept;"]
+        lines = [
+            "table bridge faults",
+            "delete table bridge faults",
+            "table bridge faults {",
+            "chain forward {",
+            "type filter hook forward priority 0; policy accept;",
+        ]
         for source, target, chance in self.rules:
-            match = (f'iifname "{self._port(source)}" ' if source else "") + (f'oifname "{self._port(target)}" ' if target else "")
-            lines.append(match + (f"numgen random mod 100 < {chance} " if chance < 100 else "") + "drop")
+            match = (f'iifname "{self._port(source)}" ' if source else "") + (
+                f'oifname "{self._port(target)}" ' if target else ""
+            )
+            lines.append(
+                match + (f"numgen random mod 100 < {chance} " if chance < 100 else "") + "drop"
+            )
         call("nft", "-f", "-", input="\n".join(lines + ["}", "}", ""]))
 
     def sever(self, pairs, chance=100):
@@ -97,17 +136,27 @@ class Wires:
         call("ip", "link", "set", "dev", machine, "nomaster")
         call("ip", "link", "add", "name", outer, "type", "veth", "peer", "name", port)
         for device in (machine, outer):  # the switch itself must not answer on the loose ends
-            with open(f"/proc/sys/net/ipv4/conf/{device}/arp_ignore", "w", encoding="ascii") as file:
+            with open(
+                f"/proc/sys/net/ipv4/conf/{device}/arp_ignore", "w", encoding="ascii"
+            ) as file:
                 file.write("8")
         call("ip", "link", "set", "dev", port, "master", "br0", "up")
         call("ip", "link", "set", "dev", outer, "up")
         with open(self.log, "ab") as log:
-            self.slow[machine] = subprocess.Popen([self.forwarder, machine, outer, *options], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.slow[machine] = subprocess.Popen(
+                [self.forwarder, machine, outer, *options],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
         self._apply()
 
     def speed_up(self):
         for machine, process in list(self.slow.items()):
-            expect(process.poll() is None, f"the forwarder of {machine} has ended with {process.poll()}: see {self.log}")
+            expect(
+                process.poll() is None,
+                f"the forwarder of {machine} has ended with {process.poll()}: see {self.log}",
+            )
             process.kill()
             process.wait()
             call("ip", "link", "del", "dev", machine + "x")
@@ -119,10 +168,23 @@ class Wires:
 class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine → variables of its programs.
     `sealed`: the servers use TLS, and each has files of its own (`desk`).
-    `private_disks`: each machine has its data on a disk that no other sees, and does not see the folder `workspace`."""
+    `private_disks`: each machine has its data on a disk that no other sees, and does not see the folder `workspace`.
+    """
 
-    def __init__(self, tools, directory, servers=3, agents=3, lease_ms=2000, offsets=None, preload=None, small_disk=None,
-                 sealed=False, private_disks=False, server_flags=()):
+    def __init__(
+        self,
+        tools,
+        directory,
+        servers=3,
+        agents=3,
+        lease_ms=2000,
+        offsets=None,
+        preload=None,
+        small_disk=None,
+        sealed=False,
+        private_disks=False,
+        server_flags=(),
+    ):
         super().__init__(tools, directory, 0, servers, agents)
         self.lease_ms, self.clock = lease_ms, tools.clock
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
@@ -163,23 +225,45 @@ class Machines(Cluster):
     def new_server(self, number):
         server = super().new_server(number)
         server.wrapper = self._enter(f"s{number}")
-        server.flags = [*self.desk.flags(f"s{number}", tls=self.sealed), "--lease-ms", str(self.lease_ms),
-                        "--pid-file", f"{self.data}/server-{number}.pid", *self.server_flags]
+        server.flags = [
+            *self.desk.flags(f"s{number}", tls=self.sealed),
+            "--lease-ms",
+            str(self.lease_ms),
+            "--pid-file",
+            f"{self.data}/server-{number}.pid",
+            *self.server_flags,
+        ]
         return server
 
     def new_agent(self, node):
         agent = super().new_agent(node)
         agent.wrapper = self._enter(node)
-        agent.flags = ["--insecure", "--http", f"{self.host(node)}:{HTTP_PORT}", "--agent-pid-file", f"{self.data}/agent-{node}.pid",
-                       "--warden-pid-file", f"{self.data}/warden-{node}.pid"]
+        agent.flags = [
+            "--insecure",
+            "--http",
+            f"{self.host(node)}:{HTTP_PORT}",
+            "--agent-pid-file",
+            f"{self.data}/agent-{node}.pid",
+            "--warden-pid-file",
+            f"{self.data}/warden-{node}.pid",
+        ]
         return agent
 
     def _enter(self, machine):
         """The command that runs its arguments in the machine's cgroup and namespaces."""
-        enter = ["sh", "-c", 'echo $$ >"$0" && exec "$@"', os.path.join(self.cgroup, machine, "cgroup.procs"),
-                 "nsenter", f"--net=/run/netns/{machine}"]
+        enter = [
+            "sh",
+            "-c",
+            'echo $$ >"$0" && exec "$@"',
+            os.path.join(self.cgroup, machine, "cgroup.procs"),
+            "nsenter",
+            f"--net=/run/netns/{machine}",
+        ]
         if self.private_disks:
-            own = os.path.join(self.data, f"server-{machine[1:]}" if machine in self.servers else f"agent-{machine}")
+            own = os.path.join(
+                self.data,
+                f"server-{machine[1:]}" if machine in self.servers else f"agent-{machine}",
+            )
             mount = 'for place in "$0" "$1"; do mkdir -p "$place" && mount -t tmpfs -o size=160m none "$place" || exit; done; shift; exec "$@"'
             enter += ["unshare", "--mount", "sh", "-c", mount, own, self.workspace]
         offset = self.offsets.get(machine)
@@ -190,7 +274,11 @@ class Machines(Cluster):
         return enter
 
     def program(self, machine):
-        return self.server(machine[1:]) if machine in self.servers else self.programs[f"agent-{machine}"]
+        return (
+            self.server(machine[1:])
+            if machine in self.servers
+            else self.programs[f"agent-{machine}"]
+        )
 
     def boot(self, machine):
         self.program(machine).start()
@@ -239,7 +327,9 @@ class Machines(Cluster):
         """Cuts the network before killing the processes, so that no peer sees a connection close."""
         self.wires.cut(*machines)
         for machine in machines:
-            with open(os.path.join(self.cgroup, machine, "cgroup.kill"), "w", encoding="ascii") as file:
+            with open(
+                os.path.join(self.cgroup, machine, "cgroup.kill"), "w", encoding="ascii"
+            ) as file:
                 file.write("1")
         for machine in machines:
             self.program(machine).process.wait()
@@ -271,19 +361,34 @@ class Machines(Cluster):
 
     def witnesses(self, count, *options, **fields):
         """`count` names that testify a hundred times a second, and may crash as often as they like."""
-        fields = dict({"backoff": {"reset_after_ms": 100}, "restart_limit": {"max": 1000, "within_ms": 1000}, "shutdown_ms": 300}, **fields)
+        fields = dict(
+            {
+                "backoff": {"reset_after_ms": 100},
+                "restart_limit": {"max": 1000, "within_ms": 1000},
+                "shutdown_ms": 300,
+            },
+            **fields,
+        )
         self.apply([self.witness_spec("w", "beat=10", *options, count=count, **fields)])
         self.wait_all_running(count)
         return self.places()
 
     def places(self):
         """name → what the servers say of it, as soon as they have a leader."""
-        return wait_until("the children are listed", lambda: {child["spec"]["name"]: child for child in self.children("prefix=w-")},
-                          10 * self.slow, 0.05)
+        return wait_until(
+            "the children are listed",
+            lambda: {child["spec"]["name"]: child for child in self.children("prefix=w-")},
+            10 * self.slow,
+            0.05,
+        )
 
     def bound(self, leader=False):
         """Seconds after the loss of a node in which its names run elsewhere; more when the leader went with it."""
-        return (self.lease_ms / 1000 * 1.02 + KILL_BUDGET + START) * (1.5 if leader else 1.0) * self.slow
+        return (
+            (self.lease_ms / 1000 * 1.02 + KILL_BUDGET + START)
+            * (1.5 if leader else 1.0)
+            * self.slow
+        )
 
     def await_moved(self, names, since_ns, limit):
         """Waits until each of these names has been started after `since_ns`. Returns name → seconds from then to its start."""
@@ -296,6 +401,7 @@ class Machines(Cluster):
                     if start.ns > since_ns and name not in found:
                         found[name] = (start.ns - since_ns) / 1e9
             return len(found) == len(names)
+
         wait_until(f"{len(names)} names run again", moved, limit + 10 * self.slow)
         return found
 
@@ -318,13 +424,16 @@ def destroy(cgroup):
         for directory, _, _ in os.walk(cgroup, topdown=False):
             os.rmdir(directory)
         return True
+
     wait_until(f"{cgroup} is empty", removed, 10)
 
 
 def scenario(short=False, seconds=60, **settings):
     """Marks a function as a scenario; its name is the sentence that it shows. short: it belongs to ./runtests. The rest: Machines'."""
+
     def mark(function):
         function = harness.scenario(seconds, **settings)(function)
         harness.SCENARIOS[function.__name__]["short"] = short
         return function
+
     return mark

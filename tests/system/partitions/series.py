@@ -19,8 +19,11 @@ def chosen(name, options):
 
 def limit_s(name, options):
     """The time limit of a series, in seconds."""
-    each = {"random": options.rounds * (2 * options.seconds + 60), "node-loss": options.count * (3 * options.lease + 20),
-            "blips": options.count * (3 * options.lease + 5)}
+    each = {
+        "random": options.rounds * (2 * options.seconds + 60),
+        "node-loss": options.count * (3 * options.lease + 20),
+        "blips": options.count * (3 * options.lease + 5),
+    }
     return (each[name] + 120) * options.slow
 
 
@@ -34,6 +37,7 @@ def say(text):
 
 
 # ------------------------------------------------------------ node losses
+
 
 def restore(cluster, *machines):
     """Restores the machines and waits until the cluster is ready."""
@@ -69,21 +73,33 @@ def node_losses(cluster, options):
     slowest, late = {"cut": [], "off": []}, 0
     for number in range(options.count):
         places = cluster.places()
-        node = max(cluster.agents, key=lambda node: sum(child["node"] == node for child in places.values()))
+        node = max(
+            cluster.agents, key=lambda node: sum(child["node"] == node for child in places.values())
+        )
         how = ("cut", "off")[number % 2]
         server = cluster.wait_leader() if options.with_leader else None
         found = lose_node(cluster, node, server, how)
         slowest[how].append(max(found.values()))
         late += slowest[how][-1] > bound
-        say(f"{number + 1:4d}  {how}  {node}{f' + s{server}' if server else '':5s}  {len(found)} names, the slowest after "
-            f"{slowest[how][-1]:.3f} s{'  LATE' if slowest[how][-1] > bound else ''}")
-    say(f"\nlease {options.lease:g} s, {'with the leader, ' if options.with_leader else ''}loss → the slowest of its names runs elsewhere, "
-        f"bound {bound:.2f} s")
+        say(
+            f"{number + 1:4d}  {how}  {node}{f' + s{server}' if server else '':5s}  {len(found)} names, the slowest after "
+            f"{slowest[how][-1]:.3f} s{'  LATE' if slowest[how][-1] > bound else ''}"
+        )
+    say(
+        f"\nlease {options.lease:g} s, {'with the leader, ' if options.with_leader else ''}loss → the slowest of its names runs elsewhere, "
+        f"bound {bound:.2f} s"
+    )
     say("| loss | count | p50 | p99 | longest | within the bound |\n|---|---|---|---|---|---|")
-    for what, values in (("cut", slowest["cut"]), ("off", slowest["off"]), ("all", slowest["cut"] + slowest["off"])):
+    for what, values in (
+        ("cut", slowest["cut"]),
+        ("off", slowest["off"]),
+        ("all", slowest["cut"] + slowest["off"]),
+    ):
         if values:
-            say(f"| {what} | {len(values)} | {percentile(values, 0.5):.2f} s | {percentile(values, 0.99):.2f} s | {max(values):.2f} s | "
-                f"{sum(value <= bound for value in values)} of {len(values)} |")
+            say(
+                f"| {what} | {len(values)} | {percentile(values, 0.5):.2f} s | {percentile(values, 0.99):.2f} s | {max(values):.2f} s | "
+                f"{sum(value <= bound for value in values)} of {len(values)} |"
+            )
     expect(late == 0, f"{late} of {options.count} losses took longer than {bound:.2f} s")
 
 
@@ -103,7 +119,10 @@ def blip_s(lease_s):
 def blips(cluster, options):
     """In turn one node's wire, or all of them at once."""
     cluster.witnesses(NAMES, shutdown_ms=5000)
-    before = {name: (child["pid"], child["epoch"], child["incarnation"]) for name, child in cluster.places().items()}
+    before = {
+        name: (child["pid"], child["epoch"], child["incarnation"])
+        for name, child in cluster.places().items()
+    }
     dice, length = random.Random(options.seed), blip_s(options.lease)
     cuts = [[node] for node in cluster.agents] + [cluster.agents]
     for number in range(options.count):
@@ -112,33 +131,51 @@ def blips(cluster, options):
         time.sleep(length)
         cluster.wires.mend()
         time.sleep(options.lease / 2)
-        now = {name: (child["pid"], child["epoch"], child["incarnation"]) for name, child in cluster.places().items()}
+        now = {
+            name: (child["pid"], child["epoch"], child["incarnation"])
+            for name, child in cluster.places().items()
+        }
         expect_equal(now, before, f"pids, epochs and incarnations after blip {number + 1}")
     cluster.testimony_reader.read()
     starts = cluster.testimony_reader.count_starts()
     expect_equal(starts, NAMES, "starts of all names")
-    say(f"| lease | blip | blips | starts after the first | same pids |\n|---|---|---|---|---|\n"
-        f"| {options.lease:g} s | {length:.2f} s | {options.count} | {starts - NAMES} | yes |")
+    say(
+        f"| lease | blip | blips | starts after the first | same pids |\n|---|---|---|---|---|\n"
+        f"| {options.lease:g} s | {length:.2f} s | {options.count} | {starts - NAMES} | yes |"
+    )
 
 
 # ------------------------------------------------------------ random faults
+
 
 class Fault:
     """One random fault: `apply` and `mend`; `with_server`: names may wait for an election too; `slack`: seconds beyond the bound, for
     packets that are sent again."""
 
     def __init__(self, name, apply, mend, with_server=False, slack=0.0):
-        self.name, self.apply, self.mend, self.with_server, self.slack = name, apply, mend, with_server, slack
+        self.name, self.apply, self.mend, self.with_server, self.slack = (
+            name,
+            apply,
+            mend,
+            with_server,
+            slack,
+        )
 
 
 def halt(cluster, unit):
     pid = wait_until(f"{unit} lives", lambda: cluster.pid(unit))
-    return (lambda: cluster.kill(unit, signal.SIGSTOP)), (lambda: cluster.pid(unit) == pid and cluster.kill(unit, signal.SIGCONT))
+    return (lambda: cluster.kill(unit, signal.SIGSTOP)), (
+        lambda: cluster.pid(unit) == pid and cluster.kill(unit, signal.SIGCONT)
+    )
 
 
 def random_fault(cluster, dice):
     """Chooses a fault that affects only a minority of the servers, so that the promises apply throughout."""
-    node, server, leader = dice.choice(cluster.agents), dice.choice(cluster.servers), f"s{cluster.wait_leader()}"
+    node, server, leader = (
+        dice.choice(cluster.agents),
+        dice.choice(cluster.servers),
+        f"s{cluster.wait_leader()}",
+    )
     other = dice.choice([machine for machine in cluster.servers if machine != leader])
     wires, number = cluster.wires, server[1:]
 
@@ -147,6 +184,7 @@ def random_fault(cluster, dice):
 
     def crashes(*units):
         return lambda: [cluster.crash(unit) for unit in units], lambda: None
+
     faults = [
         Fault(f"cut {node}", lambda: wires.cut(node), wires.mend),
         Fault(f"cut leader {leader}", lambda: wires.cut(leader), wires.mend, True),
@@ -155,12 +193,40 @@ def random_fault(cluster, dice):
         Fault(f"deafen {node}", lambda: wires.sever([(None, node)]), wires.mend),
         Fault(f"mute leader {leader}", lambda: wires.sever([(leader, None)]), wires.mend, True),
         Fault(f"deafen leader {leader}", lambda: wires.sever([(None, leader)]), wires.mend, True),
-        Fault("nodes reach only followers", lambda: wires.sever(
-            [pair for agent in cluster.agents[:2] for pair in ((agent, leader), (leader, agent))]), wires.mend),
-        Fault("two servers apart", lambda: wires.sever([(leader, other), (other, leader)]), wires.mend, True),
-        Fault("lose 20 % of packets", lambda: wires.sever([(None, None)], chance=20), wires.mend, True, 2.0),
-        Fault(f"slow {node} and {server}", lambda: [wires.slow_down(machine, "delay=20", "jitter=40", "duplicate=10")
-                                                    for machine in (node, server)], wires.speed_up, True, 2.0),
+        Fault(
+            "nodes reach only followers",
+            lambda: wires.sever(
+                [
+                    pair
+                    for agent in cluster.agents[:2]
+                    for pair in ((agent, leader), (leader, agent))
+                ]
+            ),
+            wires.mend,
+        ),
+        Fault(
+            "two servers apart",
+            lambda: wires.sever([(leader, other), (other, leader)]),
+            wires.mend,
+            True,
+        ),
+        Fault(
+            "lose 20 % of packets",
+            lambda: wires.sever([(None, None)], chance=20),
+            wires.mend,
+            True,
+            2.0,
+        ),
+        Fault(
+            f"slow {node} and {server}",
+            lambda: [
+                wires.slow_down(machine, "delay=20", "jitter=40", "duplicate=10")
+                for machine in (node, server)
+            ],
+            wires.speed_up,
+            True,
+            2.0,
+        ),
         Fault(f"halt leader {leader}", *halt(cluster, f"server-{leader[1:]}"), True),
         Fault(f"halt agent {node}", *halt(cluster, f"agent-{node}")),
         Fault(f"halt warden {node}", *halt(cluster, f"warden-{node}")),
@@ -169,7 +235,12 @@ def random_fault(cluster, dice):
         Fault(f"switch {leader} and {node} off", *off(leader, node), True),
         Fault(f"kill agent {node}", *crashes(f"agent-{node}")),
         Fault(f"kill warden {node}", *crashes(f"warden-{node}")),
-        Fault(f"kill server {number}", lambda: cluster.crash(f"server-{number}"), lambda: restore(cluster, server), True),
+        Fault(
+            f"kill server {number}",
+            lambda: cluster.crash(f"server-{number}"),
+            lambda: restore(cluster, server),
+            True,
+        ),
     ]
     return dice.choice(faults)
 
@@ -178,7 +249,11 @@ def settle(cluster):
     """Recovery as both the servers and the children's own records show it: a fenced child may not have been reported yet."""
     cluster.wait_ready()
     cluster.wait_all_running(NAMES, query="prefix=w-")
-    wait_until("all names testify", lambda: cluster.testimony_reader.count_living() == NAMES, 20 * cluster.slow)
+    wait_until(
+        "all names testify",
+        lambda: cluster.testimony_reader.count_living() == NAMES,
+        20 * cluster.slow,
+    )
 
 
 def suffer(cluster, dice):
@@ -192,7 +267,9 @@ def suffer(cluster, dice):
     fault.mend()
     settle(cluster)
     gap, _ = cluster.testimony_reader.longest_gap()
-    moved = sum((child["node"], child["epoch"]) != before[name] for name, child in cluster.places().items())
+    moved = sum(
+        (child["node"], child["epoch"]) != before[name] for name, child in cluster.places().items()
+    )
     return fault, lasted, moved, gap, cluster.bound(leader=fault.with_server) + fault.slack
 
 
@@ -202,22 +279,37 @@ def random_round(cluster, number, dice, seconds):
     while time.monotonic() < end:
         rows.append(suffer(cluster, dice))
         fault, lasted, moved, gap, bound = rows[-1]
-        say(f"      {fault.name} for {lasted:.1f} s: {moved} moved, longest without a process {gap:.2f} s of {bound:.2f} s"
-            f"{'  LATE' if gap > bound else ''}")
+        say(
+            f"      {fault.name} for {lasted:.1f} s: {moved} moved, longest without a process {gap:.2f} s of {bound:.2f} s"
+            f"{'  LATE' if gap > bound else ''}"
+        )
     writer.finish()
     writer.check()
-    for server in range(1, cluster.server_count + 1):  # what was acknowledged is on every server, and nothing else is kept
+    for server in range(
+        1, cluster.server_count + 1
+    ):  # what was acknowledged is on every server, and nothing else is kept
         index = cluster.get("/v1/children?limit=1").index
-        found = cluster.get(f"/v1/children?stale&min_index={index}&prefix=round{number}-&limit=1", server=server)
+        found = cluster.get(
+            f"/v1/children?stale&min_index={index}&prefix=round{number}-&limit=1", server=server
+        )
         expect_equal(found.status, 200, f"server {server} at revision {index}")
-    cluster.ask("POST", "/v1/apply", {"supervisor": "default", "prune": True, "children": [
-        child["spec"] for child in cluster.places().values()]})
+    cluster.ask(
+        "POST",
+        "/v1/apply",
+        {
+            "supervisor": "default",
+            "prune": True,
+            "children": [child["spec"] for child in cluster.places().values()],
+        },
+    )
     return rows, len(writer.acknowledged)
 
 
 def random_rounds(cluster, options):
     cluster.witnesses(NAMES)
-    say(f"seed {options.seed}, lease {options.lease:g} s, {options.rounds} rounds of {options.seconds:g} s")
+    say(
+        f"seed {options.seed}, lease {options.lease:g} s, {options.rounds} rounds of {options.seconds:g} s"
+    )
     table, late = [], 0
     for number in range(1, options.rounds + 1):
         dice = random.Random(f"{options.seed}/{number}")
@@ -226,9 +318,13 @@ def random_rounds(cluster, options):
         longest = max(rows, key=lambda row: row[3] - row[4])
         late += sum(row[3] > row[4] for row in rows)
         overlaps = len(cluster.census.overlaps) + len(cluster.testimony_reader.overlaps)
-        table.append(f"| {number} | {'; '.join(row[0].name for row in rows)} | {sum(row[2] for row in rows)} | "
-                     f"{max(row[3] for row in rows):.2f} s | {longest[0].name}: {longest[3]:.2f} of {longest[4]:.2f} s | {writes} | {overlaps} |")
-    say("\n| round | faults | names moved | longest without a process | nearest to its bound | writes acknowledged, all there | overlaps |")
+        table.append(
+            f"| {number} | {'; '.join(row[0].name for row in rows)} | {sum(row[2] for row in rows)} | "
+            f"{max(row[3] for row in rows):.2f} s | {longest[0].name}: {longest[3]:.2f} of {longest[4]:.2f} s | {writes} | {overlaps} |"
+        )
+    say(
+        "\n| round | faults | names moved | longest without a process | nearest to its bound | writes acknowledged, all there | overlaps |"
+    )
     say("|---|---|---|---|---|---|---|\n" + "\n".join(table))
     if late:
         raise Failure(f"{late} times a name was without a process for longer than its bound")

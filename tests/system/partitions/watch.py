@@ -18,7 +18,9 @@ class Testimony:
 
     def __init__(self, directory, offsets):
         self.directory = directory
-        self.offsets = {node: int(seconds * 1e9) for node, seconds in offsets.items()}  # of the clocks that the children read
+        self.offsets = {
+            node: int(seconds * 1e9) for node, seconds in offsets.items()
+        }  # of the clocks that the children read
         self._read, self._starts, self._last, self._gaps = {}, {}, {}, {}
         self.overlaps = []
 
@@ -29,7 +31,7 @@ class Testimony:
             with open(os.path.join(self.directory, name), "rb") as file:
                 file.seek(self._read.get(name, 0))
                 text = file.read()
-            text = text[:text.rfind(b"\n") + 1]
+            text = text[: text.rfind(b"\n") + 1]
             self._read[name] = self._read.get(name, 0) + len(text)
             for line in text.splitlines():
                 self._take(name, *line.decode("ascii").split())
@@ -95,7 +97,9 @@ class Census(threading.Thread):
         for agent in self.agents:
             for place in self._starts(os.path.join(self.cgroup, agent), 2):
                 if self._is_populated(place):
-                    found.setdefault(START.match(os.path.basename(place)).group(1), []).append(place)
+                    found.setdefault(START.match(os.path.basename(place)).group(1), []).append(
+                        place
+                    )
         return found
 
     def _starts(self, directory, depth):
@@ -116,7 +120,7 @@ class Census(threading.Thread):
             for name, places in self.living().items():
                 # Two processes that were seen one after the other count as overlapping only if the first is still alive.
                 if len(places) > 1 and self._is_populated(places[0]):
-                    key = (name, *(place[len(self.cgroup) + 1:] for place in places[:2]))
+                    key = (name, *(place[len(self.cgroup) + 1 :] for place in places[:2]))
                     self.overlaps[key] = self.overlaps.get(key, 0) + 1
             self.rounds += 1
             self._ending.wait(self.every)
@@ -127,6 +131,9 @@ class Census(threading.Thread):
 
     def check(self):
         expect(self.rounds > 0, "the census has seen nothing")
-        faults = [f"{name}: {first} and {second} lived at once ({count} times seen)"
-                  for (name, first, second), count in self.overlaps.items() if name not in self.may_overlap]
+        faults = [
+            f"{name}: {first} and {second} lived at once ({count} times seen)"
+            for (name, first, second), count in self.overlaps.items()
+            if name not in self.may_overlap
+        ]
         expect(not faults, "; ".join(faults[:5]))

@@ -20,6 +20,7 @@ def count(counts, what):
 
 class Faults:
     """The base of each kind of fault. `counts`: fault → how often. `padding`: by how many bytes specs may be larger."""
+
     padding = 0
 
     def __init__(self, torture):
@@ -69,7 +70,13 @@ class Kill(Faults):
             else:
                 count(self.counts, "SIGSTOP")
                 server.freeze()
-                frozen.append((time.monotonic() + self.dice.choice((0.1, 0.5, 1.5, 3.0)) * (0.5 + self.dice.random()), server))
+                frozen.append(
+                    (
+                        time.monotonic()
+                        + self.dice.choice((0.1, 0.5, 1.5, 3.0)) * (0.5 + self.dice.random()),
+                        server,
+                    )
+                )
             self.sleep(self.dice.choice((0.0, 0.05, 0.4)))
         while killed or frozen:
             now = time.monotonic()
@@ -93,10 +100,20 @@ class Kill(Faults):
 class Disk(Faults):
     """Each directory on a small file system, which is filled and freed. Specs are large: libraft keeps segments of 8 MiB ready,
     and notices a full disk when these have been used up."""
+
     padding = 30_000
 
     def prepare(self, server):
-        if LIBC.mount(b"tmpfs", server.directory.encode(), b"tmpfs", 0, f"size={TMPFS_BYTES},mode=700".encode()) != 0:
+        if (
+            LIBC.mount(
+                b"tmpfs",
+                server.directory.encode(),
+                b"tmpfs",
+                0,
+                f"size={TMPFS_BYTES},mode=700".encode(),
+            )
+            != 0
+        ):
             raise Failure(f"cannot mount a tmpfs: {os.strerror(ctypes.get_errno())}")
         server.disk_may_fail = True
 
@@ -152,7 +169,9 @@ class Disk(Faults):
         if self.dice.random() < 0.5:
             self.await_notice(chosen, 12.0)
         if self.dice.random() < 0.4:
-            for server in self.dice.choice((chosen, self.dice.sample(self.servers.all, 1), self.servers.all)):
+            for server in self.dice.choice(
+                (chosen, self.dice.sample(self.servers.all, 1), self.servers.all)
+            ):
                 self.kill(server)
                 killed.append(server)
             self.sleep(self.dice.random() * 0.5)
@@ -177,7 +196,12 @@ class Disk(Faults):
 
 
 NONE, REFUSED, REPORTED, FULL, SHORT = range(5)
-KINDS = {REFUSED: "EIO, not written", REPORTED: "EIO, yet written", FULL: "ENOSPC", SHORT: "short write"}
+KINDS = {
+    REFUSED: "EIO, not written",
+    REPORTED: "EIO, yet written",
+    FULL: "ENOSPC",
+    SHORT: "short write",
+}
 LOG, METADATA, SNAPSHOT, OTHER = 1, 2, 4, 8
 
 
@@ -211,13 +235,18 @@ class Eio(Faults):
     def __init__(self, torture):
         super().__init__(torture)
         self.steering = {}
-        expect(os.access(torture.failing_disk, os.R_OK), f"{torture.failing_disk} has not been built")
+        expect(
+            os.access(torture.failing_disk, os.R_OK), f"{torture.failing_disk} has not been built"
+        )
 
     def prepare(self, server):
         path = os.path.join(self.torture.directory, f"failing-disk-{server.number}")
         self.steering[server.number] = Steering(path)
-        server.environment = {"LD_PRELOAD": self.torture.failing_disk, "BROOD_FAILING_DISK": path,
-                              "BROOD_FAILING_DISK_DIR": server.directory}
+        server.environment = {
+            "LD_PRELOAD": self.torture.failing_disk,
+            "BROOD_FAILING_DISK": path,
+            "BROOD_FAILING_DISK_DIR": server.directory,
+        }
         server.disk_may_fail = True
 
     def round(self):
@@ -225,12 +254,22 @@ class Eio(Faults):
         victim = leader or self.dice.choice(self.servers.all)
         steering = self.steering[victim.number]
         kind = self.dice.choice((REFUSED, REPORTED, FULL, SHORT))
-        targets, word = self.dice.choice(((LOG, "log"), (LOG, "log"), (LOG, "log"), (SNAPSHOT, "snapshot"), (METADATA, "term and vote"),
-                                          (LOG | METADATA | SNAPSHOT | OTHER, "anything")))
+        targets, word = self.dice.choice(
+            (
+                (LOG, "log"),
+                (LOG, "log"),
+                (LOG, "log"),
+                (SNAPSHOT, "snapshot"),
+                (METADATA, "term and vote"),
+                (LOG | METADATA | SNAPSHOT | OTHER, "anything"),
+            )
+        )
         times = self.dice.choice((1, 1, 3, 1_000_000))
         before = steering.hits()
         steering.set(kind, targets, self.dice.choice((0, 1, 5, 50, 300)), times)
-        if targets == METADATA or self.dice.random() < 0.25:  # an election: terms and votes are written
+        if (
+            targets == METADATA or self.dice.random() < 0.25
+        ):  # an election: terms and votes are written
             leads = self.servers.leading()
             if leads is not None:
                 self.kill(leads)
@@ -253,7 +292,9 @@ class Eio(Faults):
             steering.clear()
 
     def coverage(self):
-        seen = [sum(each) for each in zip(*(steering.seen() for steering in self.steering.values()))]
+        seen = [
+            sum(each) for each in zip(*(steering.seen() for steering in self.steering.values()))
+        ]
         return dict(zip(("log", "term and vote", "snapshot", "other"), seen))
 
 

@@ -26,6 +26,7 @@ def frozen_peer(torture, minutes):
     def warmed():
         servers.tend()
         return tally.acknowledged >= warm
+
     wait_until("the tables of bounded size are full", warmed, 120 * torture.slow, 0.2)
     leader = wait_until("a leader", servers.leading, 20)
     follower = next(server for server in servers if server is not leader)
@@ -43,17 +44,25 @@ def frozen_peer(torture, minutes):
                     server.tend()
             time.sleep(0.1)
         samples.append(leader.rss_kib())
-        print(f"frozen_peer rss_kib at {time.monotonic() - began:.0f} s {samples[-1]} "
-              f"({(tally.acknowledged - acknowledged) / (time.monotonic() - began):.0f} writes/s)", flush=True)
+        print(
+            f"frozen_peer rss_kib at {time.monotonic() - began:.0f} s {samples[-1]} "
+            f"({(tally.acknowledged - acknowledged) / (time.monotonic() - began):.0f} writes/s)",
+            flush=True,
+        )
     expect(follower.is_frozen(), "somebody has let the follower go on")
     expect(leader.position()[2] == 1, "the leader has changed: its memory says nothing")
     expect(tally.acknowledged > acknowledged, "nothing was written meanwhile")
-    expect(max(samples) - before <= GROWTH_MAX_KIB,
-           f"the leader has grown by {max(samples) - before} KiB, more than the {GROWTH_MAX_KIB} KiB of its log: {samples}")
+    expect(
+        max(samples) - before <= GROWTH_MAX_KIB,
+        f"the leader has grown by {max(samples) - before} KiB, more than the {GROWTH_MAX_KIB} KiB of its log: {samples}",
+    )
     quarter = max(1, len(samples) // 4)
-    drift = average(samples[-quarter:]) - average(samples[quarter:2 * quarter] or samples[:1])
+    drift = average(samples[-quarter:]) - average(samples[quarter : 2 * quarter] or samples[:1])
     # Before the first snapshots have been taken, the log grows as it may.
-    expect(minutes < STEADY_MINUTES or drift <= DRIFT_MAX_KIB, f"the leader goes on growing, by {drift:.0f} KiB: {samples}")
+    expect(
+        minutes < STEADY_MINUTES or drift <= DRIFT_MAX_KIB,
+        f"the leader goes on growing, by {drift:.0f} KiB: {samples}",
+    )
     thaw(torture, leader, follower)
 
 
@@ -61,7 +70,12 @@ def thaw(torture, leader, follower):
     """Continues the follower, which must catch up under load."""
     target, began = leader.position()[1], time.monotonic()
     follower.thaw()
-    wait_until("the follower has caught up", lambda: follower.position()[1] >= target, 60 * torture.slow, 0.02)
+    wait_until(
+        "the follower has caught up",
+        lambda: follower.position()[1] >= target,
+        60 * torture.slow,
+        0.02,
+    )
     print(f"frozen_peer caught_up_after {time.monotonic() - began:.2f} s", flush=True)
     torture.servers.wait_ready(30)
     torture.wait_writable()

@@ -22,10 +22,15 @@ class Ended(Exception):
 class TendedServer(Server):
     def __init__(self, cluster, number):
         super().__init__(cluster, number, cluster.address(number), cluster.addresses())
-        self.flags = ["--snapshot-threshold", str(SNAPSHOT_THRESHOLD), "--snapshot-trailing", str(SNAPSHOT_THRESHOLD)]
-        self.wanted = False         # whether `tend` restarts it
+        self.flags = [
+            "--snapshot-threshold",
+            str(SNAPSHOT_THRESHOLD),
+            "--snapshot-trailing",
+            str(SNAPSHOT_THRESHOLD),
+        ]
+        self.wanted = False  # whether `tend` restarts it
         self.disk_may_fail = False  # then it may end, or refuse to start
-        self.ends = {}              # exit code → how often it has ended by itself
+        self.ends = {}  # exit code → how often it has ended by itself
         self.ended_at = 0.0
         os.makedirs(self.directory)
 
@@ -47,7 +52,9 @@ class TendedServer(Server):
             self.ended_at = now
             self.ends[code] = self.ends.get(code, 0) + 1
             if not (self.disk_may_fail and code in (1, TEMPORARY)):
-                raise Ended(f"server {self.number} ended by itself with {code}: {self.said()[-1500:]}")
+                raise Ended(
+                    f"server {self.number} ended by itself with {code}: {self.said()[-1500:]}"
+                )
         elif now - self.ended_at > 0.3:
             self.start()
             self.ended_at = 0.0
@@ -112,7 +119,12 @@ class Servers(Cluster):
         def rests():
             place = self.rest()
             time.sleep(0.05)
-            return place if place is not None and place[1] >= revision and place == self.rest() else None
+            return (
+                place
+                if place is not None and place[1] >= revision and place == self.rest()
+                else None
+            )
+
         revision = wait_until("a linearizable read is answered", current, 30 * self.slow, 0.05)
         # libraft sends a snapshot that got lost, because its receiver had just ended, again after 30 s.
         return wait_until("all servers have applied the same index", rests, 100 * self.slow, 0.02)
@@ -123,9 +135,13 @@ class Servers(Cluster):
         for server in self.all:
             try:
                 ready = server.get("/readyz", 2)
-                lines.append(f"server {server.number}: (commit index, revision, leads) {server.position()}, ready {ready}")
+                lines.append(
+                    f"server {server.number}: (commit index, revision, leads) {server.position()}, ready {ready}"
+                )
             except (*UNREACHABLE, Failure) as error:
-                lines.append(f"server {server.number}: {error!r}, process {server.process and server.process.poll()}")
+                lines.append(
+                    f"server {server.number}: {error!r}, process {server.process and server.process.poll()}"
+                )
         return lines
 
     # ------------------------------------------------------------ comparing
@@ -135,21 +151,45 @@ class Servers(Cluster):
         pages = [server.holds(revision) for server in self.all]
         for server, found in zip(self.all[1:], pages[1:]):
             if found != pages[0]:
-                items = [{item["spec"]["name"]: item for page in one for item in json.loads(page)["items"]}
-                         for one in (pages[0], found)]
-                names = sorted(name for name in items[0].keys() | items[1].keys() if items[0].get(name) != items[1].get(name))
-                raise Failure(f"servers 1 and {server.number} differ at revision {revision} in {len(names)} children: "
-                              f"{[[one.get(name) for one in items] for name in names[:2]]}")
+                items = [
+                    {
+                        item["spec"]["name"]: item
+                        for page in one
+                        for item in json.loads(page)["items"]
+                    }
+                    for one in (pages[0], found)
+                ]
+                names = sorted(
+                    name
+                    for name in items[0].keys() | items[1].keys()
+                    if items[0].get(name) != items[1].get(name)
+                )
+                raise Failure(
+                    f"servers 1 and {server.number} differ at revision {revision} in {len(names)} children: "
+                    f"{[[one.get(name) for one in items] for name in names[:2]]}"
+                )
         there = {}
         for page in pages[0]:
             for item in json.loads(page)["items"]:
-                there[item["spec"]["name"]] = (item["spec"]["env"].get("VALUE"), item["generation"], item["modify_index"])
+                there[item["spec"]["name"]] = (
+                    item["spec"]["env"].get("VALUE"),
+                    item["generation"],
+                    item["modify_index"],
+                )
         return there
 
     def check_directory(self, server, index):
-        done = subprocess.run([self.brood, "server", "check", "--data-dir", server.directory, "--index", str(index)],
-                              capture_output=True, text=True, timeout=60 * self.slow, check=False)
-        expect(done.returncode == 0, f"brood server check of server {server.number}: {done.stderr or done.stdout}")
+        done = subprocess.run(
+            [self.brood, "server", "check", "--data-dir", server.directory, "--index", str(index)],
+            capture_output=True,
+            text=True,
+            timeout=60 * self.slow,
+            check=False,
+        )
+        expect(
+            done.returncode == 0,
+            f"brood server check of server {server.number}: {done.stderr or done.stdout}",
+        )
         return dict(line.split(None, 1) for line in done.stdout.splitlines())
 
     def compare_directories(self, place):
@@ -157,7 +197,12 @@ class Servers(Cluster):
         index, revision = place
         found = [self.check_directory(server, index) for server in self.all]
         for each in found:
-            expect(int(each["revision"]) == revision,
-                   f"at index {index} a running server was at revision {revision}, its directory makes {found}")
-        expect(len({each["sha256"] for each in found}) == 1, f"the servers' snapshots differ at index {index}: {found}")
+            expect(
+                int(each["revision"]) == revision,
+                f"at index {index} a running server was at revision {revision}, its directory makes {found}",
+            )
+        expect(
+            len({each["sha256"] for each in found}) == 1,
+            f"the servers' snapshots differ at index {index}: {found}",
+        )
         self.compared += 1

@@ -23,10 +23,10 @@ CONTENT_LENGTH = re.compile(rb"content-length: *(\d+)", re.I)
 INDEX = re.compile(rb"x-brood-index: *(\d+)", re.I)
 
 REQUEST_SECONDS = 2.0  # then the outcome is unknown
-AGAIN_SECONDS = 0.02   # between two tries
-SILENT_SECONDS = 5.0   # for which a server that did not answer is left alone
-KEPT_NAMES = 8         # of a writer; the oldest is removed then
-ABANDONED = 0.25       # the share of unknown outcomes that are not retried
+AGAIN_SECONDS = 0.02  # between two tries
+SILENT_SECONDS = 5.0  # for which a server that did not answer is left alone
+KEPT_NAMES = 8  # of a writer; the oldest is removed then
+ABANDONED = 0.25  # the share of unknown outcomes that are not retried
 NOWHERE = '"placement":{"require":["planet == mars"]}'  # no node fits: a write without a process
 
 
@@ -77,13 +77,13 @@ class Writer:
         self.server = number % servers
         self.silent = [0.0] * servers  # until when it is not asked, because it did not answer
         self.pausing = False
-        self.names = []        # created, acknowledged, not yet removed: (name, value), the oldest first
-        self.open = {}         # name → value: whether it is there is not known
-        self.made = 0          # names
+        self.names = []  # created, acknowledged, not yet removed: (name, value), the oldest first
+        self.open = {}  # name → value: whether it is there is not known
+        self.made = 0  # names
         self.counter = f"counter-{number}"
-        self.writes = 0        # of the counter, tried
+        self.writes = 0  # of the counter, tried
         self.value, self.generation, self.index = None, 0, 0  # of the counter, as last known
-        self.doubts = {}       # counter values whose write has an unknown outcome
+        self.doubts = {}  # counter values whose write has an unknown outcome
 
     # ------------------------------------------------------------ one request
 
@@ -100,8 +100,10 @@ class Writer:
 
     @staticmethod
     def request(method, path, body="", headers=""):
-        return (f"{method} {path} HTTP/1.1\r\nHost: brood\r\nContent-Type: application/json\r\n{headers}"
-                f"Content-Length: {len(body)}\r\n\r\n{body}").encode()
+        return (
+            f"{method} {path} HTTP/1.1\r\nHost: brood\r\nContent-Type: application/json\r\n{headers}"
+            f"Content-Length: {len(body)}\r\n\r\n{body}"
+        ).encode()
 
     def insist(self, request, patience=None):
         """Repeats until the outcome is known. Returns the answer and how many outcomes were unknown; the answer is None
@@ -123,7 +125,11 @@ class Writer:
             yield "sleep", AGAIN_SECONDS * (0.5 + self.dice.random())
 
     def spec(self, name, value):
-        padding = self.dice.randbytes(self.dice.randrange(self.padding) // 2).hex() if self.padding > 0 else ""
+        padding = (
+            self.dice.randbytes(self.dice.randrange(self.padding) // 2).hex()
+            if self.padding > 0
+            else ""
+        )
         return f'{{"name":"{name}","command":["/bin/true"],"env":{{"VALUE":"{value}","PADDING":"{padding}"}},{NOWHERE}}}'
 
     # ------------------------------------------------------------ what it does
@@ -154,13 +160,19 @@ class Writer:
         body = self.spec(name, name)
         self.open[name] = name
         answer, unknown = yield from self.insist(
-            self.request("POST", "/v1/supervisors/default/children", body, f"Idempotency-Key: key-{name}\r\n"), ABANDONED)
+            self.request(
+                "POST", "/v1/supervisors/default/children", body, f"Idempotency-Key: key-{name}\r\n"
+            ),
+            ABANDONED,
+        )
         if answer is None:
             return
         del self.open[name]
         if answer.status != 201:
-            self.fault(self.tally.doubled if answer.status == 409 else self.tally.strange,
-                       f"POST {name} after {unknown} unknown outcomes: {answer.status} {answer.body[:300]}")
+            self.fault(
+                self.tally.doubled if answer.status == 409 else self.tally.strange,
+                f"POST {name} after {unknown} unknown outcomes: {answer.status} {answer.body[:300]}",
+            )
             return
         self.tally.acknowledge(time.monotonic())
         self.names.append((name, name))
@@ -181,8 +193,12 @@ class Writer:
         body = self.spec(self.counter, value)
         unknown = 0
         while True:
-            condition = f'If-Match: "{self.index}"\r\n' if self.generation > 0 else "If-None-Match: *\r\n"
-            answer, more = yield from self.insist(self.request("PUT", f"/v1/children/{self.counter}", body, condition), ABANDONED)
+            condition = (
+                f'If-Match: "{self.index}"\r\n' if self.generation > 0 else "If-None-Match: *\r\n"
+            )
+            answer, more = yield from self.insist(
+                self.request("PUT", f"/v1/children/{self.counter}", body, condition), ABANDONED
+            )
             unknown += more
             if answer is None:
                 self.doubts[value] = self.generation + 1
@@ -194,10 +210,16 @@ class Writer:
                 self.tally.acknowledge(time.monotonic())
                 return
             if answer.status != 412:
-                self.fault(self.tally.strange, f"PUT {self.counter} = {value}: {answer.status} {answer.body[:300]}")
+                self.fault(
+                    self.tally.strange,
+                    f"PUT {self.counter} = {value}: {answer.status} {answer.body[:300]}",
+                )
                 return
             if answer.value == value and unknown == 0:
-                self.fault(self.tally.strange, f"PUT {self.counter} = {value} was done although it was refused")
+                self.fault(
+                    self.tally.strange,
+                    f"PUT {self.counter} = {value} was done although it was refused",
+                )
             known = self.index
             if unknown > 0:
                 self.doubts[value] = self.generation + 1
@@ -206,13 +228,20 @@ class Writer:
                 self.tally.acknowledge(time.monotonic())
                 return
             if self.index == known:  # nothing has changed it: why was it refused then?
-                self.fault(self.tally.lost, f"PUT {self.counter} If-Match {self.index}: {answer.body[:400]}")
+                self.fault(
+                    self.tally.lost,
+                    f"PUT {self.counter} If-Match {self.index}: {answer.body[:400]}",
+                )
                 return
 
     def take_counter(self, answer, wrote):
         """The counter in an answer must be the last known value, or one change later whose outcome was unknown. Its index also grows
         when the child's state or reason changes."""
-        found, generation, index = answer.value, answer.number(GENERATION), answer.number(MODIFY_INDEX)
+        found, generation, index = (
+            answer.value,
+            answer.number(GENERATION),
+            answer.number(MODIFY_INDEX),
+        )
         if wrote is not None and found == wrote and generation == self.generation + 1:
             pass
         elif found == self.value and generation == self.generation:
@@ -220,8 +249,11 @@ class Writer:
                 return
         elif self.doubts.get(found) != generation:
             kind = self.tally.doubled if generation > self.generation + 1 else self.tally.lost
-            self.fault(kind, f"{self.counter} is {found} at generation {generation}; {self.value} at generation {self.generation} "
-                             f"was acknowledged, {self.doubts} may be: {answer.body[:600]}")
+            self.fault(
+                kind,
+                f"{self.counter} is {found} at generation {generation}; {self.value} at generation {self.generation} "
+                f"was acknowledged, {self.doubts} may be: {answer.body[:600]}",
+            )
         self.value, self.generation, self.index = found, generation, index
         self.doubts.clear()  # their If-Match index is outdated now
 
@@ -240,16 +272,21 @@ class Writer:
         if answer.status == 404 and self.generation == 0:
             return
         if answer.status != 200:
-            self.fault(self.tally.lost if answer.status == 404 else self.tally.strange,
-                       f"GET {self.counter}{query} of server {asked + 1}: {answer.status} {answer.body[:300]}")
+            self.fault(
+                self.tally.lost if answer.status == 404 else self.tally.strange,
+                f"GET {self.counter}{query} of server {asked + 1}: {answer.status} {answer.body[:300]}",
+            )
             return
         found, generation = answer.value, answer.number(GENERATION)
         if generation == self.generation and found == self.value:
             return
         if self.doubts.get(found) == generation:
             return  # the next write learns it
-        self.fault(self.tally.lost, f"GET {self.counter}{query} of server {asked + 1} shows {found} at generation {generation}; "
-                                    f"{self.value} at generation {self.generation} was acknowledged")
+        self.fault(
+            self.tally.lost,
+            f"GET {self.counter}{query} of server {asked + 1} shows {found} at generation {generation}; "
+            f"{self.value} at generation {self.generation} was acknowledged",
+        )
 
     # ------------------------------------------------------------ what must be there
 
@@ -266,8 +303,11 @@ class Writer:
                 self.doubts.clear()
             else:
                 kind = self.tally.doubled if counter[1] > self.generation else self.tally.lost
-                self.fault(kind, f"{self.counter} is {counter[0]} at generation {counter[1]}; {self.value} at generation "
-                                 f"{self.generation} was acknowledged, {self.doubts} may be")
+                self.fault(
+                    kind,
+                    f"{self.counter} is {counter[0]} at generation {counter[1]}; {self.value} at generation "
+                    f"{self.generation} was acknowledged, {self.doubts} may be",
+                )
         if settled:
             self.doubts.clear()
         for name, value in self.names:
@@ -287,6 +327,7 @@ class Writer:
 
 class Connection:
     """A writer's connection to one server; at most one request on it."""
+
     __slots__ = ("socket", "received", "writer", "sent")
 
     def __init__(self, address, writer):
@@ -302,13 +343,16 @@ class Writers(threading.Thread):
     def __init__(self, addresses, count, seed, rate, padding=0):
         super().__init__(daemon=True)
         self.addresses, self.tally = addresses, Tally()
-        self.writers = [Writer(number, len(addresses), self.tally, seed, count / rate, padding) for number in range(count)]
+        self.writers = [
+            Writer(number, len(addresses), self.tally, seed, count / rate, padding)
+            for number in range(count)
+        ]
         self.epoll = select.epoll()
         self.connections = {}  # descriptor → Connection
-        self.kept = {}         # (writer, server) → Connection
+        self.kept = {}  # (writer, server) → Connection
         self.lives = [writer.life() for writer in self.writers]
-        self.asking = {}       # writer number → (deadline, Connection)
-        self.due = []          # (time, writer number)
+        self.asking = {}  # writer number → (deadline, Connection)
+        self.due = []  # (time, writer number)
         self.paused = set()
         self.ending = threading.Event()
         self.broken = None
@@ -329,7 +373,9 @@ class Writers(threading.Thread):
                     self.step(heapq.heappop(self.due)[1], None)
                 if now - sweep > 0.1:
                     sweep = now
-                    for number in [number for number, (deadline, _) in self.asking.items() if deadline < now]:
+                    for number in [
+                        number for number, (deadline, _) in self.asking.items() if deadline < now
+                    ]:
                         self.drop(self.asking[number][1])
                     if self.paused and not self.writers[0].pausing:
                         for number in list(self.paused):

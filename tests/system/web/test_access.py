@@ -19,7 +19,8 @@ WAYS = {
     "a multipart form": FORM % ("post", "multipart/form-data"),
     "a form with GET": FORM % ("get", "text/plain"),
     "fetch": FETCH % "url, {method: 'POST'}",
-    "fetch without CORS and referrer": FETCH % "url, {method: 'POST', mode: 'no-cors', referrerPolicy: 'no-referrer'}",
+    "fetch without CORS and referrer": FETCH
+    % "url, {method: 'POST', mode: 'no-cors', referrerPolicy: 'no-referrer'}",
     "fetch with DELETE": FETCH % "url.replace('/stop', ''), {method: 'DELETE'}",
     "fetch with PROPFIND": FETCH % "url, {method: 'PROPFIND'}",
     "a redirect": FETCH % "`/?${url}`, {method: 'POST', mode: 'no-cors'}",
@@ -49,23 +50,44 @@ def open_other_site(browser, port):
 
 def foreign_page(cluster):
     """`cluster` is open, and has one server."""
+
     def refusals():
-        return sum(map(int, re.findall(r'^brood_http_requests_total{.*"(?:403|4xx)".*} (\d+)$', cluster.get("/metrics").text, re.M)))
+        return sum(
+            map(
+                int,
+                re.findall(
+                    r'^brood_http_requests_total{.*"(?:403|4xx)".*} (\d+)$',
+                    cluster.get("/metrics").text,
+                    re.M,
+                ),
+            )
+        )
 
     def status(method, path):
         """Of a request that claims to come from brood itself."""
-        return browser.run("return fetch(arguments[1], {method: arguments[0], headers: {'Sec-Brood-Program': '1'}})"
-                           ".then((answer) => answer.status);", method, path)
+        return browser.run(
+            "return fetch(arguments[1], {method: arguments[0], headers: {'Sec-Brood-Program': '1'}})"
+            ".then((answer) => answer.status);",
+            method,
+            path,
+        )
 
     pid, stop = cluster.put(cluster.witness_spec("victim"))["pid"], "/v1/children/victim/stop"
     with Browser(flags=["--host-resolver-rules=MAP other.example 127.0.0.1"]) as browser:
         site = open_other_site(browser, 0)
-        for host in ("other.example", "127.0.0.1"):  # another site, and another port of the same one
+        for host in (
+            "other.example",
+            "127.0.0.1",
+        ):  # another site, and another port of the same one
             browser.open(f"http://{host}:{site.server_port}/")
             for way, script in WAYS.items():
                 before = refusals()
                 browser.run("const url = arguments[0];" + script, cluster.url() + stop)
-                wait_until(f"{way} from {host} reaches the server and is refused", lambda: refusals() > before, 10 * cluster.slow)
+                wait_until(
+                    f"{way} from {host} reaches the server and is refused",
+                    lambda: refusals() > before,
+                    10 * cluster.slow,
+                )
 
         # A name that changes its address: the page's own origin comes to be brood.
         cluster.server(1).stop()
@@ -74,26 +96,44 @@ def foreign_page(cluster):
         site.server_close()
         cluster.start()
         # The browser may still have a spare connection to the former site.
-        wait_until("the name leads to brood", lambda: status("GET", "/livez") == 403, 10 * cluster.slow)
-        expect_equal((status("POST", stop), status("GET", "/v1/children")), (403, 403), "statuses under the page's own name")
+        wait_until(
+            "the name leads to brood", lambda: status("GET", "/livez") == 403, 10 * cluster.slow
+        )
+        expect_equal(
+            (status("POST", stop), status("GET", "/v1/children")),
+            (403, 403),
+            "statuses under the page's own name",
+        )
         child = cluster.child("victim")
         expect_equal((child["desired"], child["pid"]), ("running", pid), "the child after all this")
 
         browser.run("location = arguments[0];", cluster.url())
-        browser.wait("return document.title.endsWith('brood');", seconds=10 * cluster.slow, what="a link opens the dashboard")
+        browser.wait(
+            "return document.title.endsWith('brood');",
+            seconds=10 * cluster.slow,
+            what="a link opens the dashboard",
+        )
         expect(status("POST", stop) < 300, "the dashboard's own page cannot stop the child")
     print(f"ok     a foreign page does nothing, in {2 * len(WAYS) + 2} ways", flush=True)
 
 
 def signing_in(cluster, screenshot=None):
     """`cluster` is closed."""
+
     def shows(selector, text):
-        browser.wait("return document.querySelector(arguments[0])?.textContent.includes(arguments[1]);", selector, text,
-                     seconds=15 * cluster.slow, what=f"'{text}' stands in {selector}")
+        browser.wait(
+            "return document.querySelector(arguments[0])?.textContent.includes(arguments[1]);",
+            selector,
+            text,
+            seconds=15 * cluster.slow,
+            what=f"'{text}' stands in {selector}",
+        )
 
     def sign_in(token):
         shows("#dialog[open]", "needs a token")
-        expect("shop-web" not in browser.text("#main"), "the page shows a child before it has a token")
+        expect(
+            "shop-web" not in browser.text("#main"), "the page shows a child before it has a token"
+        )
         browser.type("#token", token)
         browser.press("Enter")
 
@@ -104,10 +144,17 @@ def signing_in(cluster, screenshot=None):
         return browser.texts(".drawer-buttons button, #node-list button:not([hidden])")
 
     def put(name):
-        cluster.put({"name": name, "command": ["/bin/sh", "-c", "echo output of $BROOD_NAME; exec sleep 1000"]})
+        cluster.put(
+            {
+                "name": name,
+                "command": ["/bin/sh", "-c", "echo output of $BROOD_NAME; exec sleep 1000"],
+            }
+        )
 
     reader = cluster.run("token", "create", "ann", "--read", "all").stdout.strip()
-    operator = cluster.run("token", "create", "bob", "--read", "all", "--operate", "prefix:shop-").stdout.strip()
+    operator = cluster.run(
+        "token", "create", "bob", "--read", "all", "--operate", "prefix:shop-"
+    ).stdout.strip()
     put("shop-web")
     with Browser(flags=["--ignore-certificate-errors"]) as browser:
         browser.open(cluster.url())
@@ -121,14 +168,25 @@ def signing_in(cluster, screenshot=None):
         put("mail")
         shows("#event-list", "mail")
         expect_equal(actions("shop-web"), [], "a reader's buttons")
-        kept = browser.run("return JSON.stringify([document.cookie, localStorage, sessionStorage, history.state, location, "
-                           "document.documentElement.outerHTML, performance.getEntries()]);")
-        expect(reader not in kept and not browser.devtools("Storage.getCookies")["cookies"], "the token is kept outside of memory")
+        kept = browser.run(
+            "return JSON.stringify([document.cookie, localStorage, sessionStorage, history.state, location, "
+            "document.documentElement.outerHTML, performance.getEntries()]);"
+        )
+        expect(
+            reader not in kept and not browser.devtools("Storage.getCookies")["cookies"],
+            "the token is kept outside of memory",
+        )
 
-        expect_equal(cluster.run("token", "revoke", "ann").returncode, 0, "exit code of token revoke")
+        expect_equal(
+            cluster.run("token", "revoke", "ann").returncode, 0, "exit code of token revoke"
+        )
         sign_in(operator)
         shows("#live", "Live")
-        expect_equal((actions("mail"), actions("shop-web")), ([], ["Stop", "Restart", "Move"]), "an operator's buttons")
+        expect_equal(
+            (actions("mail"), actions("shop-web")),
+            ([], ["Stop", "Restart", "Move"]),
+            "an operator's buttons",
+        )
         browser.click("[data-action=stop]")
         browser.click("#dialog button[value=yes]")
         shows("#event-list", "by token:bob")
@@ -136,5 +194,7 @@ def signing_in(cluster, screenshot=None):
         browser.run("document.getElementById('sign-out').click();")
         sign_in(cluster.token)
         shows("#live", "Live")
-        expect_equal(actions("mail"), ["Drain", "Stop", "Restart", "Move", "Remove"], "an admin's buttons")
+        expect_equal(
+            actions("mail"), ["Drain", "Stop", "Restart", "Move", "Remove"], "an admin's buttons"
+        )
     print("ok     the dashboard asks for a token, and offers what that allows", flush=True)

@@ -43,7 +43,10 @@ class Api:
     def ask(self, method, path, body=None):
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(
-            self.server + path, data=data, method=method, headers={"Content-Type": "application/json"}
+            self.server + path,
+            data=data,
+            method=method,
+            headers={"Content-Type": "application/json"},
         )
         try:
             with urllib.request.urlopen(request, timeout=30) as answer:
@@ -91,23 +94,32 @@ class Trial:
 
     def wait_cell(self, name, column, wanted, seconds=10):
         return self.browser.wait(
-            "const cell = document.querySelector(`#children-body tr[data-name=\"${arguments[0]}\"] "
+            'const cell = document.querySelector(`#children-body tr[data-name="${arguments[0]}"] '
             ".column-${arguments[1]}`); return cell !== null && cell.textContent === arguments[2];",
-            name, column, wanted, seconds=seconds, what=f"{column} of {name} is {wanted}",
+            name,
+            column,
+            wanted,
+            seconds=seconds,
+            what=f"{column} of {name} is {wanted}",
         )
 
     def wait_text(self, selector, part, seconds=10):
         return self.browser.wait(
             "const node = document.querySelector(arguments[0]);"
             "return node !== null && node.textContent.includes(arguments[1]);",
-            selector, part, seconds=seconds, what=f"'{part}' stands in {selector}",
+            selector,
+            part,
+            seconds=seconds,
+            what=f"'{part}' stands in {selector}",
         )
 
     def rows(self):
         return self.browser.texts("#children-body tr[data-name] .column-name")
 
     def confirm(self):
-        self.browser.wait("return document.getElementById('dialog').open;", what="the question is asked")
+        self.browser.wait(
+            "return document.getElementById('dialog').open;", what="the question is asked"
+        )
         self.browser.click("#dialog button[value=yes]")
 
     def shot(self, name):
@@ -144,9 +156,14 @@ def the_page_renders_and_goes_live(trial):
 
 @check
 def a_node_that_somebody_took_away_is_not_missing(trial):
-    trial.browser.run("import('/problems.js').then((module) => { window.nodesFact = module.nodesFact; });")
-    trial.browser.wait("return window.nodesFact?.(['ready', 'lost', 'drained', 'left'].map((state) => ({state}))) === arguments[0];",
-                       "1/2 nodes ready, 1 drained, 1 left", what="the header tells of nodes that were taken away")
+    trial.browser.run(
+        "import('/problems.js').then((module) => { window.nodesFact = module.nodesFact; });"
+    )
+    trial.browser.wait(
+        "return window.nodesFact?.(['ready', 'lost', 'drained', 'left'].map((state) => ({state}))) === arguments[0];",
+        "1/2 nodes ready, 1 drained, 1 left",
+        what="the header tells of nodes that were taken away",
+    )
 
 
 @check
@@ -154,7 +171,9 @@ def it_shows_every_node_and_server_and_marks_the_leader(trial):
     nodes = sorted(node["name"] for node in trial.api.ask("GET", "/v1/nodes")["items"])
     trial.browser.wait(
         "const shown = [...document.querySelectorAll('#node-list .card-name')].map((name) => name.textContent);"
-        "return JSON.stringify(shown.sort()) === JSON.stringify(arguments[0]);", nodes, what=f"the nodes {nodes} are shown",
+        "return JSON.stringify(shown.sort()) === JSON.stringify(arguments[0]);",
+        nodes,
+        what=f"the nodes {nodes} are shown",
     )
     trial.wait_text("#node-list .lease-text", "lease")
     leader = f"server {trial.api.ask('GET', '/v1/cluster')['leader']['id']}"
@@ -162,7 +181,9 @@ def it_shows_every_node_and_server_and_marks_the_leader(trial):
         "const leaders = [...document.querySelectorAll('#server-list .card')]"
         ".filter((card) => card.querySelector('.leader').textContent)"
         ".map((card) => card.querySelector('strong').textContent);"
-        "return leaders.length === 1 && leaders[0] === arguments[0];", leader, what=f"{leader} alone is marked as leader",
+        "return leaders.length === 1 && leaders[0] === arguments[0];",
+        leader,
+        what=f"{leader} alone is marked as leader",
     )
 
 
@@ -183,18 +204,23 @@ def search_and_filters_narrow_the_table(trial):
     browser = trial.browser
     trial.go("#/children")
     browser.press("/")
-    expect(browser.run("return document.activeElement.id;") == "search", "/ does not focus the search")
+    expect(
+        browser.run("return document.activeElement.id;") == "search", "/ does not focus the search"
+    )
     browser.type("#search", "dash-sle")
     browser.wait("return document.querySelectorAll('#children-body tr[data-name]').length === 1;")
     expect(trial.rows() == ["dash-sleeper"], f"shown: {trial.rows()}")
     expect("q=dash-sle" in browser.run("return location.hash;"), "the search is not in the address")
     browser.press("Escape")
-    browser.wait("return document.getElementById('search').value === '';", what="Escape clears the search")
+    browser.wait(
+        "return document.getElementById('search').value === '';", what="Escape clears the search"
+    )
     node = trial.api.child("dash-sleeper")["node"]
     trial.go(f"#/children?q=dash-&node={node}")
     browser.wait(
         "return [...document.querySelectorAll('#children-body tr[data-name] .column-node')]"
-        ".every((cell) => cell.textContent === arguments[0]);", node,
+        ".every((cell) => cell.textContent === arguments[0]);",
+        node,
     )
     expect("dash-sleeper" in trial.rows(), f"shown: {trial.rows()}")
     trial.go("#/children?q=no-such-child-anywhere")
@@ -213,7 +239,9 @@ def a_crash_shows_up_live(trial):
         "return row.querySelector('.column-state').textContent === 'running'"
         " && row.querySelector('.column-pid').textContent !== arguments[0]"
         " && Number(row.querySelector('.column-restarts').textContent) === arguments[1];",
-        str(before["pid"]), (before["restarts"] or 0) + 1, what="the new pid and the restart are shown",
+        str(before["pid"]),
+        (before["restarts"] or 0) + 1,
+        what="the new pid and the restart are shown",
     )
 
 
@@ -244,7 +272,9 @@ def markup_stays_text_everywhere(trial):
     expect(found == 0, f"{found} elements were made of text")
     expect(browser.run("return typeof window.attacked;") == "undefined", "markup was run")
     browser.press("Escape")
-    browser.wait("return document.getElementById('drawer').hidden;", what="Escape closes the drawer")
+    browser.wait(
+        "return document.getElementById('drawer').hidden;", what="Escape closes the drawer"
+    )
 
 
 @check
@@ -275,7 +305,8 @@ def the_log_is_shown_and_followed(trial):
     last = browser.text("#drawer .log").split()[-1]
     browser.wait(
         "return document.querySelector('#drawer .log').textContent.trim().split(/\\s+/).pop() !== arguments[0];",
-        last, what="new lines arrive",
+        last,
+        what="new lines arrive",
     )
     found = browser.run("return document.querySelectorAll('#drawer .log *').length;")
     expect(found == 0, "markup in the log became elements")
@@ -291,9 +322,14 @@ def stop_start_and_restart_work_from_the_drawer(trial):
     browser.wait("return document.getElementById('dialog').open;")
     trial.shot("dialog")
     browser.press("Escape")
-    browser.wait("return !document.getElementById('dialog').open;", what="Escape takes the question back")
+    browser.wait(
+        "return !document.getElementById('dialog').open;", what="Escape takes the question back"
+    )
     expect(trial.api.child("dash-sleeper")["desired"] == "running", "it was stopped without a yes")
-    expect(browser.run("return !document.getElementById('drawer').hidden;"), "Escape closed the drawer too")
+    expect(
+        browser.run("return !document.getElementById('drawer').hidden;"),
+        "Escape closed the drawer too",
+    )
     browser.click('#drawer [data-action="stop"]')
     trial.confirm()
     trial.api.wait_state("dash-sleeper", "stopped")
@@ -308,14 +344,21 @@ def stop_start_and_restart_work_from_the_drawer(trial):
     browser.wait(
         "return document.querySelector('#drawer .drawer-state').textContent === 'running'"
         " && !document.querySelector('#drawer-panel').textContent.includes(`PID${arguments[0]}`);",
-        str(before["pid"]), seconds=15, what="the restarted child is shown",
+        str(before["pid"]),
+        seconds=15,
+        what="the restarted child is shown",
     )
 
 
 @check
 def hooks_are_shown_and_a_reload_tells_its_outcome(trial):
-    trial.api.put("dash-daemon", ["/bin/sleep", "1000"], reload={"commands": [{"command": ["cat", "/nowhere"]}]},
-                  process={"rlimits": {"core": "0"}}, sandbox={"no_new_privileges": True})
+    trial.api.put(
+        "dash-daemon",
+        ["/bin/sleep", "1000"],
+        reload={"commands": [{"command": ["cat", "/nowhere"]}]},
+        process={"rlimits": {"core": "0"}},
+        sandbox={"no_new_privileges": True},
+    )
     trial.go("#/child/dash-daemon")
     for text in ("cat /nowhere", "rlimits core 0", "no new privileges"):
         trial.wait_text("#drawer-panel", text)
@@ -374,8 +417,20 @@ def remove_takes_a_child_off_the_table(trial):
 
 def roll_out(trial, script, **update):
     """Returns the deployment's id, and the selector of its card."""
-    manifest = {"supervisor": "dash", "message": "Faster <b>checkout</b>", "git_sha": "4f2a9c1e77", "by": "ann", "update": update,
-                "children": [{"name": "dash-web", "count": 3, "command": ["/bin/sh", "-c", script + "; exec sleep 100000"]}]}
+    manifest = {
+        "supervisor": "dash",
+        "message": "Faster <b>checkout</b>",
+        "git_sha": "4f2a9c1e77",
+        "by": "ann",
+        "update": update,
+        "children": [
+            {
+                "name": "dash-web",
+                "count": 3,
+                "command": ["/bin/sh", "-c", script + "; exec sleep 100000"],
+            }
+        ],
+    }
     deployment = trial.api.ask("POST", "/v1/apply", manifest)["deployment"]
     return deployment, f'#deployment-list [data-id="{deployment}"]'
 
@@ -387,14 +442,21 @@ def a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
     deployment, card = roll_out(trial, "echo 2", stable_ms=100000)
     trial.wait_text(f"{card} .deployment-steps", "dash-web-0")
     trial.shot("rollout")
-    for action, shown, state in (("pause", "paused", "paused"), ("resume", "rolling out", "running"), ("rollback", " back", None)):
+    for action, shown, state in (
+        ("pause", "paused", "paused"),
+        ("resume", "rolling out", "running"),
+        ("rollback", " back", None),
+    ):
         trial.browser.click(f"{card} [data-action={action}]")
         if action == "rollback":
             trial.confirm()
         trial.wait_text(f"{card} .state", shown)
         found = trial.api.ask("GET", f"/v1/deployments/{deployment}")
         expect(state in (None, found["state"]), f"after {action}: {found}")
-    expect("echo 1" in trial.api.child("dash-web-0")["spec"]["command"][2], "the former spec is not back")
+    expect(
+        "echo 1" in trial.api.child("dash-web-0")["spec"]["command"][2],
+        "the former spec is not back",
+    )
 
 
 @check
@@ -407,7 +469,12 @@ def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
     trial.wait_text(f"{card} pre", MARKUP + "\nno such column: price")
     trial.browser.click("#deployments-more")
     trial.wait_text("#deployment-list", "succeeded")
-    expect(trial.browser.run("return document.querySelector('#deployments :is(img, script, b)') === null;"), "markup became elements")
+    expect(
+        trial.browser.run(
+            "return document.querySelector('#deployments :is(img, script, b)') === null;"
+        ),
+        "markup became elements",
+    )
     trial.shot("rollout-failing")
 
 
@@ -424,7 +491,8 @@ def it_fits_a_phone_and_both_schemes(trial):
         for place in ("children", "nodes", "servers", "events", "child/dash-ticker"):
             trial.go(f"#/{place}")
             browser.wait(
-                "return document.documentElement.scrollWidth <= 400;", seconds=3,
+                "return document.documentElement.scrollWidth <= 400;",
+                seconds=3,
                 what=f"#/{place} fits 400 px without scrolling sideways",
             )
             trial.shot(f"phone-{place.split('/')[0]}-{scheme}")
@@ -435,10 +503,16 @@ def it_fits_a_phone_and_both_schemes(trial):
 @check
 def nothing_was_written_to_the_console(trial):
     # Chromium also writes down each refused request; the two that the checks above provoked are in order.
-    provoked = ("/dash-sleeper/move - Failed to load", "/dash-broken - Failed to load", "/dash-broken?stale&min_index=")
+    provoked = (
+        "/dash-sleeper/move - Failed to load",
+        "/dash-broken - Failed to load",
+        "/dash-broken?stale&min_index=",
+    )
     messages = [
-        entry["message"] for entry in trial.browser.console()
-        if entry["level"] in ("SEVERE", "WARNING") and not any(part in entry["message"] for part in provoked)
+        entry["message"]
+        for entry in trial.browser.console()
+        if entry["level"] in ("SEVERE", "WARNING")
+        and not any(part in entry["message"] for part in provoked)
     ]
     expect(not messages, "; ".join(messages[:5]))
 
@@ -466,33 +540,50 @@ def many_rows_cost_a_window_of_them(trial):
     trial.go("#/children")
     names = [f"dash-bulk-{number:03}" for number in range(200)]
     trial.api.ask(
-        "POST", "/v1/apply",
-        {"children": [{"name": name, "command": ["/bin/true"], "restart": "temporary"} for name in names]},
+        "POST",
+        "/v1/apply",
+        {
+            "children": [
+                {"name": name, "command": ["/bin/true"], "restart": "temporary"} for name in names
+            ]
+        },
     )
     try:
         trial.wait_text("#state-chips", "All", seconds=5)
         browser.wait(
             "return Number(document.querySelector('#state-chips .chip .count').textContent"
-            ".replaceAll(',', '')) >= 200;", seconds=30, what="all children are counted",
+            ".replaceAll(',', '')) >= 200;",
+            seconds=30,
+            what="all children are counted",
         )
         rows = browser.run("return document.querySelectorAll('#children-body tr').length;")
         expect(rows < 80, f"{rows} rows are in the page")
-        last = sorted(child["spec"]["name"] for child in
-                      trial.api.ask("GET", "/v1/children?limit=1000")["items"])[-1]
-        browser.wait("scrollTo(0, document.body.scrollHeight);"  # the deployment above the table changes its height
-                     "return document.querySelector(`#children-body tr[data-name=\"${arguments[0]}\"]`) !== null;",
-                     last, what="the last row is there when scrolled to")
+        last = sorted(
+            child["spec"]["name"]
+            for child in trial.api.ask("GET", "/v1/children?limit=1000")["items"]
+        )[-1]
+        browser.wait(
+            "scrollTo(0, document.body.scrollHeight);"  # the deployment above the table changes its height
+            'return document.querySelector(`#children-body tr[data-name="${arguments[0]}"]`) !== null;',
+            last,
+            what="the last row is there when scrolled to",
+        )
     finally:
         for name in names:
             trial.api.ask("DELETE", f"/v1/children/{name}")
     browser.run("scrollTo(0, 0);")
-    browser.wait("return !document.querySelector('#children-body').textContent.includes('dash-bulk-');",
-                 seconds=30, what="removed children leave the table")
+    browser.wait(
+        "return !document.querySelector('#children-body').textContent.includes('dash-bulk-');",
+        seconds=30,
+        what="removed children leave the table",
+    )
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--server", default=os.environ.get("BROOD_ADDR", "http://127.0.0.1:4700").split(",")[0])
+    parser.add_argument(
+        "--server", default=os.environ.get("BROOD_ADDR", "http://127.0.0.1:4700").split(",")[0]
+    )
     parser.add_argument("--screenshots", help="a directory for pictures")
     options = parser.parse_args()
     server = options.server if "//" in options.server else f"http://{options.server}"
@@ -514,7 +605,16 @@ def main():
                     print(f"FAILED {name}: {error}", flush=True)
                     trial.shot("failed-" + function.__name__)
     finally:
-        for name in ("dash-ticker", "dash-sleeper", "dash-broken", "dash-later", "dash-daemon", "dash-web-0", "dash-web-1", "dash-web-2"):
+        for name in (
+            "dash-ticker",
+            "dash-sleeper",
+            "dash-broken",
+            "dash-later",
+            "dash-daemon",
+            "dash-web-0",
+            "dash-web-1",
+            "dash-web-2",
+        ):
             api.remove(name)
     print(f"# detail: {len(CHECKS) - failed} of {len(CHECKS)} checks hold")
     return 1 if failed else 0

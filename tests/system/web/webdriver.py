@@ -79,7 +79,11 @@ class Browser:
                         "browserName": "chrome",
                         "goog:loggingPrefs": {"browser": "ALL"},
                         "goog:chromeOptions": {
-                            "args": [*CHROMIUM_FLAGS, *self.flags, f"--user-data-dir={self.profile}"]
+                            "args": [
+                                *CHROMIUM_FLAGS,
+                                *self.flags,
+                                f"--user-data-dir={self.profile}",
+                            ]
                         },
                     }
                 }
