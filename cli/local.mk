@@ -63,7 +63,7 @@ brood_SOURCES = cli/main.c \
 	cli/commands/server_recover.c \
 	cli/commands/snapshot.c \
 	cli/commands/token.c
-brood_LDFLAGS = $(AM_LDFLAGS) $(DNS_MODULE_IMPORTS) $(SANITIZER_LDFLAGS)
+brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
 brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
 # The program says itself what its man pages have, and what a shell may complete.

@@ -22,13 +22,3 @@ void easy_set_common(CURL *easy, const char *url)
     curl_easy_setopt(easy, CURLOPT_USERAGENT, "brood/" PACKAGE_VERSION);
     curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
 }
-
-/* Takes the place of libssh2's own function, which curl_global_init calls and no flag of it avoids.
- * That would start all of OpenSSL, which touches 1.5 MiB, for a protocol that is forbidden above.
- */
-int libssh2_init(int flags);
-int libssh2_init(int flags)
-{
-    (void)flags;
-    return 0;
-}

@@ -2,7 +2,6 @@
 #include "base/address.h"
 #include "discovery/decide/dns_answer.h"
 #include "model/limits.h"
-#include <dlfcn.h>
 
 #define WATCH_IDLE_MS 300000
 #define QUERY_WAIT_MS 3000 /* resolvers give up after five seconds */
@@ -16,7 +15,6 @@ struct dns_server {
     uv_tcp_t listener;
     uv_timer_t tick;
     unsigned open_handles;
-    dns_answerer *answer;
     struct view *view;
     int64_t ttl_ms;
     GQueue waiting;     /* struct waiting, oldest first */
@@ -106,7 +104,7 @@ static bool try_answer(struct dns_server *server, const struct asker *asker, con
                                     .turn = g_random_int()};
     const struct members_source source = view_source(server->view);
     g_autoptr(GBytes) answer = NULL;
-    enum dns_outcome outcome = server->answer(&query, &source, &answer);
+    enum dns_outcome outcome = dns_answer(&query, &source, &answer);
     if (outcome != DNS_ANSWERED) return outcome == DNS_IGNORED;
     uv_buf_t packet;
     packet.base = (char *)g_bytes_get_data(answer, &packet.len);
@@ -261,17 +259,10 @@ static const char *start_listening(struct dns_server *server, const char *listen
     return code == 0 ? NULL : uv_strerror(code);
 }
 
-struct dns_server *dns_server_open(const char *module, struct view_options servers,
-                                   const char *listen, int64_t ttl_ms, GError **error)
+struct dns_server *dns_server_open(struct view_options servers, const char *listen, int64_t ttl_ms,
+                                   GError **error)
 {
-    void *loaded = dlopen(module, RTLD_NOW);
-    void *answer = loaded != NULL ? dlsym(loaded, "dns_answer") : NULL;
-    if (answer == NULL) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "load '%s': %s", module, dlerror());
-        return NULL;
-    }
     struct dns_server *server = g_new0(struct dns_server, 1);
-    server->answer = (dns_answerer *)answer;
     server->ttl_ms = ttl_ms;
     uv_udp_init(servers.loop, &server->udp);
     uv_tcp_init(servers.loop, &server->listener);

@@ -6,11 +6,11 @@
 #include "discovery/view.h"
 
 struct dns_server;
-/* `module` is the path of brood-dns.so, which stays loaded. `servers` gives loop, client and
- * endpoints. `listen` is a numeric host:port. `ttl_ms` below 0: the cluster's lease. NULL with an
- * error that names the module or the address. */
-struct dns_server *dns_server_open(const char *module, struct view_options servers,
-                                   const char *listen, int64_t ttl_ms, GError **error);
+/* `servers` provides the loop, the client and the endpoints. `listen` is a numeric host:port. A
+ * negative `ttl_ms` selects the cluster's lease. Returns NULL with an error that names the address.
+ */
+struct dns_server *dns_server_open(struct view_options servers, const char *listen, int64_t ttl_ms,
+                                   GError **error);
 /* The loop's next turn frees it. */
 void dns_server_close(struct dns_server *server);
 

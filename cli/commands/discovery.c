@@ -4,7 +4,6 @@
 #include "base/new_file.h"
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/libexec.h"
 #include "discovery/decide/template.h"
 #include "discovery/dns_server.h"
 #include "libbrood/brood.h"
@@ -101,12 +100,10 @@ int dns_command(int argc, char **argv)
         return EXIT_USAGE;
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    g_autofree char *module = libexec_find("brood-dns.so", &error);
-    if (module == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     const char *listen = option_listen != NULL ? option_listen : LISTEN_DEFAULT;
     struct view_options servers = service_begin(api);
     servers.max_stale_ms = (uint64_t)max_stale_ms;
-    struct dns_server *server = dns_server_open(module, servers, listen, ttl_ms, &error);
+    struct dns_server *server = dns_server_open(servers, listen, ttl_ms, &error);
     if (server != NULL) {
         g_printerr("brood: serving .brood on %s\n", listen);
         brood_notify("READY=1");

@@ -21,8 +21,7 @@ enum dns_outcome {
     DNS_WAITS,    /* ask again when the source knows more */
     DNS_IGNORED,  /* it is not a query */
 };
-typedef enum dns_outcome dns_answerer(const struct dns_query *query,
-                                      const struct members_source *source, GBytes **answer);
-dns_answerer dns_answer;
+enum dns_outcome dns_answer(const struct dns_query *query, const struct members_source *source,
+                            GBytes **answer);
 
 #endif

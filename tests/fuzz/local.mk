@@ -33,7 +33,7 @@ tests_fuzz_fuzz_delta_DEPENDENCIES = base/libbase.a
 check_PROGRAMS += tests/fuzz/fuzz_discovery
 tests_fuzz_fuzz_discovery_SOURCES = tests/fuzz/fuzz_discovery.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_discovery_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_discovery_LDADD = $(DISCOVERY_LIBS) $(LDNS_LIBS)
+tests_fuzz_fuzz_discovery_LDADD = $(DISCOVERY_LIBS)
 tests_fuzz_fuzz_discovery_DEPENDENCIES = discovery/libdiscovery.a model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_sender

@@ -51,7 +51,7 @@ class Cluster:
         self.brood = os.path.join(self.directory, "bin", "brood")
         place = os.path.dirname(self.brood)
         os.makedirs(place, exist_ok=True)
-        for name in ("brood", "brood-warden", "brood-runner", "brood-unpack", "brood-dns.so"):
+        for name in ("brood", "brood-warden", "brood-runner", "brood-unpack"):
             if not os.path.exists(os.path.join(build, name)):
                 continue  # an older build has fewer
             shutil.copy2(os.path.join(build, name), os.path.join(place, name + ".new"))
