@@ -29,6 +29,6 @@ check-local:
 endif
 EXTRA_DIST += tests/lib/patience.h tests/lint/check_rebuild tests/integration/guard_removed tests/lint/check_manual tests/system/operating/run tests/lint/check_arrows tests/lint/check_argument_order tests/system/examples/check tests/lint/check_purity tests/lint/pure_symbols tests/system/packages/run tests/system/fresh/run tests/system/fresh/boot
 EXTRA_DIST += tests/system/import tests/system/openapi
-EXTRA_DIST += $(wildcard $(srcdir)/tests/*/*.py $(srcdir)/tests/system/*/*.py)
+EXTRA_DIST += $(wildcard $(srcdir)/tests/*/*.py $(srcdir)/tests/system/*/*.py $(srcdir)/tests/system/e2e/*/*.py)
 EXTRA_DIST += tests/system/daemons/run
 EXTRA_DIST += tests/lint/tree.py tests/lint/check_references tests/lint/check_sizes

@@ -6,11 +6,14 @@ import ctypes
 import fcntl
 import http.client
 import os
+import pathlib
 import signal
 import socket
 import struct
 import subprocess
 import time
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]  # of the source tree
 
 
 class Failure(Exception):

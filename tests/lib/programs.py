@@ -186,7 +186,7 @@ class Program:
 
 class Server(Program):
     """`brood server` at `address`, with Raft on the next port. `join` lists HTTP addresses: if its own is among them, those servers
-    bootstrap a cluster together; otherwise it joins theirs."""
+    bootstrap a cluster together; otherwise it joins trecords."""
 
     def __init__(self, cluster, number, address, join, name=None):
         name = name or f"server-{number}"

@@ -44,10 +44,11 @@ def built(options, program):
     return path
 
 
-def load_scenarios(pattern, words=()):
-    """Imports the files that match `pattern`. Returns the scenarios whose name contains one of `words`; all, without words."""
-    for path in sorted(glob.glob(pattern)):
-        importlib.import_module(os.path.basename(path)[:-3])
+def load_scenarios(directory, pattern, words=()):
+    """Imports the files that match `pattern` below `directory`, which must be in sys.path.
+    Returns the scenarios whose name contains one of `words`; all, without words."""
+    for path in sorted(glob.glob(pattern, root_dir=directory)):
+        importlib.import_module(path.removesuffix(".py").replace("/", "."))
     return [
         name
         for name in harness.SCENARIOS

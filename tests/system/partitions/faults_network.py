@@ -5,7 +5,7 @@ import signal
 import time
 
 from harness import expect, expect_equal, process_lives, remark, wait_until
-from heirs import event_types, heir_spec, told
+from handoffs import event_types, handoff_spec, told
 from machines import scenario
 from series import blip_s
 from writer import Writer
@@ -337,8 +337,8 @@ def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one
     cluster.may_overlap.add("twice")
     cluster.ask("PATCH", "/v1/nodes/n1", {"labels": {"wire": "cut"}})
     here = {"placement": {"prefer": ["wire == cut"]}}
-    older = cluster.put(heir_spec(cluster, "twice", partition="overlap", **here))
-    fenced = cluster.put(heir_spec(cluster, "once", **here))
+    older = cluster.put(handoff_spec(cluster, "twice", partition="overlap", **here))
+    fenced = cluster.put(handoff_spec(cluster, "once", **here))
     expect_equal((older["node"], fenced["node"]), ("n1", "n1"), "where they run")
     cluster.wires.cut("n1")
     newer, successor = wait_elsewhere(cluster, older), wait_elsewhere(cluster, fenced)

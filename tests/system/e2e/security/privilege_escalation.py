@@ -5,10 +5,10 @@ import pathlib
 
 from harness import expect, expect_equal, remark, scenario, wait_until
 from programs import exchange
-from scenarios_rights import SPEC, bearer, holder, node_holder
-from scenarios_secrets import all_answers
-from scenarios_tls import https
-from scenarios_tokens import output
+from security.authorization import SPEC, bearer, holder, node_holder
+from security.secrets import all_answers
+from security.tls import https
+from security.tokens import output
 
 BARE = {
     "id": "x",

@@ -8,7 +8,7 @@ import threading
 import time
 
 from harness import expect, expect_equal, remark, scenario, wait_until
-from scenarios_bootstrap import FirstServers, extra_server, wait_one_cluster
+from servers.bootstrap import FirstServers, extra_server, wait_one_cluster
 
 REMOVED = 78  # the exit code of a server that is no member any more
 

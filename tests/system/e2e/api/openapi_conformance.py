@@ -6,14 +6,14 @@ import sys
 
 import malformed
 from cluster import Cluster
-from harness import expect, expect_equal, remark, scenario, wait_until
+from harness import ROOT, expect, expect_equal, remark, scenario, wait_until
 from openapi import JSON, Api, mismatches
 from programs import exchange
-from scenarios_stillness import has_sanitizer
+from agents.stalls import has_sanitizer
 
 SLEEP = {"command": ["/bin/sleep", "100000"]}
 NOWHERE = SLEEP | {"placement": {"require": ["zone == nowhere"]}}
-SPEAKER = [sys.executable, os.path.join(os.path.dirname(os.path.abspath(__file__)), "speaker.py")]
+SPEAKER = [sys.executable, str(ROOT / "tests/system/e2e/speaker.py")]
 RUNNING = {"wait": "running", "stable_ms": 0}
 TOO_SOON = {"wait": "running", "stable_ms": 600000, "timeout_ms": 1}
 SUCCESS = (200, 201, 202, 204)

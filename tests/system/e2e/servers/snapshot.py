@@ -8,9 +8,9 @@ import subprocess
 import threading
 
 from harness import expect, expect_equal, scenario, wait_until
-from scenarios_bootstrap import FirstServers, wait_one_cluster
-from scenarios_damage import SmallDisk
-from scenarios_membership import cluster_of, wait_leader
+from servers.bootstrap import FirstServers, wait_one_cluster
+from servers.disk_failures import SmallDisk
+from servers.membership import cluster_of, wait_leader
 
 NOWHERE = {"command": ["/bin/true"], "placement": {"require": ["planet == mars"]}}
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A witness that has something to hand over: a number that grows. It testifies as witness.c does, and tells beside that, in
-HEIRS/NAME, what it was asked, has handed over and was given.
-  heir.py TESTIMONY HEIRS [answer=resume|restart|ignore|nothing|leave] [answer-after=MS] [read-after=MS] [stop-ms=MS] [size=BYTES]
+RECORDS/NAME, what it was asked, has handed over and was given.
+  handoff_child.py TESTIMONY RECORDS [answer=resume|restart|ignore|nothing|leave] [answer-after=MS] [read-after=MS] [stop-ms=MS] [size=BYTES]
 leave: it answers resume and ends by itself. size: of what it hands over. read-after: its channel is not read before."""
 
 import fcntl
@@ -16,7 +16,7 @@ options = dict(word.split("=", 1) for word in sys.argv[3:])
 answer = options.get("answer", "resume")
 name, fence, node = (os.environ["BROOD_" + key] for key in ("NAME", "FENCE", "NODE"))
 testimony = os.open(os.path.join(sys.argv[1], name), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-heirs = os.open(os.path.join(sys.argv[2], name), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+records = os.open(os.path.join(sys.argv[2], name), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
 stopped = False
 
 
@@ -28,7 +28,7 @@ def testify(word):
 
 
 def tell(word, value):
-    os.write(heirs, (json.dumps([word, int(fence), value]) + "\n").encode())
+    os.write(records, (json.dumps([word, int(fence), value]) + "\n").encode())
 
 
 def on_terminate(*_):

@@ -1,17 +1,17 @@
-"""Children that hand their state over (heir.py): their specs, and what they recorded."""
+"""Children that hand their state over (handoff_child.py): their specs, and what they recorded."""
 
 import json
 import os
 
-HEIR = os.path.join(os.path.dirname(os.path.abspath(__file__)), "heir.py")
+HANDOFF_CHILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "handoff_child.py")
 
 
-def heir_spec(cluster, name, *options, **fields):
-    heirs = os.path.join(cluster.directory, "heirs")
-    os.makedirs(heirs, exist_ok=True)
+def handoff_spec(cluster, name, *options, **fields):
+    records = os.path.join(cluster.directory, "handoffs")
+    os.makedirs(records, exist_ok=True)
     spec = {
         "name": name,
-        "command": ["/usr/bin/python3", HEIR, cluster.testimony, heirs, *options],
+        "command": ["/usr/bin/python3", HANDOFF_CHILD, cluster.testimony, records, *options],
         "channel": True,
         "backoff": {"initial_ms": 50},
     }
@@ -21,7 +21,7 @@ def heir_spec(cluster, name, *options, **fields):
 
 def told(cluster, name, word):
     """The child's records of this kind, as (fence, number)."""
-    with open(os.path.join(cluster.directory, "heirs", name), encoding="ascii") as file:
+    with open(os.path.join(cluster.directory, "handoffs", name), encoding="ascii") as file:
         return [(fence, value) for kind, fence, value in map(json.loads, file) if kind == word]
 
 

@@ -13,9 +13,9 @@ import time
 import programs
 from harness import expect, expect_equal, remark, scenario, wait_until
 from programs import Agent, Server, connect, exchange
-from scenarios_damage import lose_vote
-from scenarios_rights import SPEC, USER, bearer, holder, new_token
-from scenarios_tls import https, shifted
+from servers.disk_failures import lose_vote
+from security.authorization import SPEC, USER, bearer, holder, new_token
+from security.tls import https, shifted
 
 YEAR_S = 365 * 86400
 

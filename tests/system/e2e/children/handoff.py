@@ -5,7 +5,7 @@ import signal
 import time
 
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
-from heirs import event_types, heir_spec, timeline, told
+from handoffs import event_types, handoff_spec, timeline, told
 
 
 def move(cluster, name, to, wait=True):
@@ -34,7 +34,7 @@ def other(node):
 
 @scenario(seconds=90)
 def a_moved_child_has_its_state_again(cluster):
-    child = cluster.put(heir_spec(cluster, "heir"))
+    child = cluster.put(handoff_spec(cluster, "heir"))
     moved = move(cluster, "heir", other(child["node"]))
     expect_equal(moved["node"], other(child["node"]), "where it runs")
     wait_heir(cluster, "heir")
@@ -55,7 +55,7 @@ def a_moved_child_has_its_state_again(cluster):
     )
     expect_equal(told(cluster, "heir", "given"), given, "what it was given after a crash")
     # As large as is allowed, and each byte of it two on the wire.
-    cluster.put(heir_spec(cluster, "large", "size=32000"))
+    cluster.put(handoff_spec(cluster, "large", "size=32000"))
     move(cluster, "large", other(cluster.child("large")["node"]))
     wait_heir(cluster, "large")
 
@@ -64,11 +64,11 @@ def a_moved_child_has_its_state_again(cluster):
 def a_drained_node_hands_the_state_of_its_children_over(cluster):
     for i in range(8):
         cluster.put(
-            heir_spec(cluster, f"heir-{i}", placement={"prefer": []}, **{"shutdown_ms": 3000})
+            handoff_spec(cluster, f"heir-{i}", placement={"prefer": []}, **{"shutdown_ms": 3000})
         )
     mine = [child["spec"]["name"] for child in cluster.children() if child["node"] == "n1"]
     expect(mine, "none is on n1")
-    cluster.put(heir_spec(cluster, "stays", "answer=ignore"))
+    cluster.put(handoff_spec(cluster, "stays", "answer=ignore"))
     if cluster.child("stays")["node"] != "n1":
         move(cluster, "stays", "n2" if cluster.child("stays")["node"] != "n2" else "n3")
     cluster.ask("POST", "/v1/nodes/n1/drain", {"deadline_ms": 10000}, status=(200, 202))
@@ -88,11 +88,11 @@ def a_drained_node_hands_the_state_of_its_children_over(cluster):
 @scenario(seconds=120)
 def a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
     specs = {
-        "restart": heir_spec(cluster, "restart", "answer=restart"),
-        "ignore": heir_spec(cluster, "ignore", "answer=ignore"),
-        "nothing": heir_spec(cluster, "nothing", "answer=nothing", handoff_timeout_ms=700),
-        "leave": heir_spec(cluster, "leave", "answer=leave"),
-        "unasked": heir_spec(cluster, "unasked", handoff_timeout_ms=0),
+        "restart": handoff_spec(cluster, "restart", "answer=restart"),
+        "ignore": handoff_spec(cluster, "ignore", "answer=ignore"),
+        "nothing": handoff_spec(cluster, "nothing", "answer=nothing", handoff_timeout_ms=700),
+        "leave": handoff_spec(cluster, "leave", "answer=leave"),
+        "unasked": handoff_spec(cluster, "unasked", handoff_timeout_ms=0),
     }
     for name, spec in specs.items():
         before = cluster.put(spec)
@@ -114,7 +114,7 @@ def a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
                 f"{name} was given a state",
             )
     # One that takes its time to read: that is said, and it is given its state when it does.
-    late = cluster.put(heir_spec(cluster, "late", "read-after=1500", handoff_timeout_ms=400))
+    late = cluster.put(handoff_spec(cluster, "late", "read-after=1500", handoff_timeout_ms=400))
     wait_until("it has said that it started", lambda: cluster.starts("late"), 10 * cluster.slow)
     began = time.monotonic()
     wait_until("it reads", lambda: time.monotonic() > began + 1.7)
@@ -159,9 +159,9 @@ def wait_rebalanced(cluster):
 def a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(cluster):
     cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.put(
-        heir_spec(cluster, "aloof", "answer=ignore")
+        handoff_spec(cluster, "aloof", "answer=ignore")
     )  # the first on its node, and so the first of it to be asked
-    cluster.apply([heir_spec(cluster, "heir", count=5)])
+    cluster.apply([handoff_spec(cluster, "heir", count=5)])
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(6)}
     cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": True})
     plan = cluster.ask("POST", "/v1/rebalance", status=202)["moves"]
@@ -221,7 +221,7 @@ def a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_place(
     cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": False})
     cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.apply(
-        [heir_spec(cluster, "heir", "answer-after=7000", count=2, handoff_timeout_ms=60000)]
+        [handoff_spec(cluster, "heir", "answer-after=7000", count=2, handoff_timeout_ms=60000)]
     )
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(2)}
     cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": True})
@@ -287,7 +287,7 @@ STEPS = [
 def die_at_each_step(cluster):
     for step, options, fields in STEPS:
         name = step.__name__.replace("_", "-")
-        child = cluster.put(heir_spec(cluster, name, *options, **fields), seconds=20)
+        child = cluster.put(handoff_spec(cluster, name, *options, **fields), seconds=20)
         to = other(child["node"])
         step(cluster, name, child, to)
         found = wait_heir(cluster, name, 40)
@@ -313,7 +313,7 @@ def a_target_that_dies_at_any_step_for_good_does_not_lose_the_state(cluster):
     dead = set()
     for step, options, fields in STEPS:
         name = step.__name__.replace("_", "-")
-        child = cluster.put(heir_spec(cluster, name, *options, **fields), seconds=20)
+        child = cluster.put(handoff_spec(cluster, name, *options, **fields), seconds=20)
         to = next(
             node for node in ("n1", "n2", "n3", "n4", "n5") if node not in dead | {child["node"]}
         )
@@ -325,7 +325,7 @@ def a_target_that_dies_at_any_step_for_good_does_not_lose_the_state(cluster):
 
 @scenario(seconds=180, lease_ms=2000)
 def a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
-    child = cluster.put(heir_spec(cluster, "heir", "stop-ms=3000"))
+    child = cluster.put(handoff_spec(cluster, "heir", "stop-ms=3000"))
     to = other(child["node"])
     move(cluster, "heir", to, wait=False)
     reach(cluster, "heir", "its state is in the log", lambda c: c["handoff"] == "exported")
@@ -341,12 +341,12 @@ def a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
 @scenario(seconds=180, lease_ms=10000)
 def agents_that_die_alone_ask_and_give_again(cluster):
     """Their wardens, and the children, live on."""
-    child = cluster.put(heir_spec(cluster, "asked", "answer-after=600"))
+    child = cluster.put(handoff_spec(cluster, "asked", "answer-after=600"))
     move(cluster, "asked", other(child["node"]), wait=False)
     wait_until("it was asked", lambda: told(cluster, "asked", "asked"), 10 * cluster.slow)
     cluster.kill(f"agent-{child['node']}")
     wait_heir(cluster, "asked")
-    child = cluster.put(heir_spec(cluster, "given", "read-after=1500"))
+    child = cluster.put(handoff_spec(cluster, "given", "read-after=1500"))
     to = other(child["node"])
     move(cluster, "given", to)
     cluster.kill(f"agent-{to}")
@@ -375,7 +375,7 @@ def a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
         ),
     }
     for name, (options, fields, reached) in steps.items():
-        child = cluster.put(heir_spec(cluster, name, *options, **fields), seconds=20)
+        child = cluster.put(handoff_spec(cluster, name, *options, **fields), seconds=20)
         to = other(child["node"])
         move(cluster, name, to, wait=False)
         reach(cluster, name, "the step", lambda c, r=reached, t=to: r(c, t))
@@ -398,7 +398,7 @@ def freeze(cluster, node):
 @scenario(seconds=120, lease_ms=2000)
 def with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(cluster):
     cluster.may_overlap.add("twice")
-    child = cluster.put(heir_spec(cluster, "twice", partition="overlap"))
+    child = cluster.put(handoff_spec(cluster, "twice", partition="overlap"))
     expect(
         "overlap" in child["reason"],
         f"its status does not say what it gives up: {child['reason']!r}",
@@ -447,7 +447,7 @@ def with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(clust
 def with_overlap_an_older_one_without_an_answer_goes_all_the_same(cluster):
     cluster.may_overlap |= {"silent", "plain"}
     silent = cluster.put(
-        heir_spec(
+        handoff_spec(
             cluster,
             "silent",
             "answer=nothing",

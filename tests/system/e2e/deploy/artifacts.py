@@ -15,7 +15,7 @@ import zipfile
 
 from harness import expect, expect_equal, scenario, wait_until
 from programs import Agent, connect
-from scenarios_rights import USER, holder, new_token, node_holder
+from security.authorization import USER, holder, new_token, node_holder
 from writer import Load
 
 MIB = 1 << 20

@@ -10,8 +10,8 @@ import urllib.error
 import urllib.request
 
 from harness import expect, expect_equal, isolate_mounts, remark, scenario, wait_until
-from scenarios_bootstrap import FirstServers, extra_server
-from scenarios_membership import (
+from servers.bootstrap import FirstServers, extra_server
+from servers.membership import (
     Grown,
     Writers,
     cluster_of,

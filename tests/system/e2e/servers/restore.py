@@ -17,8 +17,8 @@ from harness import (
     wait_until,
 )
 from programs import Agent, Server
-from scenarios_bootstrap import FirstServers, extra_server, wait_one_cluster
-from scenarios_membership import Writer, names_at, wait_voters
+from servers.bootstrap import FirstServers, extra_server, wait_one_cluster
+from servers.membership import Writer, names_at, wait_voters
 
 LEASE_MS = 20000  # children outlive a loss of a third of this; the era is settled after it
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 24))

@@ -7,7 +7,7 @@ import time
 
 from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
 from programs import connect
-from scenarios_failover import SlowTimers
+from servers.failover import SlowTimers
 
 
 def event_types(cluster, topic, server=1):

@@ -15,8 +15,8 @@ import subprocess
 import sys
 import threading
 
-from harness import expect, expect_equal, remark, scenario, wait_until
-from scenarios_cli import CONFLICT, DONE, FAILED, NOT_FOUND, TIMEOUT, USAGE, check, write_json
+from harness import ROOT, expect, expect_equal, remark, scenario, wait_until
+from cli.commands import CONFLICT, DONE, FAILED, NOT_FOUND, TIMEOUT, USAGE, check, write_json
 
 ROLLOUT_FAILED, ROLLED_BACK = 6, 10
 SLEEP = ["/bin/sleep", "100000"]
@@ -178,7 +178,7 @@ def under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(cluste
     command = [
         sys.executable,
         "-S",
-        os.path.join(os.path.dirname(__file__), "replica.py"),
+        str(ROOT / "tests/system/e2e/replica.py"),
         "${BROOD_PORT_HTTP}",
         "${version}",
         cluster.directory + "/fault-${version}-${BROOD_NAME}",

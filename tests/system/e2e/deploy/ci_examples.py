@@ -7,10 +7,8 @@ import re
 import shutil
 import subprocess
 
-from harness import expect, expect_equal, scenario
+from harness import ROOT, expect, expect_equal, scenario
 from programs import fetch
-
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 
 
 def hurried(text):

@@ -3,7 +3,7 @@
 import re
 
 from harness import expect_equal, scenario, wait_until
-from scenarios_rights import bearer, new_token
+from security.authorization import bearer, new_token
 from writer import NOWHERE
 
 

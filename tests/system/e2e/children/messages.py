@@ -8,9 +8,9 @@ import signal
 import sys
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import ROOT, expect, expect_equal, process_lives, remark, scenario, wait_until
 
-SPEAKER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "speaker.py")
+SPEAKER = str(ROOT / "tests/system/e2e/speaker.py")
 EXAMPLES = ("hello-c", "hello-python", "hello-sh")
 
 
