@@ -3,10 +3,12 @@
  * In JSON a field has its own name and an enum value its name in lower case; a uint64 field named
  * `at` or ending in `_at` is an RFC 3339 UTC string with milliseconds; a repeated message whose
  * type's name ends in `Entry` is an object with sorted keys. `bytes` fields are not part of the
- * JSON, and the value of a secret is one. Pure; any thread. */
+ * JSON, and the value of a secret is one. A JsonValue is written verbatim, and omitted when it is
+ * not set. Pure; any thread. */
 #ifndef BROOD_MODEL_JSON_JSON_H
 #define BROOD_MODEL_JSON_JSON_H
 
+#include "model/brood.pb-c.h"
 #include "model/fault.h"
 #include <cjson/cJSON.h>
 #include <protobuf-c/protobuf-c.h>
@@ -50,6 +52,14 @@ char *json_encode_text(const ProtobufCMessage *message, size_t *size);
 /* The same, but a plain secret appears as its value: only for the node that runs the child. Nested
  * messages leave out their null and empty fields, which decodes alike in half the time. */
 char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size);
+
+/* A pointer to a JsonValue that borrows `size` bytes of valid JSON at `json`. It lives until the
+ * end of the enclosing block. */
+#define JSON_VALUE(json, size)                                                                     \
+    (&(Brood__JsonValue){.base = PROTOBUF_C_MESSAGE_INIT(&brood__json_value__descriptor),          \
+                         .text = {.len = (size), .data = (uint8_t *)(json)}})
+/* A JsonValue that takes ownership of `json`, a string from g_malloc. Free it with message_free. */
+Brood__JsonValue *json_value_new(char *json);
 
 /* An enum value's name in JSON, such as "running"; NULL when the number is not in the enum. The
  * string is static. */

@@ -194,6 +194,10 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
     case PROTOBUF_C_TYPE_MESSAGE: {
         if (field->descriptor == &brood__secret__descriptor)
             return decode_secret(item, path, member, fault);
+        if (field->descriptor == &brood__json_value__descriptor) {
+            *(Brood__JsonValue **)member = json_value_new(cJSON_PrintUnformatted(item));
+            return true;
+        }
         ProtobufCMessage *message = json_decode_besides(field->descriptor, item, path, NULL, fault);
         if (message != NULL) *(ProtobufCMessage **)member = message;
         return message != NULL;

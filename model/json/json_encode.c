@@ -250,6 +250,13 @@ static inline bool is_set(const ProtobufCFieldDescriptor *field, const ProtobufC
            JSON_CONST_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
 }
 
+static inline bool is_absent_value(const ProtobufCFieldDescriptor *field,
+                                   const ProtobufCMessage *message)
+{
+    return field->descriptor == &brood__json_value__descriptor &&
+           field->label == PROTOBUF_C_LABEL_OPTIONAL && !is_set(field, message);
+}
+
 static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
                       const ProtobufCMessage *message)
 {
@@ -277,6 +284,11 @@ static void put_key(struct text *text, char before, const char *name)
 static void put_message(struct text *text, const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
+    if (type == &brood__json_value__descriptor) {
+        const ProtobufCBinaryData *json = &((const Brood__JsonValue *)message)->text;
+        text_put(text, (const char *)json->data, json->len);
+        return;
+    }
     if (text->for_agent && type == &brood__secret__descriptor &&
         secret_is_plain((const Brood__Secret *)message)) {
         g_autofree char *value = secret_text((const Brood__Secret *)message);
@@ -287,7 +299,7 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
     char before = '{';
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
-        if (json_field_hidden(field)) continue;
+        if (json_field_hidden(field) || is_absent_value(field, message)) continue;
         /* Defaults are written out: those of an agent of another release may differ. */
         if (terse && field->default_value == NULL && !is_set(field, message)) continue;
         put_key(text, before, field->name);
@@ -325,6 +337,13 @@ cJSON *json_encode(const ProtobufCMessage *message)
     cJSON *tree = cJSON_ParseWithLength(text, size);
     g_assert(tree != NULL); /* our own text is JSON */
     return tree;
+}
+
+Brood__JsonValue *json_value_new(char *json)
+{
+    Brood__JsonValue *value = message_new(&brood__json_value__descriptor);
+    value->text = (ProtobufCBinaryData){.len = strlen(json), .data = (uint8_t *)json};
+    return value;
 }
 
 const char *json_enum_name(const ProtobufCEnumDescriptor *type, int value)

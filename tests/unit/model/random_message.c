@@ -105,6 +105,8 @@ static void random_repeated(GRand *random, const ProtobufCFieldDescriptor *field
 
 ProtobufCMessage *random_message(GRand *random, const ProtobufCMessageDescriptor *type)
 {
+    if (type == &brood__json_value__descriptor)
+        return &json_value_new(g_strdup_printf("[%u,{\"a\":null}]", g_rand_int(random)))->base;
     ProtobufCMessage *message = g_malloc(type->sizeof_message);
     protobuf_c_message_init(type, message);
     for (unsigned i = 0; i < type->n_fields; i++) {

@@ -230,6 +230,16 @@ START_TEST(the_tree_says_the_same_as_the_text)
 }
 END_TEST
 
+START_TEST(a_json_value_is_written_verbatim_or_omitted)
+{
+    Brood__Reply reply = BROOD__REPLY__INIT;
+    reply.name = (char *)"web";
+    expect_text(&reply.base, "{'name':'web','status':'ok','ms':0}");
+    reply.body = JSON_VALUE("[1.50,1e400] and more", 12);
+    expect_text(&reply.base, "{'name':'web','status':'ok','body':[1.50,1e400],'ms':0}");
+}
+END_TEST
+
 Suite *json_encode_suite(void)
 {
     Suite *suite = suite_create("json_encode");
@@ -243,6 +253,7 @@ Suite *json_encode_suite(void)
     tcase_add_test(cases, a_long_string_is_written_whole);
     tcase_add_test(cases, maps_are_objects_with_sorted_keys);
     tcase_add_test(cases, hidden_fields_are_left_out);
+    tcase_add_test(cases, a_json_value_is_written_verbatim_or_omitted);
     tcase_add_test(cases, times_are_written_as_rfc_3339);
     tcase_add_test(cases, every_day_has_the_date_that_the_calendar_says);
     tcase_add_test(cases, enum_names_are_lower_case_and_stay);
