@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints a C file that holds the given files as the table of web_files.h. Needs nothing but a POSIX shell, awk, od, cksum and gzip.
+# Prints a C file that holds the given files as the table of web_files.h. Needs nothing but a POSIX shell, awk, od and cksum.
 # usage: embed.sh FILE...
 set -eu
 LC_ALL=C
@@ -27,14 +27,13 @@ for file in "$@"; do
     name=${file##*/}
     type=$(content_type "$name")
     checksum=$(cksum <"$file" | awk '{ printf "%08x-%x", $1, $2 }')
-    size=$(wc -c <"$file" | awk '{ print $1 }')
     path=/$name
     if [ "$name" = index.html ]; then path=/; fi
     printf 'static const unsigned char file_%d[] = { /* %s */\n' "$number" "$name"
     # A number a byte; od -v prints repeated lines too.
-    gzip -9n <"$file" | od -A n -v -t u1 | awk '{ for (i = 1; i <= NF; i++) printf "%s,", $i; print "" }'
+    od -A n -v -t u1 <"$file" | awk '{ for (i = 1; i <= NF; i++) printf "%s,", $i; print "" }'
     echo '};'
-    table="$table    { \"$path\", \"$type\", file_$number, sizeof file_$number, $size, \"\\\\\"$checksum\\\\\"\" },
+    table="$table    { \"$path\", \"$type\", file_$number, sizeof file_$number, \"\\\\\"$checksum\\\\\"\" },
 "
     number=$((number + 1))
 done

@@ -2,9 +2,9 @@
 WEB_FILES = web/index.html web/style.css web/favicon.svg web/app.js web/access.js web/api.js web/store.js web/problems.js web/format.js \
 	web/children.js web/cluster.js web/deployments.js web/child.js web/logs.js web/dialogs.js
 noinst_LIBRARIES += web/libweb.a
-web_libweb_a_SOURCES = web/content.c web/web_files.h
+web_libweb_a_SOURCES = web/web_files.c web/web_files.h
 nodist_web_libweb_a_SOURCES = web/table.c
-WEB_LIBS = web/libweb.a $(ZLIB_LIBS)
+WEB_LIBS = web/libweb.a
 
 CLEANFILES += web/table.c web/openapi.json
 EXTRA_DIST += $(WEB_FILES) web/embed.sh web/.clang-format docs/openapi_json.awk

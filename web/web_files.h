@@ -9,11 +9,9 @@
 struct web_file {
     const char *path; /* of the URL: "/" is the page itself, others are such as "/app.js" */
     const char *type; /* for Content-Type, with its charset where it has one */
-    const unsigned char *compressed; /* by gzip */
-    size_t compressed_size;
-    size_t size; /* of the content */
-    const char
-        *etag; /* a checksum of the content, in its double quotes, as the ETag header wants it */
+    const unsigned char *content;
+    size_t size;
+    const char *etag; /* a checksum of the content, quoted for the ETag header */
 };
 
 /* Send the page with this Content-Security-Policy: nothing in web/ needs more. */
@@ -26,7 +24,5 @@ extern const size_t web_file_count;
 
 /* The file whose path is "/" and `name`, or NULL. */
 const struct web_file *web_file_find(const char *name);
-/* Its `size` bytes. The first call decompresses them, and they are never freed. */
-const void *web_file_content(const struct web_file *file);
 
 #endif

@@ -10,7 +10,7 @@ static void answer_file(struct request *request, const struct web_file *file)
     const char *known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
     bool same = known != NULL && strstr(known, file->etag) != NULL;
     struct MHD_Response *response = MHD_create_response_from_buffer(
-        same ? 0 : file->size, (void *)web_file_content(file), MHD_RESPMEM_PERSISTENT);
+        same ? 0 : file->size, (void *)file->content, MHD_RESPMEM_PERSISTENT);
 
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, file->type);
     MHD_add_response_header(response, MHD_HTTP_HEADER_ETAG, file->etag);

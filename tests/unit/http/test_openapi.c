@@ -13,7 +13,7 @@ static cJSON *description;
 static void set_up(void)
 {
     const struct web_file *file = web_file_find("openapi.json");
-    description = cJSON_ParseWithLength(web_file_content(file), file->size);
+    description = cJSON_ParseWithLength((const char *)file->content, file->size);
     ck_assert_ptr_nonnull(description);
 }
 
