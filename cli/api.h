@@ -6,14 +6,12 @@
 
 #include "cli/exit_code.h"
 #include "model/brood.pb-c.h"
-#include <cjson/cJSON.h>
+#include "model/json/json_tree.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>
-
-G_DEFINE_AUTOPTR_CLEANUP_FUNC(cJSON, cJSON_Delete)
 
 struct api;
 /* For the servers of --server, BROOD_ADDR, or the default. NULL: it has said why, and `*exit_code`
@@ -103,15 +101,5 @@ char *encoded(const char *text);
 char *api_path(const char *prefix, const char *name, const char *suffix);
 /* Milliseconds of a clock that only grows. */
 int64_t monotonic_ms(void);
-
-/* Fields of an object; NULL, 0 and false where there is none of that type. `json` may be NULL. */
-cJSON *json_member(const cJSON *json, const char *field);
-const char *json_text(const cJSON *json, const char *field);
-const char *json_text_or_empty(const cJSON *json, const char *field);
-double json_number(const cJSON *json, const char *field);
-bool json_true(const cJSON *json, const char *field);
-bool json_is(const cJSON *json, const char *field, const char *text);
-/* The item of a list that has this "name", or NULL. */
-cJSON *json_named(const cJSON *list, const char *name);
 
 #endif

@@ -1,8 +1,8 @@
 #include "cli/secret_input.h"
 #include "base/fail_errno.h"
 #include "base/small_file.h"
-#include "cli/api.h"
 #include "cli/command.h"
+#include "model/json/json_tree.h"
 #include "model/limits.h"
 #include <stdio.h>
 #include <string.h>

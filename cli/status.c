@@ -1,7 +1,7 @@
 #include "cli/status.h"
-#include "cli/api.h"
 #include "cli/output/human.h"
 #include "cli/output/show.h"
+#include "model/json/json_tree.h"
 #include <glib.h>
 #include <stdarg.h>
 #include <string.h>

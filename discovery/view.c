@@ -2,6 +2,7 @@
 #include "base/address.h"
 #include "base/message.h"
 #include "model/json/json.h"
+#include "model/json/json_tree.h"
 #include "model/limits.h"
 #include <inttypes.h>
 
@@ -125,11 +126,6 @@ static void watch_close(void *data)
 
 /* ---------------------------------------------------------------- answers */
 
-static const char *text_in(const cJSON *object, const char *key)
-{
-    return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, key));
-}
-
 static void *decode(const ProtobufCMessageDescriptor *type, const cJSON *object)
 {
     g_autofree char *text = cJSON_PrintUnformatted(object);
@@ -148,11 +144,11 @@ static bool read_member(struct watch *watch, const cJSON *object)
 
 static bool read_page(struct watch *watch, const cJSON *page)
 {
-    const cJSON *members = cJSON_GetObjectItemCaseSensitive(page, "members");
+    const cJSON *members = json_member(page, "members");
     if (!cJSON_IsArray(members)) return false;
     for (const cJSON *member = members->child; member != NULL; member = member->next)
         if (!read_member(watch, member)) return false;
-    const char *cursor = text_in(page, "next_cursor");
+    const char *cursor = json_text(page, "next_cursor");
     if (cursor != NULL) watch->cursor = g_uri_escape_string(cursor, NULL, FALSE);
     return true;
 }
@@ -187,7 +183,8 @@ static bool complain(struct watch *watch, const struct client_answer *answer, co
 {
     struct view *view = watch->view;
     uint64_t now_ms = uv_now(view->options.loop);
-    const char *why = answer->outcome != CLIENT_ANSWERED ? answer->error : text_in(body, "detail");
+    const char *why =
+        answer->outcome != CLIENT_ANSWERED ? answer->error : json_text(body, "detail");
     if (why == NULL && watch->is_out_of_touch) why = "this server has no leader";
     if (view->complained_ms != 0 && now_ms - view->complained_ms < COMPLAIN_MS) return false;
     view->complained_ms = now_ms;

@@ -70,7 +70,7 @@ struct service {
 
 static cJSON *take(struct service *service, const char *key)
 {
-    cJSON *value = cJSON_DetachItemViaPointer(service->keys, map_get(service->keys, key));
+    cJSON *value = cJSON_DetachItemViaPointer(service->keys, json_member(service->keys, key));
     return cJSON_IsNull(tree_keep(service->import, value)) ? NULL : value;
 }
 
@@ -111,7 +111,7 @@ static void flatten(struct service *service, const cJSON *value, const char *key
     }
     for (size_t i = 0; i < G_N_ELEMENTS(aliases); i++)
         if (strcmp(key, aliases[i][0]) == 0) key = aliases[i][1];
-    map_put(service->keys, key, cJSON_Duplicate(value, true));
+    json_put(service->keys, key, cJSON_Duplicate(value, true));
 }
 
 static cJSON *take_words(struct service *service, const char *key)
@@ -134,16 +134,16 @@ static cJSON *take_environment(struct service *service)
     struct import *import = service->import;
     cJSON *env = map_new(import);
     for (const cJSON *file = tree_first(take(service, "env_file")); file; file = file->next) {
-        const char *path = map_text(file, "path");
-        bool optional = text_among(map_text(file, "required"), "false");
+        const char *path = json_text(file, "path");
+        bool optional = text_among(json_text(file, "required"), "false");
         if (optional && !file_exists(import, "/", path)) continue;
-        if (map_get(file, "format") != NULL)
+        if (json_member(file, "format") != NULL)
             draft_lose(service->child, LOSS_LOST, "env_file", "format is ignored; check env");
         compose_read_variables(service->compose, file_text(import, path), env);
     }
     for (const cJSON *item = tree_first(take(service, "environment")); item; item = item->next) {
         const char *value =
-            item->valuestring ?: map_text(service->compose->variables, item->string);
+            item->valuestring ?: json_text(service->compose->variables, item->string);
         if (item->child != NULL) refuse(service, "environment");
         if (value != NULL) map_set(env, item->string, value);
         else cJSON_DeleteItemFromObjectCaseSensitive(env, item->string);
@@ -179,7 +179,7 @@ static void take_program(struct service *service)
     draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
     draft_set_text(child, "user", take_text(service, "user"), "user");
     draft_set(child, "process.supplementary_groups", take(service, "group_add"), "group_add");
-    if (text_among(map_text(service->keys, "network_mode"), "host")) take(service, "network_mode");
+    if (text_among(json_text(service->keys, "network_mode"), "host")) take(service, "network_mode");
     take_limit(service, "cpus", "limits.cpu_millis", thousandths);
     take_limit(service, "mem_limit", "limits.memory_bytes", bytes);
     take_limit(service, "pids_limit", "limits.pids", ones);
@@ -189,8 +189,8 @@ static void take_program(struct service *service)
             return;
         }
         draft_set_rlimit(child, item->string,
-                         number_of(service, map_get(item, "soft") ?: item, ones, 0),
-                         number_of(service, map_get(item, "hard") ?: item, ones, 0), "ulimits");
+                         number_of(service, json_member(item, "soft") ?: item, ones, 0),
+                         number_of(service, json_member(item, "hard") ?: item, ones, 0), "ulimits");
     }
 }
 
@@ -263,7 +263,7 @@ static void take_container(struct service *service, const cJSON *env)
     list_extend(words, take_words(service, "command"));
     draft_set(child, "command", words, "--docker");
     cJSON *hooks = list_new(import), *remove = cJSON_CreateObject();
-    map_put(remove, "command", cJSON_Duplicate(docker_words(import, "rm --force"), true));
+    json_put(remove, "command", cJSON_Duplicate(docker_words(import, "rm --force"), true));
     cJSON_AddTrueToObject(remove, "ignore_failure");
     cJSON_AddItemToArray(hooks, remove);
     draft_set(child, "hooks.before_start", hooks, "a container outlives a killed docker run");
@@ -282,8 +282,8 @@ static void take_health(struct service *service)
     struct import *import = service->import;
     struct draft *child = service->child;
     const cJSON *check = take(service, "healthcheck");
-    cJSON *test = map_get(check, "test");
-    if (test == NULL || text_among(map_text(check, "disable"), "true") ||
+    cJSON *test = json_member(check, "test");
+    if (test == NULL || text_among(json_text(check, "disable"), "true") ||
         text_among(list_text(test, 0), "NONE"))
         return;
     if (!import->options->healthchecks) {
@@ -308,7 +308,7 @@ static void take_health(struct service *service)
                    {"retries", "health.failures", ones, NAN},
                    {"start_period", "health.start_period_ms", milliseconds, NAN}};
     for (size_t i = 0; i < G_N_ELEMENTS(numbers); i++) {
-        const cJSON *value = map_get(check, numbers[i].key);
+        const cJSON *value = json_member(check, numbers[i].key);
         draft_set_number(child, numbers[i].field,
                          number_of(service, value, numbers[i].units, numbers[i].usual),
                          value != NULL ? numbers[i].key : "docker's default");
@@ -340,7 +340,7 @@ static void take_life(struct service *service)
                      grace != NULL ? "stop_grace_period" : "compose's default");
     for (const cJSON *item = tree_first(take(service, "depends_on")); item; item = item->next) {
         list_append(child->after, item->string);
-        if (text_among(map_text(item, "condition"), "service_healthy"))
+        if (text_among(json_text(item, "condition"), "service_healthy"))
             draft_lose(child, LOSS_LOST, "depends_on", "to wait for its health, set ready of %s",
                        item->string);
     }
@@ -351,7 +351,7 @@ static bool is_in_chosen_profile(struct service *service)
     struct import *import = service->import;
     const cJSON *profiles = take(service, "profiles");
     cJSON *chosen =
-        text_split(import, map_text(service->compose->variables, "COMPOSE_PROFILES"), ", ");
+        text_split(import, json_text(service->compose->variables, "COMPOSE_PROFILES"), ", ");
     for (char **name = import->options->profile; name != NULL && *name != NULL; name++)
         list_append(chosen, *name);
     for (const cJSON *name = chosen->child; name != NULL; name = name->next)
@@ -362,7 +362,8 @@ static bool is_in_chosen_profile(struct service *service)
 static bool is_awaited_as_job(const cJSON *services, const char *name)
 {
     for (const cJSON *other = services->child; other != NULL; other = other->next) {
-        const char *condition = map_text(map_get(map_get(other, "depends_on"), name), "condition");
+        const char *condition =
+            json_text(json_member(json_member(other, "depends_on"), name), "condition");
         if (text_among(condition, "service_completed_successfully")) return true;
     }
     return false;

@@ -93,7 +93,7 @@ static const char *substitute(struct compose *compose, const char *inside, const
         import_fail(import, "a ${…} is malformed; a plain $ is written $$");
         return "";
     }
-    const char *value = map_text(compose->variables, parts[1]) ?: map_text(more, parts[1]);
+    const char *value = json_text(compose->variables, parts[1]) ?: json_text(more, parts[1]);
     bool set = value != NULL && (*parts[2] != ':' || *value != '\0');
     if (*parts[3] == (set ? '+' : '-')) return interpolate(compose, parts[4], more, depth + 1);
     if (!set && *parts[3] == '?')
@@ -168,7 +168,7 @@ void compose_read_variables(struct compose *compose, const char *text, cJSON *en
         }
         text += strlen(parts[0]);
         if (*parts[2] == '\0') {
-            const char *inherited = map_text(compose->variables, parts[1]);
+            const char *inherited = json_text(compose->variables, parts[1]);
             if (inherited != NULL) map_set(env, parts[1], inherited);
             continue;
         }
@@ -193,7 +193,7 @@ void compose_read_variables(struct compose *compose, const char *text, cJSON *en
 /* ["A=1", "B"] → {"A": "1", "B": null} */
 static void make_map(struct import *import, cJSON *service, const char *key)
 {
-    const cJSON *list = map_get(service, key);
+    const cJSON *list = json_member(service, key);
     if (cJSON_IsString(list)) import_fail(import, "%s: %s is no list or map", service->string, key);
     if (!cJSON_IsArray(list)) return;
     cJSON *map = cJSON_CreateObject();
@@ -201,26 +201,26 @@ static void make_map(struct import *import, cJSON *service, const char *key)
         g_auto(GStrv) parts = g_strsplit(item->valuestring ?: "", "=", 2);
         if (parts[0] == NULL)
             import_fail(import, "%s: an item of %s is no text", service->string, key);
-        else map_put(map, parts[0], parts[1] ? cJSON_CreateString(parts[1]) : cJSON_CreateNull());
+        else json_put(map, parts[0], parts[1] ? cJSON_CreateString(parts[1]) : cJSON_CreateNull());
     }
-    map_put(service, key, map);
+    json_put(service, key, map);
 }
 
 static void normalise(struct import *import, cJSON *service, const char *directory)
 {
     make_map(import, service, "environment");
     make_map(import, service, "depends_on");
-    const cJSON *given = map_get(service, "env_file");
+    const cJSON *given = json_member(service, "env_file");
     if (given == NULL) return;
     cJSON *files = cJSON_CreateArray();
     for (const cJSON *item = cJSON_IsString(given) ? given : given->child; item != NULL;
          item = item == given ? NULL : item->next) {
         cJSON *file = cJSON_CreateObject();
         map_extend(file, item);
-        map_set(file, "path", path_from(import, directory, item->valuestring ?: map_text(item, "path") ?: ""));
+        map_set(file, "path", path_from(import, directory, item->valuestring ?: json_text(item, "path") ?: ""));
         cJSON_AddItemToArray(files, file);
     }
-    map_put(service, "env_file", files);
+    json_put(service, "env_file", files);
 }
 
 static cJSON *parse_services(struct compose *compose, const char *path, const char *text)
@@ -229,9 +229,9 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
     g_autoptr(GError) error = NULL;
     const cJSON *documents =
         tree_keep(import, yaml_parse_foreign(text, resolve_plain, import, &error));
-    cJSON *file = tree_first(documents), *services = map_get(file, "services");
+    cJSON *file = tree_first(documents), *services = json_member(file, "services");
     if (error != NULL) import_fail(import, "%s: %s", path_name(path), error->message);
-    if (map_get(file, "include") != NULL || cJSON_GetArraySize(documents) > 1)
+    if (json_member(file, "include") != NULL || cJSON_GetArraySize(documents) > 1)
         import_fail(import,
                     "for include or several documents: docker compose config | brood import -");
     if (!cJSON_IsObject(services) || import->error != NULL) return map_new(import);
@@ -245,12 +245,12 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
 static void merge(cJSON *base, const cJSON *over)
 {
     for (const cJSON *item = over->child; item != NULL; item = item->next) {
-        cJSON *former = map_get(base, item->string);
+        cJSON *former = json_member(base, item->string);
         if (cJSON_IsObject(former) && cJSON_IsObject(item)) merge(former, item);
         else if (cJSON_IsArray(former) && cJSON_IsArray(item) &&
                  !text_among(item->string, "command entrypoint test"))
             list_extend(former, item);
-        else map_put(base, item->string, cJSON_Duplicate(item, true));
+        else json_put(base, item->string, cJSON_Duplicate(item, true));
     }
 }
 
@@ -259,17 +259,17 @@ static cJSON *extend(struct compose *compose, const char *path, const cJSON *ser
                      const char *name, int depth)
 {
     struct import *import = compose->import;
-    const cJSON *service = map_get(services, name), *extends = map_get(service, "extends");
+    const cJSON *service = json_member(services, name), *extends = json_member(service, "extends");
     if (service == NULL || depth > DEPTH_MAX)
         import_fail(import, "extends: '%s' does not exist, or extends itself", name);
     if (import->error != NULL) return map_new(import);
     if (extends == NULL) return tree_copy(import, service);
-    if (map_text(extends, "file") != NULL) {
-        path = path_from(import, path_directory(import, path), map_text(extends, "file"));
+    if (json_text(extends, "file") != NULL) {
+        path = path_from(import, path_directory(import, path), json_text(extends, "file"));
         services = parse_services(compose, path, file_text(import, path));
     }
     cJSON *base = extend(compose, path, services,
-                         extends->valuestring ?: map_text(extends, "service") ?: "", depth + 1);
+                         extends->valuestring ?: json_text(extends, "service") ?: "", depth + 1);
     tree_charge(import, service);
     merge(base, service);
     return base;
@@ -279,7 +279,7 @@ static void add_file(struct compose *compose, const char *path, const char *text
 {
     const cJSON *services = parse_services(compose, path, text);
     for (const cJSON *item = services->child; item && !compose->import->error; item = item->next) {
-        merge(map_get(compose->services, item->string)
+        merge(json_member(compose->services, item->string)
                   ?: cJSON_AddObjectToObject(compose->services, item->string),
               extend(compose, path, services, item->string, 0));
     }

@@ -42,14 +42,8 @@ void draft_set(struct draft *child, const char *field, const cJSON *value, const
 {
     if (value == NULL || ((cJSON_IsArray(value) || cJSON_IsObject(value)) && value->child == NULL))
         return;
-    const cJSON *part = text_split(child->import, field, ".")->child;
-    cJSON *parent = child->spec;
-    for (; part->next != NULL; part = part->next) {
-        const char *key = part->valuestring;
-        parent = map_get(parent, key) ?: cJSON_AddObjectToObject(parent, key);
-    }
     tree_charge(child->import, value);
-    map_put(parent, part->valuestring, cJSON_Duplicate(value, true));
+    json_put_at(child->spec, field, cJSON_Duplicate(value, true));
     map_set(child->reasons, field, why);
 }
 

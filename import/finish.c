@@ -8,12 +8,12 @@ static void take_options(struct draft *child, const cJSON *environment)
     struct import *import = child->import;
     for (char **given = import->options->env; given != NULL && *given != NULL; given++) {
         const char *name = text_format(import, "%.*s", (int)strcspn(*given, "="), *given);
-        const char *value = map_text(environment, name);
+        const char *value = json_text(environment, name);
         if (value == NULL || !text_matches(name, "^\\w+$"))
             import_fail(import, "--env: the variable '%s' is not set", name);
         /* A container inherits nothing, and the file's own value wins. */
         else if (!text_among(child->format, "compose") &&
-                 !map_get(map_get(child->spec, "env"), name))
+                 !json_member(json_member(child->spec, "env"), name))
             draft_set_text(child, text_format(import, "env.%s", name), value, "--env");
     }
     cJSON *constraints = list_new(import);
@@ -24,7 +24,7 @@ static void take_options(struct draft *child, const cJSON *environment)
 
 static bool is_temporary_daemon(const struct draft *child)
 {
-    return !child->is_job && text_among(map_text(child->spec, "restart"), "temporary");
+    return !child->is_job && text_among(json_text(child->spec, "restart"), "temporary");
 }
 
 /* To its source, "no restart" speaks of a crash alone. */
@@ -63,8 +63,9 @@ static void validate(struct draft *child)
     while (!child->left_out && !is_accepted(child, &fault)) {
         const char **parts = text_match(child->import, fault.field, optional);
         const char **field = text_match(child->import, fault.field, "^/(?:children/0/)?(.+)");
-        cJSON *parent = parts && *parts[1] != '\0' ? map_get(child->spec, parts[1]) : child->spec;
-        cJSON *value = parts == NULL ? NULL : map_get(parent, parts[2]);
+        cJSON *parent =
+            parts && *parts[1] != '\0' ? json_member(child->spec, parts[1]) : child->spec;
+        cJSON *value = parts == NULL ? NULL : json_member(parent, parts[2]);
         draft_lose(child, value == NULL ? LOSS_REFUSED : LOSS_LOST, field ? field[1] : "spec",
                    "%s; choose another value", fault.detail);
         cJSON_Delete(cJSON_DetachItemViaPointer(parent, value));
@@ -74,7 +75,7 @@ static void validate(struct draft *child)
 static void claim_names(struct draft *child, GHashTable *names)
 {
     struct import *import = child->import;
-    const cJSON *count = map_get(child->spec, "count");
+    const cJSON *count = json_member(child->spec, "count");
     for (int i = -1; i < (count == NULL ? 0 : count->valueint) && !child->left_out; i++) {
         const char *name = i < 0 ? child->name : text_format(import, "%s-%d", child->name, i);
         const struct draft *other = g_hash_table_lookup(names, name);

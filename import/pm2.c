@@ -45,7 +45,7 @@ static const char *as_text(struct import *import, const cJSON *value)
 
 static const char *get(struct import *import, const cJSON *app, const char *key)
 {
-    return cJSON_IsNull(map_get(app, key)) ? NULL : as_text(import, map_get(app, key));
+    return cJSON_IsNull(json_member(app, key)) ? NULL : as_text(import, json_member(app, key));
 }
 
 static double get_ms(struct import *import, const cJSON *app, const char *key)
@@ -61,8 +61,8 @@ static cJSON *get_words(struct import *import, const cJSON *app, const char *key
     static const char pattern[] =
         "^\\s*(?|([^\\s\"'=]+=(?:\"[^\"]*\"|'[^']*'))|\"([^\"]*)\"|'([^']*)'|(\\S+))";
     cJSON *words = list_new(import);
-    if (cJSON_IsArray(map_get(app, key))) {
-        for (const cJSON *item = map_get(app, key)->child; item != NULL; item = item->next)
+    if (cJSON_IsArray(json_member(app, key))) {
+        for (const cJSON *item = json_member(app, key)->child; item != NULL; item = item->next)
             list_append(words, as_text(import, item));
         return words;
     }
@@ -84,17 +84,17 @@ static const char *interpreter_of(struct import *import, const char *script)
 static void take_command(struct draft *child, const cJSON *app)
 {
     struct import *import = child->import;
-    const char *script = map_text(app, "script"), *given = map_text(app, "cwd");
+    const char *script = json_text(app, "script"), *given = json_text(app, "cwd");
     const char *cwd = path_from(import, import->machine->directory, given ?: ".");
     cJSON *words = list_new(import);
     if (strchr(script, ' ') != NULL) {
         words = words_of_script(import, "bash", script);
-        if (map_get(app, "args") != NULL)
+        if (json_member(app, "args") != NULL)
             draft_lose(child, LOSS_NOTE, "args", "pm2 ignores them if script has a blank");
     } else {
         bool in_path = strpbrk(script, "/.") == NULL && !file_exists(import, cwd, script);
         const char *program = in_path ? script : path_from(import, cwd, script);
-        const char *interpreter = map_text(app, "interpreter") ?: interpreter_of(import, program);
+        const char *interpreter = json_text(app, "interpreter") ?: interpreter_of(import, program);
         if (strcmp(interpreter, "none") != 0) {
             list_append(words, interpreter);
             list_extend(words, get_words(import, app, "node_args"));
@@ -121,7 +121,7 @@ static void take_environment(struct draft *child, const cJSON *app, int instance
 {
     struct import *import = child->import;
     cJSON *given = map_new(import), *env = map_new(import);
-    map_extend(given, map_get(app, "env"));
+    map_extend(given, json_member(app, "env"));
     for (const cJSON *item = app->child; item != NULL; item = item->next) {
         if (!g_str_has_prefix(item->string, "env_")) continue;
         const char *profile = item->string + strlen("env_");
@@ -132,14 +132,14 @@ static void take_environment(struct draft *child, const cJSON *app, int instance
     for (const cJSON *item = given->child; item != NULL; item = item->next)
         map_set(env, item->string, as_text(import, item));
     if (get(import, app, "port") != NULL) map_set(env, "PORT", get(import, app, "port"));
-    if (text_matches(list_text(map_get(child->spec, "command"), 0), "python[^/]*$"))
+    if (text_matches(list_text(json_member(child->spec, "command"), 0), "python[^/]*$"))
         map_set(env, "PYTHONUNBUFFERED", "1");
-    const char *counted = map_text(app, "increment_var");
+    const char *counted = json_text(app, "increment_var");
     if (counted != NULL) {
-        double first = text_integer(map_text(env, counted), 10);
+        double first = text_integer(json_text(env, counted), 10);
         map_set(env, counted, text_format(import, "%.0f", (isnan(first) ? 0 : first) + instance));
     }
-    map_set(env, map_text(app, "instance_var") ?: "NODE_APP_INSTANCE",
+    map_set(env, json_text(app, "instance_var") ?: "NODE_APP_INSTANCE",
             text_format(import, "%d", instance));
     draft_set(child, "env", env, "env as text, and what pm2 adds for the instance");
     draft_note_inherited(child);
@@ -150,7 +150,7 @@ static void take_life(struct draft *child, const cJSON *app)
     static const char growing[] = "exp_backoff_restart_delay";
     struct import *import = child->import;
     const cJSON *codes = get_words(import, app, "stop_exit_codes");
-    child->is_job = cJSON_IsFalse(map_get(app, "autorestart"));
+    child->is_job = cJSON_IsFalse(json_member(app, "autorestart"));
     if (child->is_job) {
         draft_set_text(child, "restart", "temporary", "autorestart: false");
     } else {
@@ -173,23 +173,23 @@ static void take_life(struct draft *child, const cJSON *app)
     draft_set_text(child, "stop_signal", "SIGINT", "pm2's signal");
     if (stop_ms > 0) draft_set_number(child, "shutdown_ms", stop_ms, "kill_timeout");
     else draft_set_number(child, "shutdown_ms", 1600, "pm2's default for kill_timeout");
-    const cJSON *tree = map_get(app, "treekill");
+    const cJSON *tree = json_member(app, "treekill");
     if (tree != NULL ? cJSON_IsTrue(tree)
                      : draft_takes_default(child, "treekill",
                                            "pm2 signals all processes, brood the main one first"))
         draft_set_text(child, "stop_mode", "all", "treekill");
-    if (cJSON_IsFalse(map_get(app, "autostart"))) draft_leave_out(child, "autostart");
+    if (cJSON_IsFalse(json_member(app, "autostart"))) draft_leave_out(child, "autostart");
 }
 
 /* The workers of a Node.js cluster share a listening port. Separate processes cannot. */
 static void judge_cluster(struct draft *child, const cJSON *app)
 {
-    const cJSON *command = map_get(child->spec, "command");
-    const char *mode = map_text(app, "exec_mode");
+    const cJSON *command = json_member(child->spec, "command");
+    const char *mode = json_text(app, "exec_mode");
     bool cluster = mode != NULL ? g_str_has_prefix(mode, "cluster")
                                 : text_matches(list_text(command, 0), "(node|bun)$");
-    if (!cluster || text_matches(map_text(app, "increment_var"), "PORT")) return;
-    bool has_port = map_get(map_get(child->spec, "env"), "PORT") != NULL ||
+    if (!cluster || text_matches(json_text(app, "increment_var"), "PORT")) return;
+    bool has_port = json_member(json_member(child->spec, "env"), "PORT") != NULL ||
                     text_matches(list_join(child->import, command, " "), " --port\\b");
     draft_lose(child, has_port ? LOSS_REFUSED : LOSS_LOST, "instances",
                "in cluster mode they share a port, which children cannot; give each its own with "
@@ -199,10 +199,10 @@ static void judge_cluster(struct draft *child, const cJSON *app)
 static void read_app(struct import *import, cJSON *app)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(aliases); i++) {
-        cJSON *value = cJSON_DetachItemViaPointer(app, map_get(app, aliases[i][0]));
-        if (value != NULL) map_put(app, aliases[i][1], value);
+        cJSON *value = cJSON_DetachItemViaPointer(app, json_member(app, aliases[i][0]));
+        if (value != NULL) json_put(app, aliases[i][1], value);
     }
-    const char *script = map_text(app, "script");
+    const char *script = json_text(app, "script");
     if (script == NULL) {
         import_fail(import, "the app '%s' has no script", get(import, app, "name") ?: "");
         return;
@@ -252,7 +252,7 @@ static cJSON *parse(struct import *import, const char *text)
 void pm2_read(struct import *import, const char *text)
 {
     cJSON *file = parse(import, text);
-    cJSON *apps = map_get(file, "apps") ?: map_get(file, "pm2") ?: file;
+    cJSON *apps = json_member(file, "apps") ?: json_member(file, "pm2") ?: file;
     if (!cJSON_IsArray(apps)) {
         read_app(import, apps);
         return;

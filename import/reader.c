@@ -249,33 +249,16 @@ cJSON *map_new(struct import *import)
     return tree_keep(import, cJSON_CreateObject());
 }
 
-cJSON *map_get(const cJSON *map, const char *key)
-{
-    return cJSON_IsObject(map) ? cJSON_GetObjectItemCaseSensitive(map, key) : NULL;
-}
-
-const char *map_text(const cJSON *map, const char *key)
-{
-    return cJSON_GetStringValue(map_get(map, key));
-}
-
-void map_put(cJSON *map, const char *key, cJSON *value)
-{
-    cJSON *former = map_get(map, key);
-    cJSON_AddItemToObject(map, key, value);
-    cJSON_Delete(cJSON_DetachItemViaPointer(map, former));
-}
-
 void map_set(cJSON *map, const char *key, const char *text)
 {
-    map_put(map, key, cJSON_CreateString(text));
+    json_put(map, key, cJSON_CreateString(text));
 }
 
 void map_extend(cJSON *map, const cJSON *more)
 {
     if (!cJSON_IsObject(more)) return;
     for (const cJSON *item = more->child; item != NULL; item = item->next)
-        map_put(map, item->string, cJSON_Duplicate(item, true));
+        json_put(map, item->string, cJSON_Duplicate(item, true));
 }
 
 /* ------------------------------------------------------------------- files */

@@ -4,6 +4,7 @@
 #define BROOD_IMPORT_READER_H
 
 #include "import/import.h"
+#include "model/json/json_tree.h"
 #include "model/limits.h"
 #include <math.h>
 #include <string.h>
@@ -64,9 +65,6 @@ const char *list_text(const cJSON *list, int index); /* NULL beyond its end */
 bool list_has(const cJSON *list, const char *text);
 const char *list_join(struct import *import, const cJSON *list, const char *separator);
 cJSON *map_new(struct import *import);
-cJSON *map_get(const cJSON *map, const char *key);
-const char *map_text(const cJSON *map, const char *key);
-void map_put(cJSON *map, const char *key, cJSON *value); /* takes `value` over */
 void map_set(cJSON *map, const char *key, const char *text);
 void map_extend(cJSON *map, const cJSON *more);
 

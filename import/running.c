@@ -100,9 +100,9 @@ static void compare_commands(struct unit *unit, const char *shown, const char *k
     for (; (parts = text_match(import, shown, pattern)) != NULL; shown += strlen(parts[0]))
         list_append(loaded, parts[1]);
     for (const cJSON *command = unit_commands(unit, key)->child; command; command = command->next) {
-        const cJSON *words = map_get(command, "command");
+        const cJSON *words = json_member(command, "command");
         const char *program = list_text(words, 0);
-        list_append(written, text_format(import, "%s%s", map_text(command, "argv0") ?: program,
+        list_append(written, text_format(import, "%s%s", json_text(command, "argv0") ?: program,
                                          list_join(import, words, " ") + strlen(program)));
     }
     if (cJSON_Compare(loaded, written, true)) return;

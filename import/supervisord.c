@@ -52,9 +52,9 @@ static void parse(struct import *import, cJSON *file, const char *path, const ch
         size_t indent = strspn(item->valuestring, BLANKS);
         if (*line == '\0') continue;
         if (key != NULL && indent > key_indent) {
-            map_set(section, key, text_format(import, "%s\n%s", map_text(section, key), line));
+            map_set(section, key, text_format(import, "%s\n%s", json_text(section, key), line));
         } else if ((parts = text_match(import, line, "^\\[(.+)\\]")) != NULL) {
-            section = map_get(file, parts[1]) ?: cJSON_AddObjectToObject(file, parts[1]);
+            section = json_member(file, parts[1]) ?: cJSON_AddObjectToObject(file, parts[1]);
             key = NULL;
         } else if (section != NULL && (parts = text_match(import, line, "^([^=:]+)[=:]\\s*(.*)"))) {
             key = g_strchomp(text_keep(import, g_ascii_strdown(parts[1], -1)));
@@ -77,7 +77,7 @@ static size_t expand_name(const struct section *section, const char *key, const 
 {
     struct import *import = section->import;
     const char **parts = text_match(import, at, "^%\\(([^)]*)\\)([-0]?)(\\d{0,2})([sdi])");
-    const char *value = parts == NULL ? NULL : map_text(section->names, parts[1]);
+    const char *value = parts == NULL ? NULL : json_text(section->names, parts[1]);
     if (value == NULL) {
         refuse(section, key,
                parts == NULL ? "a % must be doubled, or begin %(name)s"
@@ -113,8 +113,8 @@ static const char *expand(const struct section *section, const char *key, const 
 
 static const char *raw(const struct section *section, const char *key)
 {
-    return map_text(map_get(section->file, section->name), key)
-               ?: map_text(map_get(section->file, "DEFAULT"), key);
+    return json_text(json_member(section->file, section->name), key)
+               ?: json_text(json_member(section->file, "DEFAULT"), key);
 }
 
 static const char *get(const struct section *section, const char *key)
@@ -277,7 +277,7 @@ static struct draft *read_process(const struct section *program, const struct se
     struct import *import = program->import;
     cJSON *env = tree_copy(import, global_env);
     map_extend(env, read_environment(program, get(program, "environment")));
-    const char *name = get(program, "process_name") ?: map_text(program->names, "program_name");
+    const char *name = get(program, "process_name") ?: json_text(program->names, "program_name");
     struct draft *child = draft_new(import, name);
     const char *command = get(program, "command") ?: "";
     cJSON *words = words_split(import, &command, QUOTING_SHLEX);
@@ -286,14 +286,14 @@ static struct draft *read_process(const struct section *program, const struct se
     draft_set(child, "command", words, "command=, split without a shell");
     if (import->options->defaults) {
         map_set(env, "SUPERVISOR_PROCESS_NAME", name);
-        map_set(env, "SUPERVISOR_GROUP_NAME", map_text(program->names, "group_name"));
+        map_set(env, "SUPERVISOR_GROUP_NAME", json_text(program->names, "group_name"));
     }
     draft_set(child, "env", env, "environment=");
     draft_note_inherited(child);
     take_process(child, program, global);
     take_life(child, program);
     take_logs(child, program);
-    for (const cJSON *key = map_get(program->file, program->name)->child; key; key = key->next)
+    for (const cJSON *key = json_member(program->file, program->name)->child; key; key = key->next)
         draft_lose_by_rule(child, rules, key->string);
     return child;
 }

@@ -52,11 +52,11 @@ static cJSON *read_environment(struct unit *unit)
     }
     for (const cJSON *word = unit_words(unit, "UnsetEnvironment")->child; word; word = word->next) {
         const char **parts = text_match(import, word->valuestring, "(?s)^([^=]*)(=?)(.*)");
-        if (map_get(env, parts[1]) == NULL || unit_list(unit, "EnvironmentFile") != NULL) {
+        if (json_member(env, parts[1]) == NULL || unit_list(unit, "EnvironmentFile") != NULL) {
             draft_lose(unit->child, LOSS_LOST, "UnsetEnvironment",
                        "it only applies to Environment=; put env -u in front of the command");
         }
-        if (*parts[2] == '\0' || g_strcmp0(map_text(env, parts[1]), parts[3]) == 0)
+        if (*parts[2] == '\0' || g_strcmp0(json_text(env, parts[1]), parts[3]) == 0)
             cJSON_DeleteItemFromObjectCaseSensitive(env, parts[1]);
     }
     return env;
@@ -357,7 +357,7 @@ static void take_successes(struct unit *unit, bool transient)
             draft_lose(child, LOSS_NOTE, key, "systemd ignores '%.64s'", word->valuestring);
         else if (!list_has(list, text)) list_append(list, text);
     }
-    if (codes->child->next != NULL && map_get(child->spec, "success_exit_codes") == NULL)
+    if (codes->child->next != NULL && json_member(child->spec, "success_exit_codes") == NULL)
         draft_set_exit_codes(child, codes, "SuccessExitStatus=");
     draft_set(child, "success_signals", signals, "a clean end to systemd");
 }

@@ -57,7 +57,7 @@ static void parse_line(struct unit *unit, const struct unit_line *line, cJSON *c
         }
         map_set(command, "prefixes", prefixes);
         if (strchr(prefixes, '@') != NULL && words->child->next != NULL)
-            map_put(command, "argv0", cJSON_DetachItemFromArray(words, 1));
+            json_put(command, "argv0", cJSON_DetachItemFromArray(words, 1));
         cJSON_AddItemToArray(commands, cJSON_Duplicate(command, true));
     }
     if (text == NULL) unit_ignore(unit, line);
@@ -74,7 +74,7 @@ cJSON *unit_commands(struct unit *unit, const char *key)
 
 static bool has_prefix(const cJSON *command, const char *prefix)
 {
-    return strstr(map_text(command, "prefixes"), prefix) != NULL;
+    return strstr(json_text(command, "prefixes"), prefix) != NULL;
 }
 
 /* --------------------------------------------------------------- variables */
@@ -82,11 +82,11 @@ static bool has_prefix(const cJSON *command, const char *prefix)
 /* Whether it uses a variable whose value only the node knows. */
 static bool needs_node(struct unit *unit, const cJSON *command, const cJSON *env)
 {
-    const char *text = list_join(unit->import, map_get(command, "command"), "\n"), **parts;
+    const char *text = list_join(unit->import, json_member(command, "command"), "\n"), **parts;
     bool needs = false, has_files = unit_list(unit, "EnvironmentFile") != NULL;
     for (; (parts = text_match(unit->import, text, "^[^$]*\\$(?:\\$|\\{?(\\w*))")) != NULL;
          text += strlen(parts[0])) {
-        bool unset = map_get(env, parts[1]) == NULL;
+        bool unset = json_member(env, parts[1]) == NULL;
         if (unset && text_among(parts[1], set_by_systemd))
             draft_lose(unit->child, LOSS_LOST, parts[1], "brood does not set it; do without it");
         if (*parts[1] != '\0' && (has_files || (unset && text_among(parts[1], set_by_both))))
@@ -124,7 +124,7 @@ static void expand_word(struct unit *unit, char *word, GHashTable *variables, cJ
 /* Gives the command its final words. `env` is NULL if the node replaces the variables. */
 static void resolve(struct unit *unit, const char *key, cJSON *command, GHashTable *env)
 {
-    const cJSON *program = map_get(command, "command")->child;
+    const cJSON *program = json_member(command, "command")->child;
     cJSON *words = cJSON_CreateArray();
     list_append(words, find_program(unit, key, program->valuestring));
     bool literal = has_prefix(command, ":");
@@ -134,7 +134,7 @@ static void resolve(struct unit *unit, const char *key, cJSON *command, GHashTab
         if (literal || env == NULL) list_append(words, word->str);
         else expand_word(unit, word->str, env, words);
     }
-    map_put(command, "command", words);
+    json_put(command, "command", words);
     if (has_prefix(command, "@")) {
         draft_lose(unit->child, LOSS_LOST, key,
                    "with brood argv[0] is the program; instead of @, start it by a symbolic link");
@@ -156,7 +156,7 @@ static void add_hooks(struct unit *unit, cJSON *hooks, const cJSON *commands, do
     for (const cJSON *command = commands->child; command != NULL; command = command->next) {
         cJSON *hook = cJSON_CreateObject();
         const char *privileges = privileged ? "full" : privileges_of(command);
-        map_put(hook, "command", cJSON_Duplicate(map_get(command, "command"), true));
+        json_put(hook, "command", cJSON_Duplicate(json_member(command, "command"), true));
         if (timeout_ms != UNIT_TIMEOUT_MS)
             cJSON_AddNumberToObject(hook, "timeout_ms", MIN(timeout_ms, UNIT_LONGEST_MS));
         if (has_prefix(command, "-")) cJSON_AddTrueToObject(hook, "ignore_failure");
@@ -171,7 +171,7 @@ static void take_hooks(struct unit *unit, const cJSON *all, const char *field, c
     struct import *import = unit->import;
     cJSON *hooks = list_new(import), *used = list_new(import);
     for (const cJSON *key = text_split(import, from, " ")->child; key != NULL; key = key->next) {
-        const cJSON *commands = map_get(all, key->valuestring);
+        const cJSON *commands = json_member(all, key->valuestring);
         if (commands->child != NULL)
             list_append(used, text_format(import, "%s=", key->valuestring));
         add_hooks(unit, hooks, commands, timeout_ms);
@@ -189,7 +189,7 @@ static const char *detach_signal(struct import *import, cJSON *commands)
 {
     cJSON *last = last_of(commands);
     const char **parts = text_match(
-        import, list_join(import, map_get(last, "command"), " "),
+        import, list_join(import, json_member(last, "command"), " "),
         "^(?:(?:/usr)?/bin/)?kill (?:-s |--signal[ =]|-)(\\w+) \\$(MAINPID|\\{MAINPID})$");
     double signal = parts == NULL ? NAN : text_signal(parts[1]);
     if (isnan(signal)) return NULL;
@@ -203,7 +203,7 @@ static const char *script_of(struct import *import, const cJSON *commands)
     cJSON *script = list_new(import);
     for (const cJSON *command = commands->child; command != NULL; command = command->next) {
         if (has_prefix(command, "-") || privileges_of(command) != NULL) return NULL;
-        for (const cJSON *word = map_get(command, "command")->child; word; word = word->next)
+        for (const cJSON *word = json_member(command, "command")->child; word; word = word->next)
             list_append(script, words_quote_for_shell(import, word->valuestring));
         if (command->next != NULL) list_append(script, "&&");
     }
@@ -222,7 +222,7 @@ static void take_main(struct unit *unit, cJSON *commands, bool on_node)
         return;
     }
     const cJSON *last = tree_keep(import, cJSON_DetachItemViaPointer(commands, last_of(commands)));
-    draft_set(child, "command", map_get(last, "command"), "ExecStart=");
+    draft_set(child, "command", json_member(last, "command"), "ExecStart=");
     draft_set_text(child, "process.privileges", privileges_of(last), "the prefix of ExecStart=");
     if (!has_prefix(last, "-")) return;
     cJSON *codes = list_new(import);
@@ -235,7 +235,7 @@ static void take_main(struct unit *unit, cJSON *commands, bool on_node)
 static bool check_starts(struct unit *unit, cJSON *all)
 {
     struct draft *child = unit->child;
-    int count = cJSON_GetArraySize(map_get(all, "ExecStart"));
+    int count = cJSON_GetArraySize(json_member(all, "ExecStart"));
     if (child->left_out) return false;
     if (count == 0)
         draft_lose(child, LOSS_REFUSED, "ExecStart", "there is none: it is masked, or no service");
@@ -244,15 +244,15 @@ static bool check_starts(struct unit *unit, cJSON *all)
                    "systemd allows several only with Type=oneshot; an empty one resets the list");
     }
     if (child->is_job) { /* it has started when it has ended */
-        list_extend(map_get(all, "ExecStart"), map_get(all, "ExecStartPost"));
-        map_put(all, "ExecStartPost", cJSON_CreateArray());
+        list_extend(json_member(all, "ExecStart"), json_member(all, "ExecStartPost"));
+        json_put(all, "ExecStartPost", cJSON_CreateArray());
     }
-    if (map_get(all, "ExecCondition")->child != NULL) {
+    if (json_member(all, "ExecCondition")->child != NULL) {
         draft_lose(
             child, LOSS_LOST, "ExecCondition",
             "its failure now fails the start, instead of skipping it; see placement.require");
     }
-    if (child->is_job && map_get(all, "ExecStop")->child != NULL &&
+    if (child->is_job && json_member(all, "ExecStop")->child != NULL &&
         !unit_flag(unit, "RemainAfterExit")) {
         draft_lose(child, LOSS_LOST, "ExecStop",
                    "brood does not run it when the job completes; move it to hooks.after_stop");
@@ -266,10 +266,10 @@ void unit_take_commands(struct unit *unit, const cJSON *env, double start_ms, do
     cJSON *all = map_new(unit->import);
     const cJSON *keys = text_split(unit->import, UNIT_COMMAND_KEYS, " ");
     for (const cJSON *key = keys->child; key != NULL; key = key->next)
-        map_put(all, key->valuestring,
-                cJSON_Duplicate(unit_commands(unit, key->valuestring), true));
+        json_put(all, key->valuestring,
+                 cJSON_Duplicate(unit_commands(unit, key->valuestring), true));
     if (!check_starts(unit, all)) return;
-    const char *signal = detach_signal(unit->import, map_get(all, "ExecReload"));
+    const char *signal = detach_signal(unit->import, json_member(all, "ExecReload"));
     g_autoptr(GHashTable) variables = variables_new();
     for (const cJSON *item = env->child; item != NULL; item = item->next)
         g_hash_table_insert(variables, g_strdup(item->string), g_strdup(item->valuestring));
@@ -280,7 +280,7 @@ void unit_take_commands(struct unit *unit, const cJSON *env, double start_ms, do
     for (const cJSON *list = all->child; list != NULL; list = list->next)
         for (cJSON *command = list->child; command != NULL; command = command->next)
             resolve(unit, list->string, command, on_node ? NULL : variables);
-    take_main(unit, map_get(all, "ExecStart"), on_node);
+    take_main(unit, json_member(all, "ExecStart"), on_node);
     if (on_node) draft_set_true(child, "process.expand_variables", "only the node has the values");
     take_hooks(unit, all, "hooks.before_start", "ExecCondition ExecStartPre ExecStart", start_ms);
     take_hooks(unit, all, "hooks.after_start", "ExecStartPost", start_ms);

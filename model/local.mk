@@ -18,6 +18,7 @@ model_libmodel_a_SOURCES = \
 	model/json/json_path.c model/json/json_path.h \
 	model/json/json_text.c model/json/json_text.h \
 	model/json/json_time.c \
+	model/json/json_tree.c model/json/json_tree.h \
 	model/json/yaml.c model/json/yaml.h \
 	model/manifest/manifest.c model/manifest/manifest.h \
 	model/manifest/manifest_rollout.c model/manifest/manifest_rollout.h \

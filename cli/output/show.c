@@ -150,16 +150,10 @@ char *running_text(const cJSON *child, int64_t now_ms)
 
 /* ---------------------------------------------------------------- a child */
 
-static const char *text_or(const cJSON *json, const char *field, const char *otherwise)
-{
-    const char *text = json_text(json, field);
-    return text == NULL || *text == '\0' ? otherwise : text;
-}
-
 static char *state_sentence(const cJSON *child)
 {
-    GString *text = g_string_new(text_or(child, "state", "unknown"));
-    const char *node = json_text(child, "node"), *reason = text_or(child, "reason", NULL);
+    GString *text = g_string_new(json_text_or(child, "state", "unknown"));
+    const char *node = json_text(child, "node"), *reason = json_text_or(child, "reason", NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
     if (json_number(child, "pid") > 0)
         g_string_append_printf(text, ", pid %.0f", json_number(child, "pid"));
@@ -215,12 +209,12 @@ static void show_last_exit(const cJSON *last)
 static void check_field(const char *label, const cJSON *check)
 {
     if (!cJSON_IsObject(check)) return;
-    const char *type = text_or(check, "type", "");
-    const char *port = text_or(check, "port", NULL);
+    const char *type = json_text_or(check, "type", "");
+    const char *port = json_text_or(check, "port", NULL);
     bool http = strcmp(type, "http") == 0;
     g_autofree char *command = words_text(json_member(check, "command"));
     field(label, "%s%s%s%s%s%s%s", type, port != NULL ? ", port " : "", port != NULL ? port : "",
-          http ? ", path " : "", http ? text_or(check, "path", "/") : "",
+          http ? ", path " : "", http ? json_text_or(check, "path", "/") : "",
           *command != '\0' ? ", " : "", command);
 }
 
@@ -238,7 +232,7 @@ static void show_hooks(const cJSON *hooks, const cJSON *reload)
     hooks_field("before start", json_member(hooks, "before_start"));
     hooks_field("after start", json_member(hooks, "after_start"));
     hooks_field("reloads by", json_member(reload, "commands"));
-    field("reloads by", "%s", text_or(reload, "signal", ""));
+    field("reloads by", "%s", json_text_or(reload, "signal", ""));
     hooks_field("stops by", json_member(hooks, "stop"));
     hooks_field("after stop", json_member(hooks, "after_stop"));
 }
@@ -252,21 +246,21 @@ static void show_spec(const cJSON *spec)
     const cJSON *secret = NULL;
     cJSON_ArrayForEach(secret, json_member(spec, "secrets"))
     {
-        field("secret", "%s, set at %s", secret->string, text_or(secret, "set_at", "?"));
+        field("secret", "%s, set at %s", secret->string, json_text_or(secret, "set_at", "?"));
     }
-    field("cwd", "%s", text_or(spec, "cwd", ""));
-    field("user", "%s", text_or(spec, "user", ""));
-    field("description", "%s", text_or(spec, "description", ""));
-    field("supervisor", "%s", text_or(spec, "supervisor", ""));
-    field("owner", "%s", text_or(spec, "owner", ""));
+    field("cwd", "%s", json_text_or(spec, "cwd", ""));
+    field("user", "%s", json_text_or(spec, "user", ""));
+    field("description", "%s", json_text_or(spec, "description", ""));
+    field("supervisor", "%s", json_text_or(spec, "supervisor", ""));
+    field("owner", "%s", json_text_or(spec, "owner", ""));
     words_field("groups", json_member(spec, "groups"));
     pairs_field("meta", json_member(spec, "meta"));
     pairs_field("limited to", json_member(spec, "limits"));
     words_field("require", json_member(json_member(spec, "placement"), "require"));
-    field("restart", "%s", text_or(spec, "restart", ""));
+    field("restart", "%s", json_text_or(spec, "restart", ""));
     check_field("readiness", json_member(spec, "ready"));
     check_field("health", json_member(spec, "health"));
-    field("partition", "%s", text_or(spec, "partition", ""));
+    field("partition", "%s", json_text_or(spec, "partition", ""));
     if (json_true(spec, "channel")) field("channel", "yes");
 }
 
@@ -275,15 +269,15 @@ void show_child(const cJSON *child)
     const cJSON *spec = json_member(child, "spec");
     g_autofree char *sentence = state_sentence(child);
     g_autofree char *age = age_text(json_text(child, "started_at"), (int64_t)clock_wall_ms());
-    field("name", "%s", text_or(spec, "name", ""));
+    field("name", "%s", json_text_or(spec, "name", ""));
     field("state", "%s", sentence);
-    field("says", "%s", text_or(child, "status_text", ""));
+    field("says", "%s", json_text_or(child, "status_text", ""));
     const cJSON *reload = json_member(child, "reload");
     field("last reload", "%s",
-          text_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
-    field("desired", "%s", text_or(child, "desired", ""));
+          json_text_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
+    field("desired", "%s", json_text_or(child, "desired", ""));
     if (*age != '\0') field("started", "%s ago", age);
-    field("address", "%s", text_or(child, "address", ""));
+    field("address", "%s", json_text_or(child, "address", ""));
     pairs_field("ports", json_member(child, "ports"));
     field("generation", "%.0f", json_number(child, "generation"));
     if (json_number(child, "epoch") > 0) {
@@ -292,27 +286,27 @@ void show_child(const cJSON *child)
     }
     field("restarts", "%.0f", json_number(child, "restarts"));
     show_last_exit(json_member(child, "last_exit"));
-    field("failure", "%s", text_or(child, "failure", ""));
+    field("failure", "%s", json_text_or(child, "failure", ""));
     words_field("tried nodes", json_member(child, "tried_nodes"));
-    field("restart at", "%s", text_or(child, "restart_at", ""));
-    field("containment", "%s", text_or(child, "containment", ""));
+    field("restart at", "%s", json_text_or(child, "restart_at", ""));
+    field("containment", "%s", json_text_or(child, "containment", ""));
     words_field("limits", json_member(child, "limits_in_force"));
     show_spec(spec);
 }
 
 void show_place(const cJSON *place)
 {
-    field("name", "%s", text_or(place, "name", ""));
+    field("name", "%s", json_text_or(place, "name", ""));
     bool external = json_true(place, "external");
-    if (!external) field("node", "%s", text_or(place, "node", "-"));
-    field("address", "%s", text_or(place, "address", "-"));
+    if (!external) field("node", "%s", json_text_or(place, "node", "-"));
+    field("address", "%s", json_text_or(place, "address", "-"));
     pairs_field("ports", json_member(place, "ports"));
     if (external) {
         pairs_field("meta", json_member(place, "meta"));
         field("registered", "gone when not refreshed for %.0f ms", json_number(place, "ttl_ms"));
         return;
     }
-    field("state", "%s", text_or(place, "state", ""));
+    field("state", "%s", json_text_or(place, "state", ""));
     if (json_number(place, "pid") > 0) field("pid", "%.0f", json_number(place, "pid"));
     if (json_number(place, "epoch") > 0) {
         field("epoch", "%.0f", json_number(place, "epoch"));
@@ -336,23 +330,25 @@ char *event_line(const cJSON *event)
     g_autofree char *clock = clock_part(json_text(event, "at"));
     GString *text = g_string_new(NULL);
     g_string_append_printf(text, "%s %8.0f  %-10s %-20s %s", clock, json_number(event, "index"),
-                           text_or(event, "topic", "-"), text_or(event, "name", "-"),
-                           text_or(event, "type", "-"));
-    const char *state = text_or(event, "state", NULL),
-               *before = text_or(event, "previous_state", NULL);
+                           json_text_or(event, "topic", "-"), json_text_or(event, "name", "-"),
+                           json_text_or(event, "type", "-"));
+    const char *state = json_text_or(event, "state", NULL),
+               *before = json_text_or(event, "previous_state", NULL);
     if (state != NULL && before != NULL && strcmp(state, before) != 0)
         g_string_append_printf(text, "  %s -> %s", before, state);
     else if (state != NULL) g_string_append_printf(text, "  %s", state);
-    const char *node = text_or(event, "node", NULL), *reason = text_or(event, "reason", NULL);
+    const char *node = json_text_or(event, "node", NULL),
+               *reason = json_text_or(event, "reason", NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
     if (json_number(event, "pid") > 0)
         g_string_append_printf(text, ", pid %.0f", json_number(event, "pid"));
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
     /* What a node reports of itself or its children names the node already. */
-    const char *by = text_or(event, "by", NULL);
+    const char *by = json_text_or(event, "by", NULL);
     if (by != NULL && !g_str_has_prefix(by, "node:"))
-        g_string_append_printf(text, "  [%s from %s, request %s]", by, text_or(event, "from", "-"),
-                               text_or(event, "request_id", "-"));
+        g_string_append_printf(text, "  [%s from %s, request %s]", by,
+                               json_text_or(event, "from", "-"),
+                               json_text_or(event, "request_id", "-"));
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);
 }

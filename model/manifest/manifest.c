@@ -2,6 +2,7 @@
 #include "base/decimal.h"
 #include "base/message.h"
 #include "model/json/json_internal.h"
+#include "model/json/json_tree.h"
 #include "model/limits.h"
 #include "model/manifest/manifest_rollout.h"
 #include "model/nearest.h"
@@ -61,7 +62,7 @@ static bool refuse_unknown(const char *key, const struct json_path *path, struct
 
 static const cJSON *member(const cJSON *object, const char *key)
 {
-    const cJSON *item = cJSON_GetObjectItemCaseSensitive(object, key);
+    const cJSON *item = json_member(object, key);
     return item != NULL && !cJSON_IsNull(item) ? item : NULL;
 }
 

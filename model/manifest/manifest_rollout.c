@@ -1,6 +1,7 @@
 #include "model/manifest/manifest_rollout.h"
 #include "base/message.h"
 #include "model/json/json_internal.h"
+#include "model/json/json_tree.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
 #include <glib.h>
@@ -104,7 +105,7 @@ static bool read_start_first(struct reading *reading, size_t position, const str
     const struct manifest_entry *entry = &reading->entries[position];
     const Brood__UpdatePolicy *update = reading->manifest->release->update;
     const Brood__SupervisorSpec *supervisor = reading->manifest->supervisor_spec;
-    const cJSON *item = cJSON_GetObjectItemCaseSensitive(entry->object, "start_first");
+    const cJSON *item = json_member(entry->object, "start_first");
     if (item != NULL && !cJSON_IsNull(item) && !cJSON_IsBool(item)) {
         return json_path_refuse_key(path, "start_first", reading->fault,
                                     "true or false is expected here, not %s", json_kind(item));
@@ -166,8 +167,7 @@ static bool read_entry(struct reading *reading, size_t position)
     struct json_path start = json_path_start("/children");
     struct json_path entry = json_path_index(&start, position),
                      path = json_path_key(&entry, "after");
-    const cJSON *after =
-        cJSON_GetObjectItemCaseSensitive(reading->entries[position].object, "after");
+    const cJSON *after = json_member(reading->entries[position].object, "after");
     if (after != NULL && !cJSON_IsNull(after) && !cJSON_IsObject(after)) {
         return json_path_refuse(
             &path, reading->fault,

@@ -2,6 +2,7 @@
 #include "base/message.h"
 #include "model/json/json.h"
 #include "model/json/json_path.h"
+#include "model/json/json_tree.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
 
@@ -15,12 +16,11 @@ static void compare(cJSON *diff, const struct json_path *path, const cJSON *from
     if (cJSON_IsObject(from) && cJSON_IsObject(to)) {
         for (const cJSON *item = from->child; item != NULL; item = item->next) {
             struct json_path inner = json_path_key(path, item->string);
-            compare(diff, &inner, item, cJSON_GetObjectItemCaseSensitive(to, item->string));
+            compare(diff, &inner, item, json_member(to, item->string));
         }
         for (const cJSON *item = to->child; item != NULL; item = item->next) {
             struct json_path inner = json_path_key(path, item->string);
-            if (cJSON_GetObjectItemCaseSensitive(from, item->string) == NULL)
-                compare(diff, &inner, NULL, item);
+            if (json_member(from, item->string) == NULL) compare(diff, &inner, NULL, item);
         }
         return;
     }

@@ -1,7 +1,7 @@
 /* fuzz_import.c — any bytes as a file of any format, and as the files that it names: nothing
  * crashes, the YAML says what the JSON says, and a server would accept it. */
-#include "cli/api.h"
 #include "import/import.h"
+#include "model/json/json_tree.h"
 #include "model/json/yaml.h"
 #include "model/manifest/manifest.h"
 #include "tests/fuzz/fuzz.h"

@@ -1,7 +1,7 @@
 /* What brood status makes of the servers' answers. */
 #include "base/message.h"
-#include "cli/api.h"
 #include "cli/status.h"
+#include "model/json/json_tree.h"
 #include "tests/unit/cli/suites.h"
 #include <string.h>
 

@@ -44,5 +44,6 @@ Suite *secrets_suite(void);
 Suite *message_check_suite(void);
 Suite *arena_suite(void);
 Suite *json_text_suite(void);
+Suite *json_tree_suite(void);
 
 #endif

@@ -54,6 +54,7 @@ int main(void)
     srunner_add_suite(runner, message_check_suite());
     srunner_add_suite(runner, arena_suite());
     srunner_add_suite(runner, json_text_suite());
+    srunner_add_suite(runner, json_tree_suite());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

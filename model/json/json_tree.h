@@ -1,0 +1,38 @@
+/* json_tree.h — reads and changes the members of cJSON objects. Pure; any thread.
+ *
+ * Keys are case-sensitive. Every reading function accepts NULL, or a value that is not an object,
+ * as an object without members, so calls can be nested. Results are borrowed from the tree. */
+#ifndef BROOD_MODEL_JSON_JSON_TREE_H
+#define BROOD_MODEL_JSON_JSON_TREE_H
+
+#include <cjson/cJSON.h>
+#include <glib.h>
+#include <stdbool.h>
+
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(cJSON, cJSON_Delete)
+
+/* NULL if there is no such member. */
+cJSON *json_member(const cJSON *object, const char *key);
+/* The same for keys joined by dots, such as "limits.pids". */
+cJSON *json_member_at(const cJSON *object, const char *path);
+
+/* NULL, "", 0 and false if the member is missing or has another type. */
+const char *json_text(const cJSON *object, const char *key);
+const char *json_text_or_empty(const cJSON *object, const char *key);
+double json_number(const cJSON *object, const char *key);
+bool json_true(const cJSON *object, const char *key);
+/* `fallback` also replaces an empty string. */
+const char *json_text_or(const cJSON *object, const char *key, const char *fallback);
+/* Whether json_text would return `text`, which may be NULL. */
+bool json_is(const cJSON *object, const char *key, const char *text);
+
+/* The first item of an array whose member "name" is `name`, or NULL. */
+cJSON *json_named(const cJSON *array, const char *name);
+
+/* Adds `value` as the last member and deletes an earlier one with this key. Takes ownership of
+ * `value`, and returns it. */
+cJSON *json_put(cJSON *object, const char *key, cJSON *value);
+/* The same for keys joined by dots. Creates the objects on the way that are missing. */
+cJSON *json_put_at(cJSON *object, const char *path, cJSON *value);
+
+#endif
