@@ -14,7 +14,6 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -329,18 +328,6 @@ static void open_timers(struct agent *agent)
     stop_signal_open(&agent->loop, on_stop_signal, agent);
 }
 
-/* An older warden has no lease socket. Its descriptor number may then belong to another file. */
-static int find_lease_socket(void)
-{
-    int type = 0;
-    socklen_t size = sizeof type;
-    if (getsockopt(WARDEN_LEASE_FD, SOL_SOCKET, SO_TYPE, &type, &size) != 0 ||
-        type != SOCK_SEQPACKET)
-        return WARDEN_SOCKET_FD;
-    fcntl(WARDEN_LEASE_FD, F_SETFD, FD_CLOEXEC);
-    return WARDEN_LEASE_FD;
-}
-
 static void on_servers(const char *servers, void *data)
 {
     struct agent *agent = data;
@@ -378,7 +365,7 @@ static bool open_session(struct agent *agent, GError **error)
     };
     agent->session =
         session_open(&agent->loop, servers, agent->options->tls, agent->options->token,
-                     agent->options->name, find_lease_socket(), agent->reports, &hooks, error);
+                     agent->options->name, WARDEN_LEASE_FD, agent->reports, &hooks, error);
     return agent->session != NULL;
 }
 
@@ -411,6 +398,7 @@ static bool open_link(struct agent *agent, GError **error)
         return false;
     }
     fcntl(WARDEN_SOCKET_FD, F_SETFD, FD_CLOEXEC);
+    fcntl(WARDEN_LEASE_FD, F_SETFD, FD_CLOEXEC);
     struct warden_link_hooks hooks = agent_warden_hooks;
     hooks.data = agent;
     agent->link = warden_link_open(&agent->loop, WARDEN_SOCKET_FD, &hooks, error);
@@ -533,7 +521,6 @@ void agent_outlive_warden(struct agent *agent)
     if (!agent->telling && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
     if (!agent_empty_leftovers(agent))
         log_warning("some processes of the dead warden cannot be killed");
-    agent_release_reserved(agent);
     if (lock >= 0) close(lock);
 }
 

@@ -53,7 +53,6 @@ struct agent {
     struct lease lease;
     char *pid_file;
     bool weak;                       /* the warden has no cgroups */
-    uint32_t warden_protocol;        /* the warden may be older than this agent */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
     bool ready;                      /* the warden has listed its processes */
     bool leaving, telling;           /* a clean leave; its last report is under way */
@@ -74,8 +73,6 @@ void agent_on_registered(const Brood__AgentRegistered *answer, void *agent);
 void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *agent);
 void agent_report(struct agent *agent, const char *name);
 void agent_report_all(struct agent *agent);
-/* After the warden's death: frees the incarnations of armed restarts, if none can have begun. */
-void agent_release_reserved(struct agent *agent);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
 /* Loads the children's records. Call it before the warden's first message. */

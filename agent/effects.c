@@ -90,8 +90,7 @@ static bool prepare_start(struct agent *agent, const struct supervisor_effect *e
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
-    if (status->runner != NULL &&
-        start_failure_of_node(assignment->spec, agent->warden_protocol, agent->weak, failure))
+    if (status->runner != NULL && start_failure_of_node(assignment->spec, agent->weak, failure))
         return false;
     size_t port_count = 0;
     Brood__PortEntry **ports =
@@ -140,9 +139,6 @@ static void start_as(struct agent *agent, const struct supervisor_effect *effect
     if (!recorded)
         recorded = prepare_start(agent, effect, &failure) && record_start(agent, effect, &failure);
     if (recorded && send_start(agent, effect, account, &failure)) {
-        /* Arming needs the agent's own user, which is known now. */
-        if (account == NULL && agent->warden_protocol >= WARDEN_PROTOCOL_ARM)
-            supervisor_allow_arming(agent->supervisor);
         log_info("start name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
                  effect->incarnation);
     } else {
@@ -420,40 +416,6 @@ static void carry_out_save(struct agent *agent, const char *name, enum superviso
     }
 }
 
-/* If any of this fails, a crash comes to the agent as usual. */
-static void carry_out_arm(struct agent *agent, const struct supervisor_effect *effect)
-{
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
-    Brood__ChildStatus next = *supervisor_status(agent->supervisor, effect->name);
-    struct launch_order order;
-    struct start_failure failure;
-    next.incarnation += 1;
-    if (!agent_save_record(agent, effect->name, NULL)) return;
-    if (!launch_prepare(agent->launch, assignment, &next, NULL, &order, &failure)) return;
-    order.arms = true;
-    warden_link_start(agent->link, &order, NULL);
-    launch_order_clear(&order);
-}
-
-static void carry_out_disarm(struct agent *agent, const struct supervisor_effect *effect)
-{
-    g_autoptr(GError) error = NULL;
-    struct warden_identity identity = identity_of(effect);
-    if (!warden_link_disarm(agent->link, &identity, &error))
-        log_warning("disarm name=%s: %s", effect->name, error->message);
-}
-
-static void carry_out_restarted(struct agent *agent, const struct supervisor_effect *effect)
-{
-    g_autoptr(GError) error = NULL;
-    struct warden_identity previous = identity_of(effect);
-    previous.incarnation -= 1;
-    if (!save_or_note(agent, effect->name)) return;
-    launch_restore_directory(agent->launch, effect->name);
-    if (!warden_link_forget(agent->link, &previous, &error))
-        log_warning("forget name=%s: %s", effect->name, error->message);
-}
-
 /* Report the end of an epoch only after the disk has it. The leader may place the child elsewhere
  * at once, and with the old record the next agent would start it here too. */
 static bool may_tell(struct agent *agent, const Brood__ChildStatus *status)
@@ -549,9 +511,6 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
-    case EFFECT_ARM: carry_out_arm(agent, effect); break;
-    case EFFECT_DISARM: carry_out_disarm(agent, effect); break;
-    case EFFECT_RESTARTED: carry_out_restarted(agent, effect); break;
     case EFFECT_ASK_RUNNER: carry_out_ask_runner(agent, effect); break;
     case EFFECT_HANDOFF_ASK: agent_handoff_ask(agent, effect); break;
     case EFFECT_CONFLICT_ASK: agent_conflict_ask(agent, effect); break;
@@ -602,12 +561,6 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event)
     if (agent->warden_lost) return; /* left to the next agent */
     feed_one(agent, event);
     finish_turn(agent);
-}
-
-void agent_release_reserved(struct agent *agent)
-{
-    if (warden_has_told_restarts(WARDEN_LEASE_FD))
-        feed_one(agent, &(struct supervisor_event){.kind = EVENT_DISARMED});
 }
 
 static void finish_turn(struct agent *agent)

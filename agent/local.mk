@@ -39,7 +39,6 @@ agent_libagent_a_SOURCES = \
 	agent/decide/formats/log_line.c agent/decide/formats/log_line.h \
 	agent/decide/formats/notify_message.c agent/decide/formats/notify_message.h \
 	agent/decide/supervisor/supervisor.c agent/decide/supervisor/supervisor.h \
-	agent/decide/supervisor/supervisor_armed.c \
 	agent/decide/supervisor/supervisor_child.c agent/decide/supervisor/supervisor_child.h \
 	agent/decide/supervisor/supervisor_handoff.c \
 	agent/decide/supervisor/supervisor_internal.h \

@@ -15,6 +15,7 @@
 #define EMPTY_LIMIT_MS 5000
 #define EMPTY_STEP_MS 10
 #define CGROUP_DEPTH 16
+#define TAKEN_PORT_MS 10000
 
 /* ---------------------------------------------------------------- what the warden says */
 
@@ -24,7 +25,6 @@ static void on_hello(const struct warden_hello *message, void *data)
     struct store_lease kept = {.end_ms = 0};
     g_autoptr(GError) error = NULL;
     agent->weak = message->weak != 0;
-    agent->warden_protocol = message->protocol;
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
     child_checks_set_cgroup(agent->checks, agent->weak ? NULL : agent->cgroup);
     bool is_kept = store_read_lease(agent->store, &kept);
@@ -213,6 +213,7 @@ static void on_exited(const struct warden_exited *message, void *data)
     agent_feed(agent, &event);
 }
 
+/* A child that fails soon after its start may have found its port taken. */
 static char *find_taken_port(struct agent *agent, const struct warden_exited *message)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, message->identity.name);
@@ -236,21 +237,6 @@ static void on_empty(const struct warden_exited *message, void *data)
     agent_feed(agent, &event);
     logs_notify(agent->logs, message->identity.name); /* followers of its log may be done */
     forget_end(agent, &message->identity);
-}
-
-static void on_restarted(const struct warden_exited *message, const int output[2], void *data)
-{
-    struct agent *agent = data;
-    const struct warden_identity *identity = &message->identity;
-    if (agent->ready) warden_take_announcement(WARDEN_LEASE_FD);
-    else attach(agent, identity, output, -1, true); /* it was announced to another agent */
-    channels_end(agent->channels, identity->name, identity->epoch, identity->incarnation);
-    g_autofree char *last_words =
-        logs_last_words(agent->logs, identity->name, identity->epoch, identity->incarnation);
-    struct supervisor_event event = event_about(EVENT_RESTARTED, identity);
-    event.exit = exit_of(message);
-    event.exit.last_words = last_words;
-    agent_feed(agent, &event);
 }
 
 static void on_fenced(void *data)
@@ -296,7 +282,6 @@ const struct warden_link_hooks agent_warden_hooks = {
     .not_started = on_not_started,
     .exited = on_exited,
     .empty = on_empty,
-    .restarted = on_restarted,
     .fenced = on_fenced,
     .unkillable = on_unkillable,
     .output_lost = on_output_lost,

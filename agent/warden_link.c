@@ -111,7 +111,6 @@ static size_t size_of(uint32_t kind)
     case WARDEN_STARTED: return sizeof(struct warden_started);
     case WARDEN_NOT_STARTED: return sizeof(struct warden_not_started);
     case WARDEN_EXITED:
-    case WARDEN_RESTARTED:
     case WARDEN_EMPTY: return sizeof(struct warden_exited);
     case WARDEN_UNKILLABLE: return sizeof(struct warden_unkillable);
     case WARDEN_NOTIFY: return sizeof(struct warden_notify);
@@ -142,8 +141,6 @@ static void dispatch(struct warden_link *link, const void *message,
     if (kind == WARDEN_CHILD || kind == WARDEN_STARTED) {
         complete_output(descriptors);
         complete_channel(&descriptors[2]);
-    } else if (kind == WARDEN_RESTARTED) {
-        if (descriptors[0] >= 0) complete_output(descriptors);
     } else if (kind == WARDEN_NOTIFY) {
         dispatch_notify(link, message, descriptors);
         return;
@@ -158,7 +155,6 @@ static void dispatch(struct warden_link *link, const void *message,
     case WARDEN_NOT_STARTED: hooks->not_started(message, hooks->data); break;
     case WARDEN_EXITED: hooks->exited(message, hooks->data); break;
     case WARDEN_EMPTY: hooks->empty(message, hooks->data); break;
-    case WARDEN_RESTARTED: hooks->restarted(message, descriptors, hooks->data); break;
     case WARDEN_FENCED: hooks->fenced(hooks->data); break;
     case WARDEN_UNKILLABLE: hooks->unkillable(message, hooks->data); break;
     case WARDEN_LOST: hooks->output_lost(message, hooks->data); break;
@@ -321,7 +317,6 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
         return false;
     }
     message.header = warden_header(is_runner ? WARDEN_START_RUNNER : WARDEN_START, bytes->len);
-    if (order->arms) message.header.kind = WARDEN_ARM;
     memcpy(bytes->data, &message, sizeof message);
     return send_message(link, bytes->data, bytes->len, false, error);
 }
@@ -381,14 +376,6 @@ bool warden_link_forget(struct warden_link *link, const struct warden_identity *
     return send_message(link, &message, sizeof message, false, error);
 }
 
-bool warden_link_disarm(struct warden_link *link, const struct warden_identity *identity,
-                        GError **error)
-{
-    struct warden_forget message = {.header = warden_header(WARDEN_DISARM, sizeof message),
-                                    .identity = *identity};
-    return send_message(link, &message, sizeof message, false, error);
-}
-
 bool warden_link_shutdown(struct warden_link *link, GError **error)
 {
     struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
@@ -415,18 +402,6 @@ void warden_tell_hanging(int socket)
 {
     struct warden_header message = warden_header(WARDEN_HANGING, sizeof message);
     send(socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
-}
-
-void warden_take_announcement(int socket)
-{
-    struct warden_header message;
-    recv(socket, &message, sizeof message, MSG_DONTWAIT);
-}
-
-bool warden_has_told_restarts(int socket)
-{
-    int unread;
-    return ioctl(socket, FIONREAD, &unread) == 0 && unread == 0;
 }
 
 /* ---- opening and closing ---- */

@@ -21,8 +21,6 @@ struct warden_link_hooks {
     void (*not_started)(const struct warden_not_started *message, void *data);
     void (*exited)(const struct warden_exited *message, void *data);
     void (*empty)(const struct warden_exited *message, void *data);
-    /* `output` is -1 after `ready`. */
-    void (*restarted)(const struct warden_exited *message, const int output[2], void *data);
     void (*fenced)(void *data);
     /* `socket` belongs to the callee; it is non-blocking, and its datagrams have credentials. */
     void (*notify)(const struct warden_notify *message, int socket, void *data);
@@ -54,7 +52,6 @@ struct launch_order {
     char **variables;    /* "NAME=value", NULL-terminated; nothing is added */
     char *directory;     /* NULL: "/" */
     uint32_t cleanup_ms; /* not 0: it starts a runner; see WARDEN_START_RUNNER */
-    bool arms;           /* see WARDEN_ARM; not for a runner */
 };
 /* While the socket is full these queue, in order. A lease goes first, so that a warden that is busy
  * with starts does not fence. False with an error if the message is too large or the warden is
@@ -75,8 +72,6 @@ bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease
  * of it. Without this the warden tells each new agent of it until the name is started again. */
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
                         GError **error);
-bool warden_link_disarm(struct warden_link *link, const struct warden_identity *identity,
-                        GError **error);
 bool warden_link_shutdown(struct warden_link *link, GError **error);
 /* The agent has opened all that it needs. */
 bool warden_link_serving(struct warden_link *link, GError **error);
@@ -90,11 +85,6 @@ bool warden_link_is_read(const struct warden_link *link);
 void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms);
 /* Asks the warden to kill and restart this agent, whose main loop hangs. */
 void warden_tell_hanging(int socket);
-
-/* For the loop's thread, over the same socket. Reads one WARDEN_RESTARTING; never blocks. */
-void warden_take_announcement(int socket);
-/* Is none left unread? False also on an error. */
-bool warden_has_told_restarts(int socket);
 
 /* Has the warden closed its end of `socket`? Needs no link, and never blocks. */
 bool warden_is_gone(int socket);

@@ -9,7 +9,6 @@
 #include "warden/warden_log.h"
 
 static struct lease_clock lease;
-static uint64_t regained_ms; /* when a lease last followed one that had ended */
 /* Reported once for each lease that ends; there is nothing to report before the first. */
 static bool fence_told = true, unkillable_told = true;
 
@@ -35,15 +34,9 @@ bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms)
     return now_ms < fence_latest_start_ms(false);
 }
 
-bool fence_has_lapsed_since(uint64_t time_ms)
-{
-    return regained_ms > time_ms;
-}
-
 void fence_extend(const struct warden_lease *message)
 {
     uint64_t now_ms = clock_boot_ms(), former_lease_ms = lease.lease_ms;
-    bool had_ended = lease.end_ms != 0 && now_ms >= lease_clock_kill_ms(&lease);
     switch (lease_clock_extend(&lease, now_ms, message->end_ms, message->lease_ms)) {
     case LEASE_CLOCK_REFUSED:
         log_line("a lease of %llu ms is refused", (unsigned long long)message->lease_ms);
@@ -55,7 +48,6 @@ void fence_extend(const struct warden_lease *message)
         break;
     case LEASE_CLOCK_EXTENDED: break;
     }
-    if (had_ended) regained_ms = now_ms;
     fence_told = false;
     unkillable_told = false;
     loop_wake_at(lease_clock_kill_ms(&lease));

@@ -11,8 +11,6 @@ void fence_extend(const struct warden_lease *message);
 uint64_t fence_lease_end_ms(void);
 
 bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms);
-/* Has a new lease replaced one that had ended, after `time_ms`? */
-bool fence_has_lapsed_since(uint64_t time_ms);
 /* The last moment for an exec. Once there has been a lease it applies to every process: the request
  * may have waited while the warden was paused, and its child may run elsewhere by now. */
 uint64_t fence_latest_start_ms(bool ends_with_lease);

@@ -1,5 +1,4 @@
 #include "warden/link.h"
-#include "warden/armed.h"
 #include "warden/kernel/cgroup.h"
 #include "warden/loop.h"
 #include "warden/warden_log.h"
@@ -73,19 +72,8 @@ static bool send_message(const void *message, size_t size, const struct process 
     return send_with(message, size, descriptors, process->channel < 0 ? 2 : 3);
 }
 
-/* Comes before anything else about `process`. Only a new agent lacks the old output. */
-static bool send_predecessor(const struct process *process)
-{
-    struct predecessor *former = armed_predecessor(process);
-    if (former == NULL || !former->unsent) return true;
-    former->unsent = !send_with(&former->message, sizeof former->message, former->output,
-                                agent.phase == PHASE_CHILDREN ? 2 : 0);
-    return !former->unsent;
-}
-
 static bool send_child(struct process *process)
 {
-    if (!send_predecessor(process)) return false;
     struct warden_child message = {
         .header = warden_header(WARDEN_CHILD, sizeof message),
         .identity = process->identity,
@@ -124,8 +112,7 @@ static bool send_not_started(const struct process *process)
     return send_message(&message, sizeof message, NULL);
 }
 
-struct warden_exited link_describe_exit(const struct process *process,
-                                        enum warden_message_kind kind)
+static bool send_exited(const struct process *process, enum warden_message_kind kind)
 {
     struct warden_exited message = {
         .header = warden_header(kind, sizeof message),
@@ -143,12 +130,6 @@ struct warden_exited link_describe_exit(const struct process *process,
         .left = process->end->left,
     };
     memcpy(message.left_names, process->end->left_names, sizeof message.left_names);
-    return message;
-}
-
-static bool send_exited(const struct process *process, enum warden_message_kind kind)
-{
-    struct warden_exited message = link_describe_exit(process, kind);
     return send_message(&message, sizeof message, NULL);
 }
 
@@ -186,7 +167,6 @@ static bool send_lost(struct process *process)
 /* In the order of a child's life. False: the socket is full. */
 static bool send_news(struct process *process)
 {
-    if (!send_predecessor(process)) return false;
     if (process->unsent & NEWS_STARTED && !send_started(process)) return false;
     process->unsent &= (uint8_t)~NEWS_STARTED;
     if (process->unsent & NEWS_NOTIFY && !send_notify(process)) return false;
@@ -246,8 +226,7 @@ void link_flush(void)
 {
     if (agent.socket < 0 || !introduce() || !send_refusal() || !send_fenced()) return;
     TABLE_EACH (process)
-        if ((process->unsent != 0 || process->state == PROCESS_STARTING) && !send_news(process))
-            return;
+        if (process->unsent != 0 && !send_news(process)) return;
     if (agent.blocked) set_blocked(false, EPOLLIN);
 }
 
@@ -265,7 +244,6 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
         .agent_starts = agent_starts,
     };
     snprintf(agent.hello.cgroup, sizeof agent.hello.cgroup, "%s", cgroup_path());
-    armed_on_new_agent();
     TABLE_EACH (process) {
         process->unsent = NEWS_CHILD;
         if (process->end->lost > 0) process->unsent |= NEWS_LOST;

@@ -12,14 +12,11 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms);
 void link_close(void);
 bool link_is_open(void);
 
-/* Flags a message as unsent, and sends it if possible: after its predecessor's end (armed.h). */
+/* Flags a message as unsent, and sends it if possible. */
 void link_tell(struct process *process, enum process_news news);
 /* Answers a WARDEN_START that was refused before it had a place in the table. */
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
 void link_tell_fenced(void);
-/* A message of that kind about how it has ended. */
-struct warden_exited link_describe_exit(const struct process *process,
-                                        enum warden_message_kind kind);
 
 /* Has the agent read all that it was sent? False when there is none. */
 bool link_is_read(void);

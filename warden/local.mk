@@ -2,7 +2,7 @@
 pkglibexec_PROGRAMS += brood-warden
 brood_warden_SOURCES = $(WARDEN_SOURCES)
 WARDEN_SOURCES = base/trace.c libbrood/notify.c libbrood/brood.h \
-	warden/armed.c warden/armed.h \
+	warden/dispatch.c warden/dispatch.h \
 	warden/fence.c warden/fence.h \
 	warden/files.c warden/files.h \
 	warden/guardian.c warden/guardian.h \

@@ -1,6 +1,5 @@
 #include "warden/process.h"
 #include "base/trace.h"
-#include "warden/armed.h"
 #include "warden/kernel/cgroup.h"
 #include "warden/kernel/limits.h"
 #include "warden/link.h"
@@ -84,11 +83,6 @@ static void become_ended(struct process *process)
     live_count--;
     process_close_one(&process->events);
     limits_remove(process);
-}
-
-static void tell_ended(struct process *process)
-{
-    armed_cancel(&process->identity);
     if (process->failed_step != 0) {
         process_fail(process, process->failed_step, process->end->failed_error);
         return;
@@ -136,17 +130,13 @@ static void settle(struct process *process)
     }
     if (!empty) stop_rest(process);
     output_count(process);
-    if (empty) become_ended(process);
-    if (empty && armed_restart(process)) return;
     if (process->failed_step == 0) link_tell(process, NEWS_EXITED);
-    if (empty) tell_ended(process);
+    if (empty) become_ended(process);
 }
 
 void process_on_events(struct process *process)
 {
-    if (process->state != PROCESS_EXITED || !has_emptied(process)) return;
-    become_ended(process);
-    tell_ended(process);
+    if (process->state == PROCESS_EXITED && has_emptied(process)) become_ended(process);
 }
 
 bool process_on_end(pid_t pid, int code, int signal)
@@ -228,9 +218,7 @@ void process_kill(struct process *process)
 void process_forget(const struct warden_identity *identity)
 {
     struct process *process = table_find(identity);
-    armed_forget(identity);
     if (process == NULL || process->state != PROCESS_ENDED) return;
-    armed_release(process);
     process_close(process);
     table_remove(process);
 }

@@ -18,7 +18,6 @@ enum process_state {
 
 /* Messages not yet sent to the agent: bits of `process.unsent`. */
 enum process_news {
-    NEWS_NONE = 0,
     NEWS_CHILD = 1,
     NEWS_STARTED = 2,
     NEWS_NOT_STARTED = 4,
@@ -84,7 +83,7 @@ static inline bool process_is_live(const struct process *process)
  * `evict` on the entry that ended first and reuses it. NULL if all entries are live. */
 struct process *table_add(const struct warden_identity *identity,
                           void (*evict)(struct process *process));
-/* Gives the place back. It is the next that table_add takes. */
+/* Gives the place back. */
 void table_remove(struct process *process);
 /* For table_find_pid, until table_unset_pid. */
 void table_set_pid(struct process *process, pid_t pid);

@@ -19,15 +19,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define WARDEN_PROTOCOL 3u
-#define WARDEN_PROTOCOL_RUNNER 2u /* the first that knows runners */
-#define WARDEN_PROTOCOL_ARM 3u    /* the first that knows armed restarts */
+#define WARDEN_PROTOCOL 2u
 #define WARDEN_SOCKET_FD 3
-#define WARDEN_LEASE_FD 4 /* in the agent: for WARDEN_LEASE, _HANGING and _RESTARTING alone */
+#define WARDEN_LEASE_FD 4 /* in the agent: for WARDEN_LEASE and WARDEN_HANGING alone */
 #define WARDEN_NAME_SIZE 64
 #define WARDEN_MESSAGE_SIZE_MAX (96u * 1024)
-#define WARDEN_ARMED_MAX 64 /* armed restarts at a time */
-#define WARDEN_ARM_SIZE_MAX 2048
 #define WARDEN_GROUPS_MAX 64
 #define WARDEN_CGROUP_SIZE 256
 #define WARDEN_LEFT_SIZE 96
@@ -73,17 +69,6 @@ enum warden_message_kind {
     WARDEN_START_RUNNER, /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
                             that the runner has for cleaning up after RUNNER_KILL */
     WARDEN_ASK_RUNNER,   /* struct warden_ask_runner */
-    WARDEN_ARM,    /* as WARDEN_START, but only once the previous incarnation has crashed and left
-                    * nothing. No answer: if the warden cannot do it, EXITED and EMPTY come as usual. A
-                    * stop cancels it, and so does the agent's death */
-    WARDEN_DISARM, /* struct warden_forget, of the running process */
-    /* warden → agent */
-    WARDEN_RESTARTING, /* struct warden_header, before each armed restart. It wakes nobody: the
-                        * agent reads one for each RESTARTED, so what is left when the warden dies
-                        * stands for restarts that it has not heard of */
-    WARDEN_RESTARTED,  /* struct warden_exited, instead of EXITED and EMPTY: STARTED or NOT_STARTED
-                        * of the next incarnation follows. Until WARDEN_FORGET a new agent gets it
-                        * again, with the old output, before that incarnation's CHILD */
 };
 
 /* A runner (runner/) stands between the warden and a program. Instead of the program's

@@ -77,7 +77,6 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     switch (header->kind) {
     case WARDEN_START:
     case WARDEN_START_RUNNER:
-    case WARDEN_ARM:
         if (size < sizeof(struct warden_start)) return "it is too short";
         size_wanted = size; /* strings follow */
         identity = &((const struct warden_start *)message)->identity;
@@ -95,7 +94,6 @@ const char *request_check(void *message, size_t size, struct request_strings *st
         identity = &((const struct warden_ask_runner *)message)->identity;
         break;
     case WARDEN_FORGET:
-    case WARDEN_DISARM:
         size_wanted = sizeof(struct warden_forget);
         identity = &((const struct warden_forget *)message)->identity;
         break;
@@ -107,8 +105,7 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     }
     if (size != size_wanted) return "its size does not fit its kind";
     if (identity != NULL && !request_name_is_good(identity->name)) return "its name is not one";
-    if (header->kind == WARDEN_START || header->kind == WARDEN_START_RUNNER ||
-        header->kind == WARDEN_ARM)
+    if (header->kind == WARDEN_START || header->kind == WARDEN_START_RUNNER)
         return check_start(message, size, strings);
     if (header->kind == WARDEN_SIGNAL) {
         int32_t number = ((const struct warden_signal *)message)->signal;

@@ -1,5 +1,4 @@
 #include "warden/start.h"
-#include "warden/armed.h"
 #include "warden/fence.h"
 #include "warden/kernel/cgroup.h"
 #include "warden/kernel/limits.h"
@@ -7,7 +6,6 @@
 #include "warden/link.h"
 #include "warden/loop.h"
 #include "warden/process.h"
-#include "warden/stop.h"
 #include "warden/warden_log.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +22,6 @@ _Static_assert(SPAWN_LOW_DESCRIPTORS - 1 <= UINT8_MAX, "process.given has a byte
 static int null_input = -1;
 static pid_t warden;
 static bool starts_refused;
-static struct request_strings parsed; /* too large for a stack that must not grow */
 
 bool start_open(void)
 {
@@ -36,11 +33,6 @@ bool start_open(void)
 void start_refuse_all(void)
 {
     starts_refused = true;
-}
-
-bool start_refuses_all(void)
-{
-    return starts_refused;
 }
 
 static void refuse(const struct warden_identity *identity, enum warden_step step, int error)
@@ -74,7 +66,6 @@ static struct process *admit(const struct warden_start *start)
     }
     struct process *process = table_add(identity, process_close);
     if (process == NULL) refuse(identity, WARDEN_STEP_TABLE, ENOSPC);
-    else armed_release(process); /* of the slot's last owner */
     return process;
 }
 
@@ -212,9 +203,10 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
     return pid;
 }
 
-static void start_process(struct process *process, const struct warden_start *start,
-                          const struct request_strings *strings)
+void start_child(const struct warden_start *start, const struct request_strings *strings)
 {
+    struct process *process = admit(start);
+    if (process == NULL) return;
     enum warden_step step;
     struct pipes pipes;
     pid_t pid = -1;
@@ -246,21 +238,6 @@ static void start_process(struct process *process, const struct warden_start *st
         /* The agent will see it as starting until it ends. */
         log_line("%s: watch its exec: %s", process->identity.name, log_why(errno));
     }
-}
-
-static void start_child(const struct warden_start *start, const struct request_strings *strings)
-{
-    struct process *process = admit(start);
-    if (process != NULL) start_process(process, start, strings);
-}
-
-void start_in_place_of(struct process *process, struct warden_start *start)
-{
-    const char *fault = request_check(start, start->header.size, &parsed);
-    table_remove(process);
-    const struct process *next = table_add(&start->identity, process_close);
-    warden_assert(fault == NULL && next == process);
-    start_process(process, start, &parsed);
 }
 
 void start_close_given(struct process *process)
@@ -298,27 +275,4 @@ void start_on_outcome(struct process *process, bool dead)
     log_about(&process->identity, "started, pid %d", process->pid);
     link_tell(process, NEWS_STARTED);
     if (process->notify >= 0) link_tell(process, NEWS_NOTIFY);
-}
-
-uint32_t dispatch(void *message, size_t size)
-{
-    const char *fault =
-        size > WARDEN_MESSAGE_SIZE_MAX ? "it is too large" : request_check(message, size, &parsed);
-    if (fault != NULL) {
-        log_line("a message of the agent (%zu bytes) is refused: %s", size, fault);
-        return 0;
-    }
-    uint32_t kind = ((const struct warden_header *)message)->kind;
-    switch (kind) {
-    case WARDEN_START:
-    case WARDEN_START_RUNNER: start_child(message, &parsed); break;
-    case WARDEN_ARM: armed_keep(message); break;
-    case WARDEN_DISARM: armed_cancel(&((const struct warden_forget *)message)->identity); break;
-    case WARDEN_ASK_RUNNER: stop_ask_runner(message); break;
-    case WARDEN_SIGNAL: stop_signal(message); break;
-    case WARDEN_STOP: stop_child(message); break;
-    case WARDEN_LEASE: fence_extend(message); break;
-    case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
-    }
-    return kind;
 }

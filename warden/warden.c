@@ -7,10 +7,9 @@
  * network, no disk after its start.
  *
  * - It runs the agent, and restarts it when it dies (worker.c). They talk over a socket
- *   (protocol.h, start.c, link.c).
+ *   (protocol.h, dispatch.c, link.c).
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c).
- * - It restarts a child that crashes, if the agent has decided that ahead (armed.c).
  * - It holds the children's pipes and sockets, and passes copies to each new agent (output.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
  * - Children die with it (guardian.c), and a new warden first kills any leftovers (cgroup.c).
@@ -21,6 +20,7 @@
 #include "base/descriptor_table.h"
 #include "base/trace.h"
 #include "libbrood/brood.h"
+#include "warden/dispatch.h"
 #include "warden/fence.h"
 #include "warden/files.h"
 #include "warden/guardian.h"

@@ -43,19 +43,11 @@ static void close_lease_socket(void)
     lease_socket = -1;
 }
 
-bool worker_announce_restart(void)
-{
-    struct warden_header message = warden_header(WARDEN_RESTARTING, sizeof message);
-    return send(lease_socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
-}
-
 void worker_receive_lease(void)
 {
     struct warden_lease message;
     while (lease_socket >= 0) {
         ssize_t size = recv(lease_socket, &message, sizeof message, MSG_DONTWAIT | MSG_TRUNC);
-        /* The agent died with an announcement unread. Its last renewal can still be read. */
-        if (size < 0 && errno == ECONNRESET) continue;
         if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
         if (size <= 0) {
             close_lease_socket();

@@ -14,8 +14,6 @@ void worker_start(void);
 /* Reads WARDEN_LEASE_FD. Renewals have their own socket so that they never queue behind slow starts
  * or unread messages. */
 void worker_receive_lease(void);
-/* Sends WARDEN_RESTARTING there. False: the agent is dead, or the socket is full. */
-bool worker_announce_restart(void);
 bool worker_is(pid_t pid);
 /* It was reaped: its next start is set for a little later. */
 void worker_on_end(int code, int signal);

@@ -36,12 +36,6 @@ static const Brood__Backoff *backoff_of(const Brood__ChildSpec *spec)
     return spec->backoff != NULL ? spec->backoff : &backoff_default;
 }
 
-static const Brood__RestartLimit *limit_of(const Brood__ChildSpec *spec)
-{
-    static const Brood__RestartLimit limit_default = BROOD__RESTART_LIMIT__INIT;
-    return spec->restart_limit != NULL ? spec->restart_limit : &limit_default;
-}
-
 bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *exit,
                          uint64_t ran_ms)
 {
@@ -90,8 +84,10 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
                                        uint64_t ran_ms, struct restart_history *history,
                                        uint64_t seed, uint64_t now_ms)
 {
+    static const Brood__RestartLimit limit_default = BROOD__RESTART_LIMIT__INIT;
     const Brood__Backoff *backoff = backoff_of(spec);
-    const Brood__RestartLimit *limit = limit_of(spec);
+    const Brood__RestartLimit *limit =
+        spec->restart_limit != NULL ? spec->restart_limit : &limit_default;
     bool success = restart_exit_is_success(spec, exit);
     struct restart_decision decision = {.at_ms = now_ms, .within_ms = limit->within_ms};
 
@@ -118,22 +114,6 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
         history->restarts_ms = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     g_array_append_val(history->restarts_ms, decision.at_ms);
     return decision;
-}
-
-uint64_t restart_certain_from_ms(const Brood__ChildSpec *spec,
-                                 const struct restart_history *history, uint64_t started_ms)
-{
-    const Brood__Backoff *backoff = backoff_of(spec);
-    const Brood__RestartLimit *limit = limit_of(spec);
-    const GArray *restarts = history->restarts_ms;
-    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY || limit->max == 0 ||
-        spec->n_success_exit_codes > 0 || spec->n_success_signals > 0)
-        return UINT64_MAX;
-    bool backs_off = history->streak > 0 && backoff->initial_ms > 0;
-    uint64_t from_ms = started_ms + (backs_off ? (uint64_t)backoff->reset_after_ms : 0);
-    if (restarts == NULL || restarts->len < limit->max) return from_ms;
-    uint64_t oldest_ms = g_array_index(restarts, uint64_t, restarts->len - limit->max);
-    return MAX(from_ms, oldest_ms + (uint64_t)limit->within_ms);
 }
 
 uint64_t restart_seed(const char *name, uint64_t epoch, uint32_t incarnation)

@@ -9,9 +9,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A child that fails this soon after its start may have found its port taken. */
-#define TAKEN_PORT_MS 10000
-
 /* How a process ended. */
 struct child_exit {
     bool known;             /* false: no warden saw how it ended */
@@ -64,11 +61,6 @@ bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *
 struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struct child_exit *exit,
                                        uint64_t ran_ms, struct restart_history *history,
                                        uint64_t seed, uint64_t now_ms);
-
-/* From when on restart_decide says RESTART_NOW for any end but code 0 of a process that was started
- * at `started_ms`. UINT64_MAX: never. */
-uint64_t restart_certain_from_ms(const Brood__ChildSpec *spec,
-                                 const struct restart_history *history, uint64_t started_ms);
 
 /* Does its policy ask for another start after such an end, whatever its budget says? */
 bool restart_is_wanted(const Brood__ChildSpec *spec, const struct child_exit *exit);

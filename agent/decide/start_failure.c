@@ -61,19 +61,13 @@ struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, cons
                             spec->command[0], why);
 }
 
-bool start_failure_of_node(const Brood__ChildSpec *spec, uint32_t warden_protocol, bool weak,
-                           struct start_failure *failure)
+bool start_failure_of_node(const Brood__ChildSpec *spec, bool weak, struct start_failure *failure)
 {
-    const char *why = NULL;
-    if (weak && spec->process != NULL && spec->process->forking)
-        why =
-            "process.forking needs cgroups, which this node lacks: the daemon could not be fenced";
-    if (warden_protocol < WARDEN_PROTOCOL_RUNNER)
-        why = "this node's warden is from before an upgrade, and too old for this spec: drain the "
-              "node and restart its service";
-    if (why != NULL)
-        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%s", why);
-    return why != NULL;
+    if (!weak || spec->process == NULL || !spec->process->forking) return false;
+    *failure = start_failure_of(
+        BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
+        "process.forking needs cgroups, which this node lacks: the daemon could not be fenced");
+    return true;
 }
 
 /* The kernel does not say which of them it refuses. */

@@ -23,8 +23,7 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
 struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, const char *why);
 /* For a spec that needs a runner: true with `failure` if this node cannot run it. `weak`: it has no
  * cgroups. */
-bool start_failure_of_node(const Brood__ChildSpec *spec, uint32_t warden_protocol, bool weak,
-                           struct start_failure *failure);
+bool start_failure_of_node(const Brood__ChildSpec *spec, bool weak, struct start_failure *failure);
 /* From the agent's own preparations. */
 struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool retry,
                                       const char *format, ...)

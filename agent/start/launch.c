@@ -243,18 +243,6 @@ static bool check_secrets(const Brood__ChildSpec *spec, struct start_failure *fa
     return false;
 }
 
-static char *directory_of(const struct launch *launch, const char *name)
-{
-    return g_build_filename(launch->data_dir, "data", name, NULL);
-}
-
-void launch_restore_directory(const struct launch *launch, const char *name)
-{
-    struct start_failure failure; /* the next launch_prepare reports it */
-    g_autofree char *path = directory_of(launch, name);
-    data_directory_make(path, &(struct warden_start){.set_user = 0}, &failure);
-}
-
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure)
@@ -264,7 +252,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     if (!check_secrets(spec, failure)) return false;
     if (account == NULL) account = own_account(launch, failure);
     if (account == NULL) return false;
-    g_autofree char *data_dir = directory_of(launch, spec->name);
+    g_autofree char *data_dir = g_build_filename(launch->data_dir, "data", spec->name, NULL);
     g_autofree char *notify_socket = spec_uses_notify(spec) ? launch_name_notify_socket() : NULL;
     g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
     g_autofree char *artifacts =

@@ -34,8 +34,6 @@ void launch_release(struct launch *launch, const char *name);
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure);
-/* Makes the directory of a child without a user again, if it is missing and that is possible. */
-void launch_restore_directory(const struct launch *launch, const char *name);
 /* Looks up the agent's own user, once. May block. Any thread. */
 void launch_look_up_own(struct launch *launch);
 /* Waits for nothing. */

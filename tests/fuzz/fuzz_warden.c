@@ -4,6 +4,7 @@
  *
  * An input is a row of events: one byte says which, two how long the message is that follows. */
 #include "tests/fuzz/fuzz.h"
+#include "warden/dispatch.h"
 #include "warden/fence.h"
 #include "warden/guardian.h"
 #include "warden/kernel/cgroup.h"
@@ -17,7 +18,6 @@
 #include "warden/start.h"
 #include "warden/stop.h"
 #include "warden/warden_log.h"
-#include "warden/worker.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -173,11 +173,6 @@ bool output_waits(const struct process *child)
 const char *cgroup_path(void)
 {
     return "/nowhere";
-}
-
-bool worker_announce_restart(void)
-{
-    return true;
 }
 
 void guardian_set_deadline(uint64_t deadline_ms)
@@ -362,12 +357,7 @@ static void add_start(GByteArray *input, const char *name, bool fence, bool chan
     memcpy(bytes, &message.start, sizeof message.start);
     memcpy(bytes + sizeof message.start, strings, sizeof strings);
     add(input, EVENT_MESSAGE, bytes, size);
-    if (runner) return;
-    add(input, EVENT_EXECUTED, NULL, 0);
-    message.start.header.kind = WARDEN_ARM;
-    message.start.identity.incarnation += 1;
-    memcpy(bytes, &message.start, sizeof message.start);
-    add(input, EVENT_MESSAGE, bytes, size);
+    if (!runner) add(input, EVENT_EXECUTED, NULL, 0);
 }
 
 static void add_stop(GByteArray *input, const char *name, int number)

@@ -99,9 +99,6 @@ static void carry_out(struct rig *rig, struct rig_node *node,
     case EFFECT_CONFLICT_ASK:
     case EFFECT_SAVE:
     case EFFECT_FORGET:
-    case EFFECT_ARM:
-    case EFFECT_DISARM:
-    case EFFECT_RESTARTED:
     case EFFECT_CHECK: break;
     }
 }

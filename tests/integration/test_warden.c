@@ -482,9 +482,9 @@ int main(int argc, char **argv)
 {
     rig_main(argc, argv);
     TCase *(*const cases[])(void) = {
-        test_warden_fence,  test_warden_halted, test_warden_lease, test_warden_loss,
-        test_warden_limits, test_warden_notify, test_warden_armed, test_warden_children,
-        test_warden_output, test_warden_stop,
+        test_warden_fence,    test_warden_halted, test_warden_lease,
+        test_warden_loss,     test_warden_limits, test_warden_notify,
+        test_warden_children, test_warden_output, test_warden_stop,
     };
     return cases_run("warden", cases, sizeof cases / sizeof cases[0]);
 }

@@ -13,7 +13,6 @@
 #define SANITIZED 0
 #endif
 
-TCase *test_warden_armed(void);
 TCase *test_warden_fence(void);
 TCase *test_warden_halted(void);
 TCase *test_warden_lease(void);

@@ -45,7 +45,6 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_CONFLICT] = "the older of two answered",
     [COVERED_STARTED] = "started",
     [COVERED_RESTARTED] = "restarted by its agent",
-    [COVERED_ARMED_RESTART] = "restarted by the warden",
     [COVERED_STUBBORN_KILLED] = "killed as it would not stop",
     [COVERED_GRANDCHILD_OUTLIVED] = "outlived by a grandchild",
     [COVERED_LIMIT_REACHED] = "restart budget spent",

@@ -266,7 +266,6 @@ static void dispatch(const struct warden_link_hooks *hooks, const void *message)
     case WARDEN_NOT_STARTED: hooks->not_started(message, hooks->data); break;
     case WARDEN_EXITED: hooks->exited(message, hooks->data); break;
     case WARDEN_EMPTY: hooks->empty(message, hooks->data); break;
-    case WARDEN_RESTARTED: hooks->restarted(message, no_output, hooks->data); break;
     case WARDEN_FENCED: hooks->fenced(hooks->data); break;
     case WARDEN_UNKILLABLE: hooks->unkillable(message, hooks->data); break;
     default: g_assert_not_reached();
@@ -314,7 +313,6 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
     struct agent_node *node = node_of_process(loop_process(loop));
     (void)fd;
     (void)error;
-    *kernel_announcements(node->kernel) = 0;
     node->hooks_copy = *hooks;
     node->hooks = &node->hooks_copy;
     kernel_on_agent_message(node->kernel, on_message, node);
@@ -368,7 +366,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     message.argument_count = add_strings(bytes, order->arguments);
     message.variable_count = add_strings(bytes, order->variables);
     add_strings(bytes, directory);
-    message.header = warden_header(order->arms ? WARDEN_ARM : WARDEN_START, bytes->len);
+    message.header = warden_header(WARDEN_START, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
     return tell(link, bytes->data, bytes->len, error);
 }
@@ -432,17 +430,6 @@ void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
     if (node->warden.alive) kernel_tell_warden(node->kernel, &message, sizeof message);
 }
 
-void warden_take_announcement(int socket)
-{
-    g_assert(!warden_has_told_restarts(socket));
-    *kernel_announcements(node_of_socket(socket)->kernel) -= 1;
-}
-
-bool warden_has_told_restarts(int socket)
-{
-    return *kernel_announcements(node_of_socket(socket)->kernel) == 0;
-}
-
 static void kill_hanging(void *data)
 {
     coverage_count(COVERED_HANGING_REPLACED);
@@ -459,14 +446,6 @@ bool warden_link_forget(struct warden_link *link, const struct warden_identity *
                         GError **error)
 {
     struct warden_forget message = {.header = warden_header(WARDEN_FORGET, sizeof message),
-                                    .identity = *identity};
-    return tell(link, &message, sizeof message, error);
-}
-
-bool warden_link_disarm(struct warden_link *link, const struct warden_identity *identity,
-                        GError **error)
-{
-    struct warden_forget message = {.header = warden_header(WARDEN_DISARM, sizeof message),
                                     .identity = *identity};
     return tell(link, &message, sizeof message, error);
 }

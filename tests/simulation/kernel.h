@@ -48,7 +48,5 @@ void kernel_forget_messages(struct kernel *kernel);
 void kernel_crash(struct kernel *kernel, const char *name);
 /* From now on no process ends by itself. */
 void kernel_calm(bool calm);
-/* The count of WARDEN_RESTARTING that the agent has not read. */
-unsigned *kernel_announcements(struct kernel *kernel);
 
 #endif

@@ -41,13 +41,12 @@ struct kernel {
     unsigned messages; /* the generation of both queues */
     void (*hear)(void *data, const void *message, size_t size);
     void *hear_data;
-    uint64_t lease_end_ms;  /* that the warden was told last */
-    moment lease_due;       /* lease_end_ms in the time of the world, when that was set */
-    uint64_t guard_ms;      /* when the guardian kills what is fenced */
-    moment guard_due;       /* guard_ms in the time of the world, when that was set */
-    bool starting_missing;  /* the program being started does not exist */
-    bool starting_fence;    /* the child being started is fenced */
-    unsigned announcements; /* WARDEN_RESTARTING that the agent has not read */
+    uint64_t lease_end_ms; /* that the warden was told last */
+    moment lease_due;      /* lease_end_ms in the time of the world, when that was set */
+    uint64_t guard_ms;     /* when the guardian kills what is fenced */
+    moment guard_due;      /* guard_ms in the time of the world, when that was set */
+    bool starting_missing; /* the program being started does not exist */
+    bool starting_fence;   /* the child being started is fenced */
     void *library;
     const struct warden_core *core;
 };

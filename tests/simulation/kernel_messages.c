@@ -1,5 +1,4 @@
 #include "tests/simulation/checks.h"
-#include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
 
 /* ---- messages */
@@ -32,13 +31,6 @@ static void tell_agent(void *data)
 void kernel_send(void *data, const void *message, size_t size)
 {
     struct kernel *kernel = data;
-    if (((const struct warden_header *)message)->kind == WARDEN_RESTARTING) {
-        coverage_count(COVERED_ARMED_RESTART);
-        kernel->announcements++;
-        kernel->starting_fence = true; /* no other is armed */
-        kernel->starting_missing = false;
-        return;
-    }
     struct told *told = g_new(struct told, 1);
     *told = (struct told){kernel, kernel->messages, g_bytes_new(message, size)};
     world_in(60, kernel->agent, tell_agent, told_free, told);
@@ -116,11 +108,6 @@ void kernel_on_agent_message(struct kernel *kernel,
 {
     kernel->hear = hear;
     kernel->hear_data = data;
-}
-
-unsigned *kernel_announcements(struct kernel *kernel)
-{
-    return &kernel->announcements;
 }
 
 void kernel_forget_messages(struct kernel *kernel)

@@ -8,7 +8,7 @@ CLEANFILES += $(SIMULATION)
 tests_simulation_warden_core_so_SOURCES = tests/simulation/warden_core.c tests/simulation/warden_kernel.h \
 	tests/simulation/warden_syscalls.h \
 	warden/process.c warden/lease_clock.c warden/link.c warden/request_check.c \
-	warden/armed.c warden/start.c warden/fence.c warden/stop.c warden/process_table.c
+	warden/dispatch.c warden/start.c warden/fence.c warden/stop.c warden/process_table.c
 tests_simulation_warden_core_so_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tests/simulation/warden_syscalls.h
 tests_simulation_warden_core_so_CFLAGS = $(AM_CFLAGS) -fPIC
 tests_simulation_warden_core_so_LDFLAGS = $(AM_LDFLAGS) -shared

@@ -1,6 +1,7 @@
 /* warden_core.c — joins the warden's own files to a simulated kernel: in the place of its main
  * loop, of cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
 #include "base/trace.h"
+#include "warden/dispatch.h"
 #include "warden/fence.h"
 #include "warden/guardian.h"
 #include "warden/kernel/cgroup.h"
@@ -16,7 +17,6 @@
 #include "warden/start.h"
 #include "warden/stop.h"
 #include "warden/warden_log.h"
-#include "warden/worker.h"
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -287,15 +287,6 @@ _Noreturn void spawn_run(const struct spawn *spawn)
 void guardian_set_deadline(uint64_t deadline_ms)
 {
     kernel.guard_at(kernel.machine, deadline_ms);
-}
-
-/* ---- worker.h */
-
-bool worker_announce_restart(void)
-{
-    struct warden_header message = warden_header(WARDEN_RESTARTING, sizeof message);
-    kernel.send(kernel.machine, &message, sizeof message);
-    return true;
 }
 
 /* ---- in the place of warden.c */

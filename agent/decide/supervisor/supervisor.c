@@ -78,8 +78,7 @@ bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *
 
 /* ---------------------------------------------------------------- transitions */
 
-void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
-                             uint64_t deadline_ms)
+static void set_deadline(struct supervisor *supervisor, struct child *child, uint64_t deadline_ms)
 {
     if (child->deadline_ms == deadline_ms) return;
     if (child->deadline_ms != NO_DEADLINE) g_tree_remove(supervisor->deadlines, child);
@@ -166,10 +165,9 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     child->state = rule->next;
     if (child_state_is_alive(child->state)) supervisor->alive += 1;
     if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
-    if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
+    if (child->state == CHILD_BACKOFF) set_deadline(supervisor, child, child->retry_ms);
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
-        supervisor_set_deadline(supervisor, child, NO_DEADLINE);
-    supervisor_follow_arming(supervisor, child);
+        set_deadline(supervisor, child, NO_DEADLINE);
     act(supervisor, child, rule->actions);
     bool lives = was_alive || child_state_is_alive(child->state);
     bool checked = child_is_checked(child);
@@ -195,7 +193,7 @@ void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
     if (supervisor_await_runner(supervisor, child)) return;
     uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
     bool waits = checked && child->passed_ms == 0;
-    supervisor_set_deadline(supervisor, child, waits ? NO_DEADLINE : since_ms + stable_ms(child));
+    set_deadline(supervisor, child, waits ? NO_DEADLINE : since_ms + stable_ms(child));
 }
 
 static struct child *add_child(struct supervisor *supervisor, const char *name)
@@ -228,7 +226,7 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
     bool resumed = ended_epoch != NULL && ended_epoch->epoch == assignment->epoch &&
                    ended_epoch->resume_after > 0;
     uint32_t incarnation = MAX(assignment->incarnation, resumed ? ended_epoch->resume_after : 0);
-    supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+    set_deadline(supervisor, child, NO_DEADLINE);
     if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
     child->state = CHILD_NEW;
     child_take_assignment(child, assignment_copy(assignment), incarnation);
@@ -433,9 +431,6 @@ static void note_started(struct child *child, int32_t pid, uint64_t started_ms, 
     child->executed = true;
     child->started_ms = started_ms;
     MESSAGE_SET(child->status, pid, pid);
-    /* The servers tell by their order whether the last exit is of this process. */
-    const Brood__LastExit *last = child->status->last_exit;
-    if (last != NULL && last->at == started_at) started_at += 1;
     /* A runner says when the program itself has been started. */
     if (child->status->runner == NULL) MESSAGE_SET(child->status, started_at, started_at);
 }
@@ -578,7 +573,6 @@ static void adopt_to_kill(struct supervisor *supervisor, struct child *child,
     child->live_epoch = event->epoch;
     child->live_incarnation = event->incarnation;
     child->executed = event->executed;
-    child->next_reserved = false;
     supervisor_enter(supervisor, child, LIFE_ADOPT_KILL);
 }
 
@@ -605,7 +599,7 @@ static bool step_alive(struct supervisor *supervisor, const struct supervisor_ev
     }
     uint64_t started_at =
         child->status->has_started_at ? child->status->started_at : supervisor->wall_ms;
-    child->executed = child->next_reserved = false;
+    child->executed = false;
     child->started_ms = event->started_ms;
     if (event->executed) note_started(child, event->pid, event->started_ms, started_at);
     limits_in_force_set(child->status, event->limits);
@@ -656,7 +650,6 @@ static void step_timer(struct supervisor *supervisor)
         struct child *child = g_tree_node_value(g_tree_node_first(supervisor->deadlines));
         if (child->state == CHILD_BACKOFF)
             supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
-        else if (child->state == CHILD_RUNNING) supervisor_arm(supervisor, child);
         else supervisor_enter(supervisor, child, LIFE_READY);
     }
 }
@@ -684,8 +677,6 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_RUNNER:
     case EVENT_UNKILLABLE:
     case EVENT_EMPTY: return step_process(supervisor, event, error);
-    case EVENT_RESTARTED: return supervisor_step_restarted(supervisor, event, error);
-    case EVENT_DISARMED: supervisor_step_disarmed(supervisor); return true;
     case EVENT_ACKNOWLEDGED: return step_acknowledged(supervisor, event, error);
     case EVENT_ALIVE: return step_alive(supervisor, event, error);
     case EVENT_LISTED: step_listed(supervisor); return true;

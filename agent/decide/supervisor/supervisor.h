@@ -22,8 +22,6 @@ enum supervisor_event_kind {
     EVENT_NOT_STARTED,  /* the start failed, and no process is left; `failure` */
     EVENT_EXITED,       /* its main process has ended; `exit` */
     EVENT_EMPTY,        /* all its processes have ended; `exit` */
-    EVENT_RESTARTED,    /* the same, and the warden has begun its armed restart; `exit` */
-    EVENT_DISARMED,     /* the warden has died, and has told of all its restarts */
     EVENT_READY,        /* it passed its readiness check; stable_ms starts now */
     EVENT_UNHEALTHY,    /* it failed a check; `failure` */
     EVENT_UNREADY,      /* its readiness check keeps failing; `text` */
@@ -69,9 +67,6 @@ enum supervisor_effect_kind {
     EFFECT_STOP,   /* `signal` to it, kill all after `kill_after_ms` (-1: never); signal 0: now */
     EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
-    EFFECT_ARM,    /* write the record, then leave the next incarnation with the warden */
-    EFFECT_DISARM,
-    EFFECT_RESTARTED,    /* write the record; then the warden may forget the previous incarnation */
     EFFECT_ASK_RUNNER,   /* `request` with `value` */
     EFFECT_HANDOFF_ASK,  /* ask it for its state as its assignment says: EVENT_HANDOFF_ANSWERED */
     EFFECT_CONFLICT_ASK, /* tell it of the other and ask for its state: EVENT_CONFLICT_ANSWERED */
@@ -118,9 +113,6 @@ void supervisor_free(struct supervisor *supervisor);
  * `same_boot`. False if the record is invalid. */
 bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *record,
                        bool same_boot);
-
-/* From now on there may be an EFFECT_ARM. */
-void supervisor_allow_arming(struct supervisor *supervisor);
 
 /* Takes one event at `now_ms` (never less than before) and appends to `effects` what must be done,
  * in order.

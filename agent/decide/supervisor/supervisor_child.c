@@ -259,13 +259,12 @@ void child_note_limit(struct child *child, const struct restart_decision *decisi
 
 void child_begin(struct child *child, uint64_t now_ms)
 {
-    g_assert(child->assignment != NULL && (child->state == CHILD_STARTING || child->next_reserved));
+    g_assert(child->assignment != NULL && child->state == CHILD_STARTING);
     Brood__ChildStatus *status = child->status;
     status->has_incarnation = TRUE;
     status->incarnation += 1;
     child->live_epoch = child->assignment->epoch;
     child->live_incarnation = status->incarnation;
-    child->next_reserved = false;
     child->executed = false;
     child->unkillable = false;
     g_clear_pointer(&child->left, g_free);
@@ -276,14 +275,6 @@ void child_begin(struct child *child, uint64_t now_ms)
     child_begin_runner(child);
     child->handoff_given = 0;
     g_clear_pointer(&status->handoff_trouble, g_free);
-}
-
-void child_skip_reserved(struct child *child)
-{
-    if (!child->next_reserved) return;
-    child->next_reserved = false;
-    child->live_incarnation = child->status->incarnation += 1;
-    MESSAGE_SET(child->status, good_ends, child->status->good_ends + 1);
 }
 
 void child_give_back(struct child *child)
@@ -469,7 +460,6 @@ uint8_t *child_pack_record(const struct child *child, size_t *size)
     record.has_failing = child->failing != BROOD__CHILD_STATUS__FAILURE__NONE;
     record.failing = child->failing;
     record.failing_reason = child->failing_why;
-    record.has_next_reserved = record.next_reserved = child->next_reserved;
     record.has_passed_ms = child->passed_ms != 0;
     record.passed_ms = child->passed_ms;
     return message_pack(&record.base, size);
@@ -505,8 +495,6 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     child->conflict = status->conflict != NULL;
     child->had_been_up = same_boot;
     child->had_ended = record->has_retry_ms;
-    child->next_reserved = record->next_reserved;
-    if (status->ended) child_skip_reserved(child); /* by a mark on an older record */
     if (status->reason != NULL && (status->ended || status->restart_at != 0))
         child->why = g_strdup(status->reason);
     if (record->has_failing) {

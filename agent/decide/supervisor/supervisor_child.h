@@ -20,13 +20,11 @@ struct child {
     uint64_t live_epoch;           /* of the process, also when it is disowned */
     uint32_t live_incarnation;
     bool executed;
-    bool unkillable;    /* the process that lives was killed, and does not end */
-    bool unrecorded;    /* found alive without a record: its epoch is not over for that */
-    bool unwanted;      /* the control plane has disowned it, and waits for its death */
-    bool had_been_up;   /* its record is from this boot */
-    bool had_ended;     /* its record was written between two starts */
-    bool armed;         /* the warden was told to restart it after a crash */
-    bool next_reserved; /* it is or was armed: the next incarnation may have been started */
+    bool unkillable;  /* the process that lives was killed, and does not end */
+    bool unrecorded;  /* found alive without a record: its epoch is not over for that */
+    bool unwanted;    /* the control plane has disowned it, and waits for its death */
+    bool had_been_up; /* its record is from this boot */
+    bool had_ended;   /* its record was written between two starts */
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
     uint64_t signal_seen;   /* signal_index up to which signals were delivered, or came too early */
@@ -95,8 +93,6 @@ void child_set_why(struct child *child, const char *format, ...)
 void child_set_ports(struct child *child, Brood__PortEntry *const *ports, size_t count);
 /* A new process: the next incarnation. */
 void child_begin(struct child *child, uint64_t now_ms);
-/* Nobody knows whether a reserved incarnation was started: count it, but not as a failure. */
-void child_skip_reserved(struct child *child);
 /* Undoes child_begin when no process was started. An incarnation that is reported but not recorded
  * would make the next agent's reports look stale. */
 void child_give_back(struct child *child);

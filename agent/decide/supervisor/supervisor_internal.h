@@ -6,8 +6,6 @@
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/decide/supervisor/supervisor_child.h"
 
-#define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
-
 /* The newest epoch that is over here. */
 struct ended_epoch {
     uint64_t epoch;
@@ -21,8 +19,7 @@ struct supervisor {
     GHashTable *ended_epochs; /* name → struct ended_epoch */
     GPtrArray *gone;          /* freed at the next step: effects may still name them */
     struct lease lease;
-    size_t alive, armed;
-    bool may_arm;
+    size_t alive;
     bool listed; /* the warden has listed its processes; nothing starts before that */
     bool leaving;
     int64_t leave_limit_ms;   /* how long a child may take to stop then */
@@ -34,8 +31,6 @@ struct supervisor {
 void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
                            enum supervisor_effect_kind kind);
 void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
-void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
-                             uint64_t deadline_ms);
 void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
 /* Remembers that the child's epoch is over on this node. */
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
@@ -52,14 +47,6 @@ enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *
 enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
                                            const struct start_failure *failure);
 enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
-
-/* supervisor_armed.c. supervisor_follow_arming runs after every transition; supervisor_arm at the
- * deadline of a running child. */
-void supervisor_follow_arming(struct supervisor *supervisor, struct child *child);
-void supervisor_arm(struct supervisor *supervisor, struct child *child);
-bool supervisor_step_restarted(struct supervisor *supervisor, const struct supervisor_event *event,
-                               GError **error);
-void supervisor_step_disarmed(struct supervisor *supervisor);
 
 /* supervisor_runner.c. supervisor_follow_reload runs after every transition. */
 void supervisor_follow_reload(struct supervisor *supervisor, struct child *child);

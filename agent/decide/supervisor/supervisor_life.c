@@ -36,7 +36,6 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_CHANGED]         = TO(RECALLED, ACTION_SAVE),
         [LIFE_WANT_DOWN]       = TO(RECALLED, ACTION_SAVE),
         [LIFE_DISOWNED]        = TO(GONE, ACTION_FORGET),
-        [LIFE_RESTARTED]       = TO(RECALLED, 0),
         [LIFE_ADOPT_STARTING]  = TO(STARTING, ACTION_REPORT),
         [LIFE_ADOPT_RUNNING]   = TO(RUNNING, ACTION_SAVE | ACTION_REPORT),
         [LIFE_ADOPT_STOPPING]  = TO(STOPPING, ACTION_REPORT),
@@ -67,7 +66,6 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_CHANGED]         = TO(RUNNING, ACTION_SAVE),
         [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
         [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
-        [LIFE_RESTARTED]       = TO(STARTING, ACTION_REPORT),
         [LIFE_UNHEALTHY]       = TO(UNHEALTHY, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
         [LIFE_EXITED]          = TO(ENDING, 0),
         ENDS_BY_POLICY,
@@ -76,7 +74,6 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_CHANGED]         = TO(UNHEALTHY, ACTION_SAVE),
         [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
         [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
-        [LIFE_RESTARTED]       = TO(STARTING, ACTION_REPORT),
         [LIFE_EXITED]          = TO(ENDING, 0),
         ENDS_BY_POLICY,
     },
@@ -84,7 +81,6 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_CHANGED]         = TO(STOPPING, 0), /* a stop is never taken back */
         [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP),
         [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
-        [LIFE_RESTARTED]       = TO(STOPPING, ACTION_STOP),
         [LIFE_EXECUTED]        = TO(STOPPING, 0),
         [LIFE_READY]           = TO(STOPPING, 0),
         [LIFE_EXITED]          = TO(STOPPING, 0),
@@ -109,7 +105,6 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_CHANGED]         = TO(DISOWNED, 0),
         [LIFE_WANT_DOWN]       = TO(DISOWNED, 0),
         [LIFE_DISOWNED]        = TO(DISOWNED, 0),
-        [LIFE_RESTARTED]       = TO(DISOWNED, ACTION_KILL),
         [LIFE_EXECUTED]        = TO(DISOWNED, 0),
         [LIFE_READY]           = TO(DISOWNED, 0),
         [LIFE_EXITED]          = TO(DISOWNED, 0),
@@ -145,12 +140,12 @@ const char *child_state_name(enum child_state state)
 const char *life_event_name(enum life_event event)
 {
     static const char *const names[LIFE_EVENTS] = {
-        "start",         "wait",           "changed",       "want down",      "refused",
-        "disowned",      "executed",       "ready",         "unhealthy",      "exited",
-        "restarted",     "adopt starting", "adopt running", "adopt stopping", "adopt unhealthy",
-        "adopt to stop", "adopt to kill",  "end: retry",    "end: restart",   "end: wait",
-        "end: stopped",  "end: completed", "end: failed",   "end: exhausted", "end: fenced",
-        "end: gone",     "acknowledged",
+        "start",          "wait",          "changed",        "want down",       "refused",
+        "disowned",       "executed",      "ready",          "unhealthy",       "exited",
+        "adopt starting", "adopt running", "adopt stopping", "adopt unhealthy", "adopt to stop",
+        "adopt to kill",  "end: retry",    "end: restart",   "end: wait",       "end: stopped",
+        "end: completed", "end: failed",   "end: exhausted", "end: fenced",     "end: gone",
+        "acknowledged",
     };
     return names[event];
 }

@@ -38,7 +38,6 @@ enum life_event {
     LIFE_READY,
     LIFE_UNHEALTHY, /* not ready in time, or not healthy any more */
     LIFE_EXITED,
-    LIFE_RESTARTED,      /* by the warden: the process is the next incarnation now */
     LIFE_ADOPT_STARTING, /* it lives */
     LIFE_ADOPT_RUNNING,
     LIFE_ADOPT_STOPPING,

@@ -3,6 +3,8 @@
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "model/spec/spec.h"
 
+#define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
+
 static bool may_start(const struct supervisor *supervisor, const struct child *child)
 {
     bool ends_with_lease = spec_ends_with_lease(child->assignment->spec);
@@ -123,7 +125,6 @@ enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct chi
     g_assert(child->state == CHILD_RECALLED);
     const Brood__ChildStatus *status = child->status;
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
-    child_skip_reserved(child);
     if (status->incarnation == 0) return restart_or_wait(supervisor, child);
     if (child->had_ended)
         return child->retry_ms > supervisor->now_ms ? LIFE_END_RETRY

@@ -7,7 +7,6 @@ tests_unit_agent_test_agent_SOURCES = tests/unit/agent/test_main.c tests/lib/cas
 	tests/unit/agent/test_message_request.c tests/unit/agent/test_secret_mask.c tests/unit/agent/test_session.c \
 	tests/unit/agent/test_handoff.c \
 	tests/unit/agent/scenario.c tests/unit/agent/scenario.h \
-	tests/unit/agent/test_supervisor_armed.c \
 	tests/unit/agent/test_supervisor_adoption.c tests/unit/agent/test_process_owner.c tests/unit/agent/test_channel.c tests/unit/agent/test_channel_line.c \
 	tests/unit/agent/test_check_policy.c tests/unit/agent/test_checks.c tests/unit/agent/test_check_command.c \
 	tests/unit/agent/checks_rig.c tests/unit/agent/checks_rig.h tests/unit/agent/test_supervisor_checks.c \

@@ -77,12 +77,6 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
         g_string_append_printf(text, "signal %s %s", effect->name, signal_to_name(effect->signal));
         break;
     case EFFECT_CHECK: break;
-    case EFFECT_ARM: g_string_append_printf(text, "arm %s", effect->name); break;
-    case EFFECT_DISARM: g_string_append_printf(text, "disarm %s", effect->name); break;
-    case EFFECT_RESTARTED:
-        g_string_append_printf(text, "restarted %s %" G_GUINT64_FORMAT ".%u", effect->name,
-                               effect->epoch, effect->incarnation);
-        break;
     case EFFECT_HANDOFF_ASK: g_string_append_printf(text, "ask %s", effect->name); break;
     case EFFECT_REPORT_DEAD: g_string_append_printf(text, "report %s dead", effect->name); break;
     case EFFECT_REPORT_STUCK: g_string_append_printf(text, "report %s stuck", effect->name); break;
@@ -394,11 +388,6 @@ bool killed(struct scenario *s, const char *name, int signal)
     struct child_exit exit = {.code = -1, .signal = signal};
     end_with(s, EVENT_EXITED, name, &exit);
     return end_with(s, EVENT_EMPTY, name, &exit);
-}
-
-bool restarted(struct scenario *s, const char *name, int code)
-{
-    return end_with(s, EVENT_RESTARTED, name, &(struct child_exit){.code = code});
 }
 
 bool fenced(struct scenario *s, const char *name)

@@ -51,7 +51,6 @@ bool emptied(struct scenario *s, const char *name, const struct child_exit *exit
 bool needs_longer(struct scenario *s, const char *name, int64_t more_ms); /* to stop */
 bool exited(struct scenario *s, const char *name, int code); /* and nothing of it is left */
 bool killed(struct scenario *s, const char *name, int signal);
-bool restarted(struct scenario *s, const char *name, int code); /* by the warden */
 bool fenced(struct scenario *s, const char *name);
 bool unkillable(struct scenario *s, const char *name); /* it was killed, and lives on */
 bool ready(struct scenario *s, const char *name);

@@ -12,7 +12,6 @@ int main(void)
         suite_handoff,
         suite_walk,
         suite_adoption,
-        suite_armed,
         suite_checked,
         suite_check_policy,
         suite_notify_message,

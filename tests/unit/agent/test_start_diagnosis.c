@@ -54,13 +54,17 @@ START_TEST(a_limit_that_the_node_does_not_allow_is_named_with_what_it_does)
 }
 END_TEST
 
-START_TEST(an_older_warden_is_not_asked_for_a_runner)
+START_TEST(a_forking_daemon_is_not_started_without_cgroups)
 {
-    const Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    Brood__Process process = BROOD__PROCESS__INIT;
     struct start_failure failure;
-    ck_assert(!start_failure_of_node(&spec, WARDEN_PROTOCOL, true, &failure));
-    ck_assert(start_failure_of_node(&spec, 1, false, &failure));
-    ck_assert(!failure.retry && strstr(failure.reason, "before an upgrade") != NULL);
+    ck_assert(!start_failure_of_node(&spec, true, &failure));
+    spec.process = &process;
+    process.has_forking = process.forking = TRUE;
+    ck_assert(!start_failure_of_node(&spec, false, &failure));
+    ck_assert(start_failure_of_node(&spec, true, &failure));
+    ck_assert(!failure.retry && strstr(failure.reason, "needs cgroups") != NULL);
 }
 END_TEST
 
@@ -72,7 +76,7 @@ Suite *suite_start_diagnosis(void)
     tcase_add_test(all, a_script_whose_interpreter_is_missing_says_so);
     tcase_add_test(all, a_command_cannot_make_the_agent_read_from_its_pipes);
     tcase_add_test(all, a_limit_that_the_node_does_not_allow_is_named_with_what_it_does);
-    tcase_add_test(all, an_older_warden_is_not_asked_for_a_runner);
+    tcase_add_test(all, a_forking_daemon_is_not_started_without_cgroups);
     suite_add_tcase(suite, all);
     return suite;
 }

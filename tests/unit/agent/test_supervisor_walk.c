@@ -86,9 +86,6 @@ static void check_effects(struct walk *walk)
         case EFFECT_REPORT_DEAD: ck_assert_int_eq(place->state, PROCESS_NONE); break;
         case EFFECT_REPORT_STUCK: ck_assert_int_ne(place->state, PROCESS_NONE); break;
         case EFFECT_FORGET:
-        case EFFECT_ARM:
-        case EFFECT_DISARM:
-        case EFFECT_RESTARTED:
         case EFFECT_CHECK: break;
         }
     }

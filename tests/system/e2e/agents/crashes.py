@@ -62,51 +62,6 @@ def killing_an_agent_changes_no_child(cluster):
     )
 
 
-@scenario(timed=True, lease_ms=10000, seconds=60)
-def the_warden_restarts_a_child_alone_and_each_restart_is_counted_once(cluster):
-    node = cluster.put(cluster.witness_spec("web", "beat=0", backoff={"initial_ms": 0}))["node"]
-    log = pathlib.Path(cluster.data, f"agent-{node}.log")
-
-    def running(restarts):
-        child = wait_until(
-            f"it runs after {restarts} restarts",
-            lambda: (lambda now: now["state"] == "running" and now["restarts"] >= restarts and now)(
-                cluster.child("web")
-            ),
-            10 * cluster.slow,
-        )
-        expect_equal(child["restarts"], restarts, "its restarts")
-        wait_until(
-            "it has recorded its start",
-            lambda: len(cluster.starts("web")) == restarts + 1,
-            10 * cluster.slow,
-        )
-        return child
-
-    def armed(restarts):
-        child = running(restarts)
-        line = f"web {child['epoch']}/{restarts + 2}: armed"
-        wait_until(line, lambda: line in log.read_text(), 10 * cluster.slow)
-        return child["pid"]
-
-    os.kill(armed(0), signal.SIGKILL)
-    armed(1)
-    cluster.kill(f"warden-{node}")  # the incarnation that it held is not lost
-    pid = armed(2)
-    cluster.kill(f"agent-{node}", signal.SIGSTOP)
-    os.kill(pid, signal.SIGUSR1)
-    pid = wait_until(
-        "it starts without the agent", lambda: cluster.starts("web")[3:], 5 * cluster.slow
-    )[0][2]
-    cluster.kill(f"agent-{node}")
-    child = running(3)
-    expect_equal(
-        (child["pid"], child["last_exit"]["signal"]),
-        (pid, "SIGUSR1"),
-        "what the next agent reports",
-    )
-
-
 @scenario(timed=True, servers=1, agents=1, lease_ms=30000, seconds=60)
 def a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
     warden = cluster.kill("warden-n1", signal.SIGSTOP)
@@ -251,30 +206,6 @@ def command_beside(cluster, unit):
     command = pathlib.Path(f"/proc/{cluster.pid(unit)}/cmdline").read_text().split("\0")[:-1]
     command[command.index("--http") + 1] = "127.0.0.1:0"
     return command
-
-
-@scenario(servers=1, agents=1, restart=False, seconds=60)
-def an_agent_that_was_halted_frees_no_incarnation_once_another_has_been_there(cluster):
-    epoch = cluster.put(cluster.witness_spec("web", "beat=0"))["epoch"]
-    wait_until("it has recorded its start", lambda: cluster.starts("web"), 10 * cluster.slow)
-    log = pathlib.Path(cluster.data, "agent-n1.log")
-    wait_until("it is armed", lambda: f"web {epoch}/2: armed" in log.read_text(), 10 * cluster.slow)
-    command = command_beside(cluster, "warden-n1")
-    halted = cluster.kill("agent-n1", signal.SIGSTOP)
-    cluster.kill("warden-n1")
-    with subprocess.Popen(
-        command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
-    ) as second:
-        try:
-            wait_until("it runs again", lambda: cluster.starts("web")[1:], 20 * cluster.slow)
-            agent = cluster.kill("agent-n1", signal.SIGSTOP)
-        finally:
-            second.kill()
-    os.kill(agent, signal.SIGKILL)
-    os.kill(halted, signal.SIGCONT)
-    wait_until("it runs a third time", lambda: cluster.starts("web")[2:], 20 * cluster.slow)
-    tokens = [start[1] for start in cluster.starts("web")]
-    expect(tokens[0] < tokens[1] < tokens[2], f"the fencing tokens: {tokens}")
 
 
 @scenario(servers=1, agents=1, restart=False, seconds=60)

@@ -1,0 +1,30 @@
+#include "warden/dispatch.h"
+#include "warden/fence.h"
+#include "warden/process.h"
+#include "warden/request_check.h"
+#include "warden/start.h"
+#include "warden/stop.h"
+#include "warden/warden_log.h"
+
+static struct request_strings strings; /* too large for a stack that must not grow */
+
+uint32_t dispatch(void *message, size_t size)
+{
+    const char *fault =
+        size > WARDEN_MESSAGE_SIZE_MAX ? "it is too large" : request_check(message, size, &strings);
+    if (fault != NULL) {
+        log_line("a message of the agent (%zu bytes) is refused: %s", size, fault);
+        return 0;
+    }
+    uint32_t kind = ((const struct warden_header *)message)->kind;
+    switch (kind) {
+    case WARDEN_START:
+    case WARDEN_START_RUNNER: start_child(message, &strings); break;
+    case WARDEN_ASK_RUNNER: stop_ask_runner(message); break;
+    case WARDEN_SIGNAL: stop_signal(message); break;
+    case WARDEN_STOP: stop_child(message); break;
+    case WARDEN_LEASE: fence_extend(message); break;
+    case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
+    }
+    return kind;
+}

@@ -1,0 +1,12 @@
+/* dispatch.h — does what an agent's message asks for. */
+#ifndef BROOD_WARDEN_DISPATCH_H
+#define BROOD_WARDEN_DISPATCH_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+/* Checks the message (request_check.h), carries it out and returns its kind; WARDEN_SERVING and
+ * WARDEN_SHUTDOWN are left to the caller. A malformed one is logged, and 0 returned. */
+uint32_t dispatch(void *message, size_t size);
+
+#endif
