@@ -212,7 +212,7 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
     return true;
 }
 
-static void on_done(const struct client_answer *answer, void *data)
+static void on_done(const struct client_response *answer, void *data)
 {
     struct attempt *attempt = data;
     attempt->done = true;
@@ -240,7 +240,7 @@ char *problem_sentence(const struct reply *reply, const char *field)
 static void reply_conclude(const struct api *api, struct reply *reply,
                            const struct attempt *attempt, const char *url)
 {
-    if (attempt->outcome != CLIENT_ANSWERED) {
+    if (attempt->outcome != CLIENT_RESPONDED) {
         bool unreachable = attempt->outcome == CLIENT_UNREACHABLE;
         const char *doubt = attempt->reads ? "" : ", so it is not known whether it was done";
         reply->exit_code = EXIT_NO_SERVER;
@@ -338,7 +338,7 @@ static bool is_repeatable(const struct question *question)
 /* Is the outcome unknown? */
 static bool is_unknown(const struct attempt *attempt, const struct reply *reply)
 {
-    if (attempt->outcome != CLIENT_ANSWERED) return attempt->outcome != CLIENT_UNREACHABLE;
+    if (attempt->outcome != CLIENT_RESPONDED) return attempt->outcome != CLIENT_UNREACHABLE;
     return json_is(reply->json, "code", "unknown_outcome");
 }
 
@@ -386,7 +386,7 @@ static bool try_in_turn(struct api *api, const struct question *question, struct
         if (is_unknown(attempt, reply)) perhaps_done = true; /* and it says so itself */
         else if (perhaps_done) on_earlier_try(question, reply);
         if (!is_worth_another_try(question, attempt, reply)) {
-            endpoints_answered(api->endpoints);
+            endpoints_succeeded(api->endpoints);
             return perhaps_done;
         }
         any_answered = any_answered || attempt->outcome != CLIENT_UNREACHABLE;
@@ -400,7 +400,7 @@ static bool try_in_turn(struct api *api, const struct question *question, struct
             any_answered = false;
             api_sleep(api, wait_ms);
         }
-        if (attempt->outcome == CLIENT_ANSWERED) {
+        if (attempt->outcome == CLIENT_RESPONDED) {
             reply_clear(refusal);
             *refusal = *reply;
             *reply = (struct reply){0};
@@ -414,7 +414,7 @@ static void api_run(struct api *api, const struct question *question, struct att
 {
     struct reply refusal = {0};
     bool perhaps_done = try_in_turn(api, question, attempt, reply, &refusal);
-    bool says_more = attempt->outcome != CLIENT_ANSWERED && !attempt->streamed &&
+    bool says_more = attempt->outcome != CLIENT_RESPONDED && !attempt->streamed &&
                      refusal.status != 0 && (attempt->reads || !perhaps_done);
     if (says_more) {
         reply_clear(reply);

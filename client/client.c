@@ -94,11 +94,11 @@ static void call_finish(struct client_call *call, enum client_outcome outcome, c
     guint8 zero = 0;
     guint size = call->body->len;
     g_byte_array_append(call->body, &zero, 1);
-    struct client_answer answer = {.outcome = outcome,
-                                   .status = outcome == CLIENT_ANSWERED ? call->status : 0,
-                                   .body = (const char *)call->body->data,
-                                   .size = size,
-                                   .error = outcome == CLIENT_ANSWERED ? "" : error};
+    struct client_response answer = {.outcome = outcome,
+                                     .status = outcome == CLIENT_RESPONDED ? call->status : 0,
+                                     .body = (const char *)call->body->data,
+                                     .size = size,
+                                     .error = outcome == CLIENT_RESPONDED ? "" : error};
     call->request.done(&answer, call->request.data);
 }
 
@@ -112,7 +112,7 @@ static void call_finish_with(struct client_call *call, CURLcode code)
         return;
     }
     if (code == CURLE_OK) {
-        call_finish(call, CLIENT_ANSWERED, NULL);
+        call_finish(call, CLIENT_RESPONDED, NULL);
         return;
     }
     const char *error = call->error[0] != '\0' ? call->error : curl_easy_strerror(code);

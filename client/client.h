@@ -29,19 +29,19 @@ void client_set_token(struct client *client, const char *token);
 const char *client_scheme(const struct client *client);
 
 enum client_outcome {
-    CLIENT_ANSWERED,    /* a whole HTTP answer, of any status */
+    CLIENT_RESPONDED,   /* a whole HTTP answer, of any status */
     CLIENT_UNREACHABLE, /* nothing was sent: refused, no route, unknown host, not trusted */
     CLIENT_BROKEN, /* the connection broke, or time ran out, after something may have been sent: the
                       outcome is unknown */
     CLIENT_CANCELLED,
 };
 
-struct client_answer {
+struct client_response {
     enum client_outcome outcome;
     unsigned status;
     const char *body; /* zero-terminated; never NULL */
     size_t size;
-    const char *error; /* a sentence when outcome is not CLIENT_ANSWERED */
+    const char *error; /* a sentence when outcome is not CLIENT_RESPONDED */
 };
 
 /* A body that is read while it is sent. That blocks the loop: for the command line. */
@@ -70,7 +70,7 @@ struct client_request {
     bool (*on_body)(struct client_call *call, const char *bytes, size_t size, void *data);
     /* Exactly once, from the loop; never from inside client_send. The answer is valid during the
      * call. */
-    void (*done)(const struct client_answer *answer, void *data);
+    void (*done)(const struct client_response *answer, void *data);
 };
 
 /* Starts a request; everything that it points at is copied. The handle is valid until `done` has

@@ -174,7 +174,7 @@ uint64_t endpoints_failed(struct endpoints *endpoints)
     return endpoints->wait_ms;
 }
 
-void endpoints_answered(struct endpoints *endpoints)
+void endpoints_succeeded(struct endpoints *endpoints)
 {
     endpoints->failed_in_row = 0;
     endpoints->wait_ms = 0;

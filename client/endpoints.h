@@ -28,7 +28,7 @@ char **endpoints_urls(const struct endpoints *endpoints, const char *path);
 /* The current one failed (or said that there is no leader): the next is current. Returns how long
  * to wait before asking it. */
 uint64_t endpoints_failed(struct endpoints *endpoints);
-void endpoints_answered(struct endpoints *endpoints);
+void endpoints_succeeded(struct endpoints *endpoints);
 /* Makes `url` (from endpoints_current) current, if it is in the list. */
 void endpoints_select(struct endpoints *endpoints, const char *url);
 /* The current one has answered, and names `leader` ("host:port"; may be NULL). If that is in the

@@ -179,12 +179,12 @@ static bool read_answer(struct watch *watch, unsigned status, const cJSON *body)
     return false;
 }
 
-static bool complain(struct watch *watch, const struct client_answer *answer, const cJSON *body)
+static bool complain(struct watch *watch, const struct client_response *answer, const cJSON *body)
 {
     struct view *view = watch->view;
     uint64_t now_ms = uv_now(view->options.loop);
     const char *why =
-        answer->outcome != CLIENT_ANSWERED ? answer->error : json_text(body, "detail");
+        answer->outcome != CLIENT_RESPONDED ? answer->error : json_text(body, "detail");
     if (why == NULL && watch->is_out_of_touch) why = "this server has no leader";
     if (view->complained_ms != 0 && now_ms - view->complained_ms < COMPLAIN_MS) return false;
     view->complained_ms = now_ms;
@@ -222,7 +222,7 @@ static void prove(struct watch *watch)
 static void publish(struct watch *watch, unsigned status)
 {
     struct view *view = watch->view;
-    endpoints_answered(view->options.endpoints);
+    endpoints_succeeded(view->options.endpoints);
     if (view->warned_away) g_printerr("brood: %s answers\n", watch->server);
     view->warned_away = watch->failing = false;
     if (status == 200) prove(watch);
@@ -242,7 +242,7 @@ static void publish(struct watch *watch, unsigned status)
     if (watch->kind != WATCH_CLUSTER) view->options.heard(view->options.data);
 }
 
-static void on_answer(const struct client_answer *answer, void *data)
+static void on_answer(const struct client_response *answer, void *data)
 {
     struct watch *watch = data;
     watch->call = NULL;
@@ -251,7 +251,7 @@ static void on_answer(const struct client_answer *answer, void *data)
     if (watch->cursor == NULL) watch->index = watch->answered_index;
     g_clear_pointer(&watch->cursor, g_free);
     cJSON *body = json_parse(answer->body, answer->size, NULL);
-    if (answer->outcome != CLIENT_ANSWERED || !read_answer(watch, answer->status, body)) {
+    if (answer->outcome != CLIENT_RESPONDED || !read_answer(watch, answer->status, body)) {
         watch->view->warned_away |= complain(watch, answer, body);
         try_again(watch);
     } else if (watch->cursor != NULL) {

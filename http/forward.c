@@ -51,7 +51,7 @@ static void on_header(struct client_call *call, const char *line, void *data)
         g_ptr_array_add(forwarded->headers, g_strdup(line));
 }
 
-static void pass_on(struct request *request, const struct client_answer *answer)
+static void pass_on(struct request *request, const struct client_response *answer)
 {
     struct forwarded *forwarded = request->data;
     struct MHD_Response *response =
@@ -114,7 +114,7 @@ static bool wait_for_leader(struct request *request)
 }
 
 /* The receiver was not the leader, so nothing has happened. */
-static bool is_no_leader(const struct client_answer *answer)
+static bool is_no_leader(const struct client_response *answer)
 {
     return answer->status == MHD_HTTP_SERVICE_UNAVAILABLE &&
            strstr(answer->body, "\"no_leader\"") != NULL;
@@ -126,14 +126,14 @@ static bool is_repeatable(const struct request *request)
     return request->method == HTTP_GET || request->route->receive != NULL;
 }
 
-static void forward_done(const struct client_answer *answer, void *data)
+static void forward_done(const struct client_response *answer, void *data)
 {
     struct request *request = data;
 
     if (request->call == NULL) return; /* the request has ended before */
     request->call = NULL;
     switch (answer->outcome) {
-    case CLIENT_ANSWERED:
+    case CLIENT_RESPONDED:
         if (is_no_leader(answer) && wait_for_leader(request)) break;
         if (request->route->where == HERE_CAUGHT_UP && answer->status == MHD_HTTP_OK)
             show_here(request);
@@ -248,7 +248,7 @@ static void send_on(struct request *request, const char *leader)
 }
 
 bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
-                             void (*done)(const struct client_answer *answer, void *request))
+                             void (*done)(const struct client_response *answer, void *request))
 {
     const struct server_status *status = http_thread_status(request->thread);
     if (!another_leads(request)) return false;

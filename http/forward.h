@@ -19,6 +19,6 @@ void forward_on_leader(struct http_thread *thread);
 /* Asks the leader for GET /v1/tokens/self with the request's token, as request->call. False: no
  * other server is known to lead. */
 bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
-                             void (*done)(const struct client_answer *answer, void *request));
+                             void (*done)(const struct client_response *answer, void *request));
 
 #endif

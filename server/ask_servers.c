@@ -106,7 +106,7 @@ struct question {
 };
 
 /* Decodes tolerantly: the other server may run another release. */
-static void on_answer(const struct client_answer *answer, void *data)
+static void on_answer(const struct client_response *answer, void *data)
 {
     g_autofree struct question *question = data;
     g_autofree char *address = question->address;
@@ -114,7 +114,7 @@ static void on_answer(const struct client_answer *answer, void *data)
     struct reply reply = {.address = address, .status = answer->status};
     message_autofree void *message = NULL;
     struct fault fault;
-    if (answer->outcome != CLIENT_ANSWERED) {
+    if (answer->outcome != CLIENT_RESPONDED) {
         reply.status = 0;
         reply.failure = answer->error;
     } else if (answer->status != 200 && answer->status != 201) {

@@ -18,7 +18,7 @@ void exchange_close(struct exchange *exchange)
 
 void exchange_send(struct exchange *exchange, const char *method, const char *path,
                    const ProtobufCMessage *body, uint64_t timeout_ms,
-                   void (*done)(const struct client_answer *answer, void *exchange))
+                   void (*done)(const struct client_response *answer, void *exchange))
 {
     static const char *const headers[] = {"Content-Type: application/json",
                                           "Accept: application/json", NULL};
@@ -56,12 +56,12 @@ void exchange_later(struct exchange *exchange, uint64_t wait_ms)
     deadline_set(&exchange->next, clock_boot_ms() + wait_ms);
 }
 
-bool answer_has_status(const struct client_answer *answer, unsigned status)
+bool answer_has_status(const struct client_response *answer, unsigned status)
 {
-    return answer->outcome == CLIENT_ANSWERED && answer->status == status;
+    return answer->outcome == CLIENT_RESPONDED && answer->status == status;
 }
 
-void *answer_decode(const struct client_answer *answer, const ProtobufCMessageDescriptor *type,
+void *answer_decode(const struct client_response *answer, const ProtobufCMessageDescriptor *type,
                     struct fault *fault)
 {
     fault->code = FAULT_NONE;
@@ -69,9 +69,9 @@ void *answer_decode(const struct client_answer *answer, const ProtobufCMessageDe
     return json_decode_tolerant(type, answer->body, answer->size, fault);
 }
 
-char *answer_describe_fault(const struct client_answer *answer)
+char *answer_describe_fault(const struct client_response *answer)
 {
-    if (answer->outcome != CLIENT_ANSWERED)
+    if (answer->outcome != CLIENT_RESPONDED)
         return g_strdup(answer->error != NULL ? answer->error : "no answer");
     cJSON *problem = json_parse(answer->body, answer->size, NULL);
     const cJSON *detail = cJSON_GetObjectItemCaseSensitive(problem, "detail");

@@ -29,17 +29,17 @@ void exchange_close(struct exchange *exchange);
 /* Sends `body` (NULL: none) to /v1/agents/{node}{path}; `done` gets the exchange. */
 void exchange_send(struct exchange *exchange, const char *method, const char *path,
                    const ProtobufCMessage *body, uint64_t timeout_ms,
-                   void (*done)(const struct client_answer *answer, void *exchange));
+                   void (*done)(const struct client_response *answer, void *exchange));
 /* Cancels the request and the timer. `done` gets CLIENT_CANCELLED. */
 void exchange_cancel(struct exchange *exchange);
 void exchange_later(struct exchange *exchange, uint64_t wait_ms);
 
-bool answer_has_status(const struct client_answer *answer, unsigned status);
+bool answer_has_status(const struct client_response *answer, unsigned status);
 /* Decodes a 200 answer, for message_free. NULL for another status, or with `fault` for a bad
  * body. */
-void *answer_decode(const struct client_answer *answer, const ProtobufCMessageDescriptor *type,
+void *answer_decode(const struct client_response *answer, const ProtobufCMessageDescriptor *type,
                     struct fault *fault);
 /* The status and problem `detail`, or the transport error. For g_free. */
-char *answer_describe_fault(const struct client_answer *answer);
+char *answer_describe_fault(const struct client_response *answer);
 
 #endif

@@ -114,7 +114,7 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
         lease_granted(&renewer->lease, now_ms, lease_ms, budget_ms);
     }
     lease_keep_phase(&renewer->lease, hash_pair(renewer->node, ""));
-    endpoints_answered(renewer->servers);
+    endpoints_succeeded(renewer->servers);
     trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(renewer->lease.end_ms - now_ms));
     exchange_cancel(&renewer->second);
     exchange_cancel(&renewer->first);
@@ -131,7 +131,7 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
 
 /* No retry is scheduled while the other request is still in flight. */
 static void take_failure(struct renewer *renewer, const struct exchange *exchange,
-                         const struct client_answer *answer)
+                         const struct client_response *answer)
 {
     uint64_t wait_ms = 0;
     if (!exchange->asks_second) {
@@ -145,7 +145,7 @@ static void take_failure(struct renewer *renewer, const struct exchange *exchang
     lease_failed(&renewer->lease, clock_boot_ms(), wait_ms);
 }
 
-static void on_renewed(const struct client_answer *answer, void *data)
+static void on_renewed(const struct client_response *answer, void *data)
 {
     struct exchange *exchange = data;
     struct renewer *renewer = exchange->owner;

@@ -63,7 +63,7 @@ static void log_silence(struct session *session, const char *what, const char *s
 
 /* Logs the failure and switches to the next server. Returns how long to wait, in ms. */
 static uint64_t exchange_failed(struct exchange *exchange, const char *what,
-                                const struct client_answer *answer)
+                                const struct client_response *answer)
 {
     g_autofree char *why = answer_describe_fault(answer);
     log_silence(exchange->owner, what, endpoints_current(exchange->endpoints), why);
@@ -71,7 +71,7 @@ static uint64_t exchange_failed(struct exchange *exchange, const char *what,
 }
 
 /* The message in an answer with status 200, or NULL. */
-static void *exchange_decode(const struct client_answer *answer,
+static void *exchange_decode(const struct client_response *answer,
                              const ProtobufCMessageDescriptor *type)
 {
     struct fault fault;
@@ -156,7 +156,7 @@ static void poll_after_old_answer(struct session *session, uint64_t index)
     exchange_later(&session->polling, POLL_PAUSE_MS);
 }
 
-static void on_assignments(const struct client_answer *answer, void *data)
+static void on_assignments(const struct client_response *answer, void *data)
 {
     struct exchange *exchange = data;
     struct session *session = exchange->owner;
@@ -169,14 +169,14 @@ static void on_assignments(const struct client_answer *answer, void *data)
     } else if (assignments->session > session->id) {
         session_lost(session, "another registration has taken its place");
     } else if (is_quiet(session, assignments)) {
-        endpoints_answered(exchange->endpoints);
+        endpoints_succeeded(exchange->endpoints);
         /* Do not spin on a server that answers at once. */
         exchange_later(exchange,
                        clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
     } else if (!is_usable(session, assignments)) {
         poll_after_old_answer(session, assignments->index);
     } else {
-        endpoints_answered(exchange->endpoints);
+        endpoints_succeeded(exchange->endpoints);
         take_assignments(session, assignments, whole);
         if (session->id != 0 && !session->holding) exchange_later(exchange, 0);
     }
@@ -252,7 +252,7 @@ static void session_note_newest(struct session *session, uint64_t index)
 /* ---------------------------------------------------------------- reports */
 
 /* The revision at which the reports were applied: older states know less than we have told. */
-static uint64_t index_of(const struct client_answer *answer)
+static uint64_t index_of(const struct client_response *answer)
 {
     cJSON *object = json_parse(answer->body, answer->size, NULL);
     const cJSON *index = cJSON_GetObjectItemCaseSensitive(object, "index");
@@ -262,10 +262,10 @@ static uint64_t index_of(const struct client_answer *answer)
     return value;
 }
 
-static void reported(struct session *session, const struct client_answer *answer)
+static void reported(struct session *session, const struct client_response *answer)
 {
     uint64_t index = index_of(answer);
-    endpoints_answered(session->reporting.endpoints);
+    endpoints_succeeded(session->reporting.endpoints);
     session->report_failed = false;
     if (index > session->min_index) session->min_index = index;
     if (session->leaving) session->told = true;
@@ -283,7 +283,7 @@ static void report_by(struct session *session, uint64_t due_ms)
         deadline_set(next, due_ms);
 }
 
-static void on_reported(const struct client_answer *answer, void *data)
+static void on_reported(const struct client_response *answer, void *data)
 {
     struct exchange *exchange = data;
     struct session *session = exchange->owner;
@@ -304,7 +304,7 @@ static void on_reported(const struct client_answer *answer, void *data)
     }
     uint64_t wait_ms = exchange_failed(exchange, "a report", answer);
     session->report_failed = true;
-    bool refused = answer->outcome == CLIENT_ANSWERED && answer->status < 500;
+    bool refused = answer->outcome == CLIENT_RESPONDED && answer->status < 500;
     exchange_later(exchange, refused ? REFUSED_RETRY_MS : wait_ms);
 }
 
@@ -423,7 +423,7 @@ static void take_registration(struct session *session, const Brood__AgentRegiste
     session_report(session, 0);
 }
 
-static void log_conflict(struct session *session, const struct client_answer *answer)
+static void log_conflict(struct session *session, const struct client_response *answer)
 {
     uint64_t now_ms = clock_boot_ms();
     if (session->conflict_logged_ms != 0 && now_ms - session->conflict_logged_ms < LOG_AGAIN_MS)
@@ -433,7 +433,7 @@ static void log_conflict(struct session *session, const struct client_answer *an
     log_warning("the name is refused node=%s why=%s", session->node, why);
 }
 
-static void on_registered(const struct client_answer *answer, void *data)
+static void on_registered(const struct client_response *answer, void *data)
 {
     struct exchange *exchange = data;
     struct session *session = exchange->owner;
@@ -442,7 +442,7 @@ static void on_registered(const struct client_answer *answer, void *data)
     Brood__AgentRegistered *registered =
         exchange_decode(answer, &brood__agent_registered__descriptor);
     if (registered != NULL && registered->session != 0 && registered->lease_ms > 0) {
-        endpoints_answered(exchange->endpoints);
+        endpoints_succeeded(exchange->endpoints);
         take_registration(session, registered);
     } else if (answer_has_status(answer, 409) || answer_has_status(answer, 400)) {
         log_conflict(session, answer);

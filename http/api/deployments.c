@@ -80,13 +80,13 @@ static void showing_free(void *data)
 
 static void read_next_tail(struct request *request);
 
-static void on_tail(const struct client_answer *answer, void *data)
+static void on_tail(const struct client_response *answer, void *data)
 {
     struct request *request = data;
     if (g_steal_pointer(&request->call) == NULL) return; /* cancelled */
     const struct showing *showing = request->data;
     size_t size = MIN(answer->size, TAIL_BYTES);
-    if (answer->outcome == CLIENT_ANSWERED && answer->status == MHD_HTTP_OK) {
+    if (answer->outcome == CLIENT_RESPONDED && answer->status == MHD_HTTP_OK) {
         showing->message->failing[showing->asked - 1]->log_tail =
             g_utf8_make_valid(answer->body + answer->size - size, (gssize)size);
     }

@@ -147,9 +147,9 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
 
 /* The agent's answer has ended before anything of it was passed on. */
 static void answer_without_output(struct request *request, struct log_stream *log,
-                                  const struct client_answer *answer)
+                                  const struct client_response *answer)
 {
-    if (answer->outcome != CLIENT_ANSWERED) {
+    if (answer->outcome != CLIENT_RESPONDED) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the agent cannot be reached: %s",
                          answer->error);
     } else if (answer->status != MHD_HTTP_OK && answer->status != MHD_HTTP_NOT_FOUND) {
@@ -172,7 +172,7 @@ static bool has_agent(const struct node_record *node)
     return node != NULL && node->registration->http != NULL && *node->registration->http != '\0';
 }
 
-static void log_done(const struct client_answer *answer, void *data)
+static void log_done(const struct client_response *answer, void *data)
 {
     struct request *request = data;
     struct log_stream *log = request->data;
@@ -183,7 +183,7 @@ static void log_done(const struct client_answer *answer, void *data)
         answer_without_output(request, log, answer);
         return;
     }
-    log->lost = answer->outcome != CLIENT_ANSWERED;
+    log->lost = answer->outcome != CLIENT_RESPONDED;
     if (log->line->len > 0) append_line(log);
     if (log->follows_epochs) {
         log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;

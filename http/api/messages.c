@@ -212,7 +212,7 @@ static void fail_all(struct batch *batch, const char *status, enum fault_code co
         fail(batch->delivery, batch->members->pdata[i], status, code, "%s", detail);
 }
 
-static void take_answer(struct batch *batch, const struct client_answer *answer)
+static void take_answer(struct batch *batch, const struct client_response *answer)
 {
     struct json_text whole = {answer->body, answer->size}, replies;
     struct fault fault = {.code = FAULT_NONE};
@@ -232,7 +232,7 @@ static void take_answer(struct batch *batch, const struct client_answer *answer)
     cJSON_Delete(tree);
 }
 
-static void fail_broken(struct batch *batch, const struct client_answer *answer)
+static void fail_broken(struct batch *batch, const struct client_response *answer)
 {
     const struct delivery *delivery = batch->delivery;
     uint64_t passed_ms = http_thread_now_ms(delivery->request->thread) - delivery->started_ms;
@@ -253,14 +253,14 @@ static void fail_broken(struct batch *batch, const struct client_answer *answer)
     }
 }
 
-static void batch_done(const struct client_answer *answer, void *data)
+static void batch_done(const struct client_response *answer, void *data)
 {
     struct batch *batch = data;
     struct delivery *delivery = batch->delivery;
 
     if (batch->call == NULL) return; /* cancelled */
     batch->call = NULL;
-    if (answer->outcome == CLIENT_ANSWERED) take_answer(batch, answer);
+    if (answer->outcome == CLIENT_RESPONDED) take_answer(batch, answer);
     else fail_broken(batch, answer);
     delivery->awaited--;
     if (delivery->awaited > 0) return;

@@ -356,12 +356,12 @@ static void refuse_unknown(struct request *request, bool bootstrapped)
     gate_refuse(request, &fault);
 }
 
-static void on_leader_answer(const struct client_answer *answer, void *data)
+static void on_leader_answer(const struct client_response *answer, void *data)
 {
     struct request *request = data;
     if (request->call == NULL) return; /* the request has ended */
     request->call = NULL;
-    unsigned status = answer->outcome == CLIENT_ANSWERED ? answer->status : 0;
+    unsigned status = answer->outcome == CLIENT_RESPONDED ? answer->status : 0;
     request->caller.confirmed = status == MHD_HTTP_OK;
     if (status == MHD_HTTP_UNAUTHORIZED) refuse_unknown(request, true);
     else wait_ms(request, request->caller.confirmed ? LOOK_MS : 10 * LOOK_MS, look_up);

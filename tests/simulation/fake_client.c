@@ -13,7 +13,7 @@ struct client {
 struct client_call {
     gatomicrefcount references; /* the client's, the timer's, the request's */
     struct client *client;      /* NULL: it is over */
-    void (*done)(const struct client_answer *answer, void *data);
+    void (*done)(const struct client_response *answer, void *data);
     void *data;
 };
 
@@ -34,7 +34,7 @@ static void call_double(void *data)
     call_ref(data);
 }
 
-static void call_finish(struct client_call *call, const struct client_answer *answer)
+static void call_finish(struct client_call *call, const struct client_response *answer)
 {
     if (call->client == NULL) return;
     g_ptr_array_remove(call->client->calls, call);
@@ -54,7 +54,7 @@ struct client *client_open(uv_loop_t *loop, GError **error)
 
 void client_cancel(struct client_call *call)
 {
-    struct client_answer none = {.outcome = CLIENT_CANCELLED, .body = "", .error = "cancelled"};
+    struct client_response none = {.outcome = CLIENT_CANCELLED, .body = "", .error = "cancelled"};
     call_finish(call, &none);
 }
 
@@ -101,7 +101,7 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
 static void time_out(void *data)
 {
     struct client_call *call = data;
-    struct client_answer none = {
+    struct client_response none = {
         .outcome = CLIENT_BROKEN, .body = "", .error = "no answer in time"};
     call_finish(call, &none);
     call_unref(call);
@@ -116,7 +116,7 @@ static void hear(void *data)
 {
     const struct heard *heard = data;
     const struct answer *answer = heard->answer;
-    struct client_answer given = {.outcome = CLIENT_ANSWERED, .status = answer->status};
+    struct client_response given = {.outcome = CLIENT_RESPONDED, .status = answer->status};
     given.body = answer->text != NULL ? answer->text : "";
     given.size = strlen(given.body);
     if (answer->status == 0) {

@@ -118,12 +118,12 @@ static void on_own_copy(struct request *request, struct operation *operation)
     count_outcome(request, &((struct transfer *)request->data)->fault);
 }
 
-static void on_peer_copy(const struct client_answer *answer, void *data)
+static void on_peer_copy(const struct client_response *answer, void *data)
 {
     struct peer *peer = data;
     struct fault fault = {.code = FAULT_NONE};
     if (g_steal_pointer(&peer->call) == NULL) return; /* the round is over */
-    if (answer->outcome != CLIENT_ANSWERED) {
+    if (answer->outcome != CLIENT_RESPONDED) {
         fault_set(&fault, FAULT_UNAVAILABLE, "",
                   "server %" G_GUINT64_FORMAT " does not answer, so it has no copy of the blob; "
                   "'brood push --majority' or ?majority does without it",

@@ -86,7 +86,7 @@ static void conclude(struct request *request)
     response_fault(request, &fault);
 }
 
-static void read_list(struct holder *holder, const struct client_answer *answer)
+static void read_list(struct holder *holder, const struct client_response *answer)
 {
     cJSON *list = json_parse(answer->body, answer->size, NULL);
     const cJSON *items = cJSON_GetObjectItem(list, "items"), *blob = NULL;
@@ -101,12 +101,12 @@ static void read_list(struct holder *holder, const struct client_answer *answer)
     cJSON_Delete(list);
 }
 
-static void on_answer(const struct client_answer *answer, void *data)
+static void on_answer(const struct client_response *answer, void *data)
 {
     struct holder *holder = data;
     if (g_steal_pointer(&holder->call) == NULL) return; /* the request has ended */
     struct removal *removal = holder->request->data;
-    if (answer->outcome == CLIENT_ANSWERED && answer->status == MHD_HTTP_OK)
+    if (answer->outcome == CLIENT_RESPONDED && answer->status == MHD_HTTP_OK)
         read_list(holder, answer);
     if (++removal->answers == removal->count) conclude(holder->request);
 }

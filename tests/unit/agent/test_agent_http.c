@@ -85,10 +85,10 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
     return true;
 }
 
-static void on_done(const struct client_answer *answer, void *data)
+static void on_done(const struct client_response *answer, void *data)
 {
     struct got *got = data;
-    if (answer->outcome == CLIENT_ANSWERED) got->status = answer->status;
+    if (answer->outcome == CLIENT_RESPONDED) got->status = answer->status;
     got->done = true;
 }
 

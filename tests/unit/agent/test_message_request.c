@@ -83,10 +83,10 @@ static void tear_down(void)
         }                                                                                          \
     } while (0)
 
-static void on_done(const struct client_answer *answer, void *data)
+static void on_done(const struct client_response *answer, void *data)
 {
     struct got *got = data;
-    if (answer->outcome == CLIENT_ANSWERED) {
+    if (answer->outcome == CLIENT_RESPONDED) {
         got->status = answer->status;
         g_string_append_len(got->text, answer->body, (gssize)answer->size);
     }

@@ -26,7 +26,7 @@ struct seen {
     uv_timer_t timer;
 };
 
-static void on_done(const struct client_answer *answer, void *data)
+static void on_done(const struct client_response *answer, void *data)
 {
     struct seen *seen = data;
     seen->dones += 1;
@@ -131,7 +131,7 @@ START_TEST(an_answer_comes_whole)
     g_autofree char *url = url_of("/x?y=1");
     send_to(&seen, (struct client_request){.method = "GET", .on_header = on_header}, url);
     run_until_done(&seen, 1);
-    ck_assert_int_eq(seen.outcome, CLIENT_ANSWERED);
+    ck_assert_int_eq(seen.outcome, CLIENT_RESPONDED);
     ck_assert_uint_eq(seen.status, 200);
     ck_assert_str_eq(seen.body, "GET /x [] ");
     ck_assert_str_eq(seen.index, "17");
@@ -147,7 +147,7 @@ START_TEST(any_status_is_an_answer)
     g_autofree char *url = url_of("/missing");
     send_to(&seen, (struct client_request){.method = "GET"}, url);
     run_until_done(&seen, 1);
-    ck_assert_int_eq(seen.outcome, CLIENT_ANSWERED);
+    ck_assert_int_eq(seen.outcome, CLIENT_RESPONDED);
     ck_assert_uint_eq(seen.status, 404);
     ck_assert_str_eq(seen.body, "no such thing");
     seen_close(&seen);
@@ -181,7 +181,7 @@ START_TEST(methods_and_bodies_arrive_as_they_are)
                                     .headers = headers},
             url);
     run_until_done(&seen, 1);
-    ck_assert_int_eq(seen.outcome, CLIENT_ANSWERED);
+    ck_assert_int_eq(seen.outcome, CLIENT_RESPONDED);
     ck_assert_str_eq(seen.body, exchanges[_i].expected);
     seen_close(&seen);
 }
@@ -315,7 +315,7 @@ START_TEST(a_write_whose_kept_connection_breaks_is_not_sent_again)
     g_autofree char *url = g_strdup_printf("http://127.0.0.1:%u/", its_port);
     send_to(&seen, (struct client_request){.method = "GET"}, url);
     run_until_done(&seen, 1);
-    ck_assert_int_eq(seen.outcome, CLIENT_ANSWERED);
+    ck_assert_int_eq(seen.outcome, CLIENT_RESPONDED);
     seen.dones = 0;
     send_to(&seen, (struct client_request){.method = "POST", .body = "x", .body_size = 1}, url);
     run_until_done(&seen, 1);
@@ -336,7 +336,7 @@ START_TEST(a_stream_comes_in_parts_and_may_be_paused)
             (struct client_request){.method = "GET", .on_body = on_body, .on_header = on_header},
             url);
     run_until_done(&seen, 1);
-    ck_assert_int_eq(seen.outcome, CLIENT_ANSWERED);
+    ck_assert_int_eq(seen.outcome, CLIENT_RESPONDED);
     ck_assert_uint_ge(seen.pauses, 10);
     ck_assert_str_eq(seen.body, "");
     ck_assert_uint_eq(seen.stream->len, HTTP_PEER_LONG_BODY);
@@ -405,10 +405,10 @@ START_TEST(closing_cancels_what_is_under_way)
 }
 END_TEST
 
-static void send_next(const struct client_answer *answer, void *data)
+static void send_next(const struct client_response *answer, void *data)
 {
     struct seen *seen = data;
-    ck_assert_int_eq(answer->outcome, CLIENT_ANSWERED);
+    ck_assert_int_eq(answer->outcome, CLIENT_RESPONDED);
     seen->dones += 1;
     if (seen->sent >= 200) return;
     seen->sent += 1;
@@ -431,7 +431,7 @@ START_TEST(done_may_send_the_next_request)
 }
 END_TEST
 
-static void close_client(const struct client_answer *answer, void *data)
+static void close_client(const struct client_response *answer, void *data)
 {
     (void)answer;
     struct seen *seen = data;

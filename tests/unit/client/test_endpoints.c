@@ -79,8 +79,8 @@ END_TEST
 START_TEST(the_current_one_stays_while_it_answers)
 {
     struct endpoints *endpoints = endpoints_new("a:1,b:1");
-    endpoints_answered(endpoints);
-    endpoints_answered(endpoints);
+    endpoints_succeeded(endpoints);
+    endpoints_succeeded(endpoints);
     ck_assert_str_eq(endpoints_current(endpoints), "http://a:1");
     endpoints_free(endpoints);
 }
@@ -96,7 +96,7 @@ START_TEST(a_failure_moves_on_at_once_and_a_whole_round_waits)
         ck_assert_uint_eq(endpoints_failed(endpoints), waits[i]);
         ck_assert_str_eq(endpoints_current(endpoints), "http://a:1");
     }
-    endpoints_answered(endpoints);
+    endpoints_succeeded(endpoints);
     endpoints_failed(endpoints);
     endpoints_failed(endpoints);
     ck_assert_uint_eq(endpoints_failed(endpoints), 100);
@@ -137,7 +137,7 @@ START_TEST(those_that_were_given_are_asked_again_when_no_other_answers)
     endpoints_failed(endpoints);
     endpoints_failed(endpoints);
     ck_assert_str_eq(endpoints_current(endpoints), "http://a:1");
-    endpoints_answered(endpoints);
+    endpoints_succeeded(endpoints);
     endpoints_update(endpoints, (const char *const[]){"a:1", "d:1"}, 2);
     ck_assert_str_eq(endpoints_second(endpoints), "http://d:1");
     endpoints_free(endpoints);
@@ -163,7 +163,7 @@ START_TEST(a_leader_out_of_reach_costs_one_try_and_is_tried_rarely)
     endpoints_follow(endpoints, "stranger:1");
     for (unsigned i = 0; i <= ENDPOINTS_FOLLOW_AGAIN; i++) {
         ck_assert_str_eq(endpoints_current(endpoints), "http://c:1");
-        endpoints_answered(endpoints);
+        endpoints_succeeded(endpoints);
         endpoints_follow(endpoints, "a:1");
         if (i % ENDPOINTS_FOLLOW_AGAIN != 0) continue;
         ck_assert_str_eq(endpoints_current(endpoints), "http://a:1");

@@ -40,7 +40,7 @@ static void on_other(uv_async_t *other)
     uv_close((uv_handle_t *)other, NULL);
 }
 
-static void on_done(const struct client_answer *answer, void *data)
+static void on_done(const struct client_response *answer, void *data)
 {
     (void)answer, (void)data;
 }
