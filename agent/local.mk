@@ -53,7 +53,7 @@ agent_libagent_a_SOURCES = \
 	agent/messages/channel.c agent/messages/channel.h \
 	agent/messages/handoff.c \
 	agent/messages/message_request.c agent/messages/message_request.h \
-	agent/session/exchange.c agent/session/exchange.h \
+	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/renewer.c agent/session/renewer.h \
 	agent/session/session.c agent/session/session.h \
 	agent/session/stuck.c agent/session/stuck.h \
@@ -70,4 +70,4 @@ agent_libagent_a_SOURCES = \
 	agent/store/store.c agent/store/store.h
 # A health command starts as its child does.
 agent_libagent_a_SOURCES += warden/kernel/spawn.c
-AGENT_LIBS = agent/libagent.a $(MODEL_LIBS) $(CLIENT_LIBS) $(MHD_LIBS)
+AGENT_LIBS = agent/libagent.a $(CLIENT_LIBS) $(MHD_LIBS)

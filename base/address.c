@@ -31,23 +31,29 @@ bool address_split(const char *address, char host[ADDRESS_HOST_SIZE], char port[
     return true;
 }
 
+/* Does not allocate: it runs for every HTTP request. */
 static bool is_dotted_quad_of_127(const char *host)
 {
-    g_auto(GStrv) parts = g_strsplit(host, ".", -1);
-    if (g_strv_length(parts) != 4 || strcmp(parts[0], "127") != 0) return false;
-    for (int i = 1; i < 4; i++) {
-        size_t size = strlen(parts[i]);
-        if (size == 0 || size > 3 || strspn(parts[i], "0123456789") != size) return false;
+    if (strncmp(host, "127", 3) != 0) return false;
+    const char *rest = host + 3;
+    for (int part = 0; part < 3; part++) {
+        size_t size = *rest == '.' ? strspn(rest + 1, "0123456789") : 0;
+        if (size == 0 || size > 3) return false;
+        rest += 1 + size;
     }
-    return true;
+    return *rest == '\0';
+}
+
+bool address_host_is_loopback(const char *host)
+{
+    return strcmp(host, "localhost") == 0 || strcmp(host, "::1") == 0 ||
+           is_dotted_quad_of_127(host);
 }
 
 bool address_is_loopback(const char *address)
 {
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
-    return address_split(address, host, port) &&
-           (strcmp(host, "localhost") == 0 || strcmp(host, "::1") == 0 ||
-            is_dotted_quad_of_127(host));
+    return address_split(address, host, port) && address_host_is_loopback(host);
 }
 
 bool address_is_host(const char *host, size_t size)

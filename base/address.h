@@ -13,7 +13,10 @@
 /* The two parts, the host without its brackets. False: it is not of that form. */
 bool address_split(const char *address, char host[ADDRESS_HOST_SIZE], char port[ADDRESS_PORT_SIZE]);
 
-/* Reached from this machine alone: 127.x.x.x, ::1 or "localhost". */
+/* Whether `host` (no port, no brackets) is reachable from this machine only: 127.x.x.x, ::1 or
+ * "localhost". */
+bool address_host_is_loopback(const char *host);
+/* The same for a host:port; false if it is malformed. */
 bool address_is_loopback(const char *address);
 
 /* The port, 1 to 65535, that `text` spells in decimal; 0 if it is not one. */

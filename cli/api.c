@@ -2,7 +2,7 @@
 #include "base/message.h"
 #include "cli/command.h"
 #include "cli/token_lookup.h"
-#include "client/client.h"
+#include "client/call.h"
 #include "client/endpoints.h"
 #include "model/json/json.h"
 #include <stdio.h>
@@ -29,6 +29,7 @@ struct api {
 
 /* One try at one server. */
 struct attempt {
+    const struct api *api;
     struct reply *reply;
     enum client_outcome outcome;
     bool done;
@@ -37,8 +38,6 @@ struct attempt {
     void *data;
     bool begun;    /* a successful answer began, from this or an earlier server */
     bool streamed; /* bytes of it have been passed on */
-    GByteArray *problem;
-    char *error;
 };
 
 int64_t monotonic_ms(void)
@@ -190,66 +189,50 @@ static void api_sleep(struct api *api, uint64_t ms)
 
 /* ---------------------------------------------------------------- one try */
 
-static void on_header(struct client_call *call, const char *line, void *data)
+static void on_body(const char *bytes, size_t size, void *data)
 {
     struct attempt *attempt = data;
-    static const char name[] = "X-Brood-Index:";
-    if (g_ascii_strncasecmp(line, name, sizeof name - 1) == 0) {
-        attempt->reply->index = g_ascii_strtoull(line + sizeof name - 1, NULL, 10);
-        attempt->begun = attempt->begun || client_call_status(call) < 400;
-    }
-}
-
-static bool on_body(struct client_call *call, const char *bytes, size_t size, void *data)
-{
-    struct attempt *attempt = data;
-    if (client_call_status(call) < 300) {
-        attempt->streamed = true;
-        attempt->on_bytes(bytes, size, attempt->data);
-    } else if (attempt->problem->len + size < 1024 * 1024) {
-        g_byte_array_append(attempt->problem, (const guint8 *)bytes, (guint)size);
-    }
-    return true;
-}
-
-static void on_done(const struct client_response *answer, void *data)
-{
-    struct attempt *attempt = data;
-    attempt->done = true;
-    attempt->outcome = answer->outcome;
-    attempt->reply->status = answer->status;
-    attempt->error = g_strdup(answer->error);
-    bool streaming = attempt->problem != NULL;
-    const char *body = streaming ? (const char *)attempt->problem->data : answer->body;
-    size_t size = streaming ? attempt->problem->len : answer->size;
-    attempt->reply->body = g_strndup(body == NULL ? "" : body, size);
-    attempt->reply->size = size;
+    attempt->streamed = true;
+    attempt->on_bytes(bytes, size, attempt->data);
 }
 
 char *problem_sentence(const struct reply *reply, const char *field)
 {
-    const char *code = json_text(reply->json, "code"), *detail = json_text(reply->json, "detail");
-    if (detail == NULL || *detail == '\0') detail = json_text(reply->json, "title");
-    if (detail == NULL || code == NULL)
+    const struct call_problem problem = call_problem_read(reply->json);
+    if (problem.detail == NULL || problem.code == NULL)
         return g_strdup_printf("the server answered with status %u", reply->status);
-    if (field == NULL || *field == '\0') return g_strdup_printf("%s (%s)", detail, code);
-    return g_strdup_printf("%s (%s, field %s)", detail, code, field);
+    if (field == NULL || *field == '\0')
+        return g_strdup_printf("%s (%s)", problem.detail, problem.code);
+    return g_strdup_printf("%s (%s, field %s)", problem.detail, problem.code, field);
 }
 
-/* Reads the answer's body, and what it means for the exit code. */
-static void reply_conclude(const struct api *api, struct reply *reply,
-                           const struct attempt *attempt, const char *url)
+static char *describe_transport_error(const struct attempt *attempt,
+                                      const struct call_response *response)
 {
-    if (attempt->outcome != CLIENT_RESPONDED) {
-        bool unreachable = attempt->outcome == CLIENT_UNREACHABLE;
-        const char *doubt = attempt->reads ? "" : ", so it is not known whether it was done";
+    if (response->outcome == CLIENT_UNREACHABLE) {
+        const char *hint =
+            attempt->api->by_default ? "; -s URL or BROOD_ADDR says where a server is" : "";
+        return g_strdup_printf("cannot reach %s: %s%s", response->server, response->error, hint);
+    }
+    const char *doubt = attempt->reads ? "" : ", so it is not known whether it was done";
+    return g_strdup_printf("no answer from %s%s: %s", response->server, doubt, response->error);
+}
+
+/* Copies the response, and derives the exit code and the error message. */
+static void on_done(struct call_response *response, void *data)
+{
+    struct attempt *attempt = data;
+    struct reply *reply = attempt->reply;
+    attempt->done = true;
+    attempt->outcome = response->outcome;
+    attempt->begun = attempt->begun || response->begun;
+    reply->status = response->status;
+    reply->index = response->index;
+    reply->body = g_strndup(response->body, response->size);
+    reply->size = response->size;
+    if (response->outcome != CLIENT_RESPONDED) {
         reply->exit_code = EXIT_NO_SERVER;
-        reply->error =
-            unreachable
-                ? g_strdup_printf("cannot reach %s: %s%s", url, attempt->error,
-                                  api->by_default ? "; -s URL or BROOD_ADDR says where a server is"
-                                                  : "")
-                : g_strdup_printf("no answer from %s%s: %s", url, doubt, attempt->error);
+        reply->error = describe_transport_error(attempt, response);
         return;
     }
     if (reply->size > 0) reply->json = cJSON_ParseWithLength(reply->body, reply->size);
@@ -257,21 +240,21 @@ static void reply_conclude(const struct api *api, struct reply *reply,
         reply->exit_code = EXIT_DONE;
         return;
     }
-    reply->exit_code = exit_code_of_problem(json_text(reply->json, "code"), reply->status);
-    reply->error = problem_sentence(reply, json_text(reply->json, "field"));
-    if (json_is(reply->json, "code", "no_leader")) {
+    reply->exit_code = exit_code_of_problem(response->problem.code, reply->status);
+    reply->error = problem_sentence(reply, response->problem.field);
+    if (call_failed_with(response, FAULT_NO_LEADER)) {
         g_autofree char *sentence = g_steal_pointer(&reply->error);
-        reply->error = g_strdup_printf("%s answers: %s", url, sentence);
+        reply->error = g_strdup_printf("%s answers: %s", response->server, sentence);
     }
 }
 
 static void attempt_begin(struct api *api, const char *server, const struct question *question,
                           struct attempt *attempt, struct reply *reply)
 {
-    g_autofree char *url = g_strconcat(server, question->path, NULL);
-    struct client_request request = {
+    const struct call_request request = {
         .method = question->method,
-        .url = url,
+        .server = server,
+        .path = question->path,
         .headers = question->headers,
         .body = question->body,
         .file = question->file,
@@ -280,33 +263,28 @@ static void attempt_begin(struct api *api, const char *server, const struct ques
         .timeout_ms = within_limit(api, question->wait_ms +
                                             (attempt->on_bytes == NULL ? ANSWER_LIMIT_MS : 0)),
         .data = attempt,
-        .on_header = on_header,
         .on_body = attempt->on_bytes == NULL ? NULL : on_body,
         .done = on_done,
     };
     reply_clear(reply);
+    attempt->api = api;
     attempt->reply = reply;
     attempt->done = false;
     attempt->reads = strcmp(question->method, "GET") == 0;
-    attempt->problem = attempt->on_bytes == NULL ? NULL : g_byte_array_new();
-    client_send(api->client, &request);
+    call_send(api->client, &request);
 }
 
-static void attempt_await(struct api *api, const char *server, struct attempt *attempt)
+static void attempt_await(struct api *api, const struct attempt *attempt)
 {
     while (!attempt->done)
         uv_run(&api->loop, UV_RUN_ONCE);
-    reply_conclude(api, attempt->reply, attempt, server);
-    g_clear_pointer(&attempt->problem, g_byte_array_unref);
-    g_clear_pointer(&attempt->error, g_free);
 }
 
 static void api_try(struct api *api, const struct question *question, struct attempt *attempt,
                     struct reply *reply)
 {
-    const char *server = endpoints_current(api->endpoints);
-    attempt_begin(api, server, question, attempt, reply);
-    attempt_await(api, server, attempt);
+    attempt_begin(api, endpoints_current(api->endpoints), question, attempt, reply);
+    attempt_await(api, attempt);
 }
 
 void api_get_each(struct api *api, const char *const *servers, size_t count, const char *path,
@@ -317,7 +295,7 @@ void api_get_each(struct api *api, const char *const *servers, size_t count, con
     for (size_t i = 0; i < count; i++)
         attempt_begin(api, servers[i], &question, &attempts[i], &replies[i]);
     for (size_t i = 0; i < count; i++)
-        attempt_await(api, servers[i], &attempts[i]);
+        attempt_await(api, &attempts[i]);
     g_free(attempts);
 }
 
@@ -339,13 +317,14 @@ static bool is_repeatable(const struct question *question)
 static bool is_unknown(const struct attempt *attempt, const struct reply *reply)
 {
     if (attempt->outcome != CLIENT_RESPONDED) return attempt->outcome != CLIENT_UNREACHABLE;
-    return json_is(reply->json, "code", "unknown_outcome");
+    return g_strcmp0(call_problem_read(reply->json).code, "unknown_outcome") == 0;
 }
 
 /* A conflict that will clear by itself. */
 static bool is_in_the_way(const struct question *question, const struct reply *reply)
 {
-    return question->awaits_room && reply->status == 409 && json_true(reply->json, "retryable");
+    return question->awaits_room && reply->status == 409 &&
+           call_problem_read(reply->json).retryable;
 }
 
 /* What a failed try says about asking again. */
@@ -354,7 +333,7 @@ static bool is_worth_another_try(const struct question *question, const struct a
 {
     if (attempt->streamed) return false;
     if (attempt->outcome == CLIENT_UNREACHABLE || is_in_the_way(question, reply)) return true;
-    const char *code = json_text(reply->json, "code");
+    const char *code = call_problem_read(reply->json).code;
     if (question->once) return code != NULL && strcmp(code, "no_leader") == 0;
     if (is_unknown(attempt, reply)) return is_repeatable(question);
     return reply->status >= 500 && problem_is_of_server(code, reply->status);
@@ -453,10 +432,8 @@ bool reply_decode_cluster(struct reply *reply)
     g_assert(reply->cluster == NULL);
     if (reply->exit_code != EXIT_DONE) return false;
     struct fault fault;
-    /* An earlier release may cut an alarm's text within a character. */
-    g_autofree char *text = g_utf8_make_valid(reply->body, -1);
-    reply->cluster = (Brood__Cluster *)json_decode_tolerant(&brood__cluster__descriptor, text,
-                                                            strlen(text), &fault);
+    reply->cluster = (Brood__Cluster *)json_decode_tolerant(
+        &brood__cluster__descriptor, reply->body, strlen(reply->body), &fault);
     if (reply->cluster != NULL) return true;
     reply->exit_code = EXIT_FAILED;
     reply->error = g_strdup_printf("the server's answer is not understood: %s", fault.detail);
@@ -469,22 +446,11 @@ bool api_get_cluster(struct api *api, bool stale, struct reply *reply)
     return reply_decode_cluster(reply);
 }
 
-static bool is_of_this_machine(const char *address)
-{
-    return strstr(address, "127.0.0.1:") != NULL || strstr(address, "localhost:") != NULL ||
-           strstr(address, "[::1]:") != NULL;
-}
-
 void api_learn_servers(struct api *api)
 {
     reply_autoclear struct reply reply = {0};
-    bool here = is_of_this_machine(endpoints_current(api->endpoints));
-    if (!api_get_cluster(api, true, &reply)) return; /* the given servers remain */
-    for (size_t i = 0; i < reply.cluster->n_servers; i++) {
-        const char *http = reply.cluster->servers[i]->http;
-        /* Another machine's loopback address would lead to this one. */
-        if (here || !is_of_this_machine(http)) endpoints_add(api->endpoints, http);
-    }
+    if (api_get_cluster(api, true, &reply)) /* otherwise the given servers remain */
+        endpoints_learn(api->endpoints, endpoints_current(api->endpoints), reply.cluster);
 }
 
 void api_stream(struct api *api, const struct question *question,

@@ -1,4 +1,5 @@
 #include "client/endpoints.h"
+#include "base/address.h"
 #include "base/hash.h"
 #include <glib.h>
 #include <string.h>
@@ -105,10 +106,16 @@ void endpoints_free(struct endpoints *endpoints)
     g_free(endpoints);
 }
 
-void endpoints_add(struct endpoints *endpoints, const char *address)
+void endpoints_learn(struct endpoints *endpoints, const char *source, const Brood__Cluster *cluster)
 {
-    char *url = url_of(endpoints->scheme, address);
-    if (url != NULL) add_url(endpoints->urls, url);
+    g_assert(g_str_has_prefix(source, endpoints->scheme));
+    bool source_is_loopback = address_is_loopback(source + strlen(endpoints->scheme));
+    for (size_t i = 0; i < cluster->n_servers; i++) {
+        const char *address = cluster->servers[i]->http;
+        if (address == NULL || (address_is_loopback(address) && !source_is_loopback)) continue;
+        char *url = url_of(endpoints->scheme, address);
+        if (url != NULL) add_url(endpoints->urls, url);
+    }
 }
 
 /* ---------------------------------------------------------------- spreading */

@@ -5,6 +5,7 @@
 #ifndef BROOD_CLIENT_ENDPOINTS_H
 #define BROOD_CLIENT_ENDPOINTS_H
 
+#include "model/brood.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -36,8 +37,11 @@ void endpoints_select(struct endpoints *endpoints, const char *url);
  * client itself is tried again only at every ENDPOINTS_FOLLOW_AGAIN-th call. */
 #define ENDPOINTS_FOLLOW_AGAIN 30
 void endpoints_follow(struct endpoints *endpoints, const char *leader);
-/* Appends an address, unless it is malformed or already there. */
-void endpoints_add(struct endpoints *endpoints, const char *address);
+/* Appends the servers of `cluster`, the response of `source` (a URL from endpoints_current) to
+ * GET /v1/cluster. Skips known and malformed addresses. Also skips loopback addresses unless
+ * `source` is one: they belong to another machine, and would lead to this one. */
+void endpoints_learn(struct endpoints *endpoints, const char *source,
+                     const Brood__Cluster *cluster);
 /* Picks the current address by hashing `who`, now and whenever the list changes. Many clients then
  * spread over the servers, and a new server takes over only its share. */
 void endpoints_spread(struct endpoints *endpoints, const char *who);

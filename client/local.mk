@@ -1,6 +1,7 @@
-# client: HTTP requests on a uv loop, and which server to ask.
+# client: HTTP requests on a uv loop, API calls on top of them, and the choice of a server.
 noinst_LIBRARIES += client/libclient.a
 client_libclient_a_SOURCES = \
+	client/call.c client/call.h \
 	client/client.c client/client.h \
 	client/curl_tls.c client/curl_tls.h \
 	client/download.c client/download.h \
@@ -8,4 +9,4 @@ client_libclient_a_SOURCES = \
 	client/kept_sockets.c client/kept_sockets.h \
 	client/summed_file.c client/summed_file.h \
 	client/endpoints.c client/endpoints.h
-CLIENT_LIBS = client/libclient.a $(TLS_LIBS) $(CURL_LIBS) $(UV_LIBS)
+CLIENT_LIBS = client/libclient.a $(MODEL_LIBS) $(TLS_LIBS) $(CURL_LIBS) $(UV_LIBS)

@@ -6,4 +6,4 @@ discovery_libdiscovery_a_SOURCES = \
 	discovery/decide/template.c discovery/decide/template.h \
 	discovery/dns_server.c discovery/dns_server.h \
 	discovery/view.c discovery/view.h
-DISCOVERY_LIBS = discovery/libdiscovery.a $(CLIENT_LIBS) $(MODEL_LIBS) $(LDNS_LIBS)
+DISCOVERY_LIBS = discovery/libdiscovery.a $(CLIENT_LIBS) $(LDNS_LIBS)

@@ -1,6 +1,6 @@
 #include "discovery/view.h"
-#include "base/address.h"
 #include "base/message.h"
+#include "client/call.h"
 #include "model/json/json.h"
 #include "model/json/json_tree.h"
 #include "model/limits.h"
@@ -24,6 +24,12 @@
 
 enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_CLUSTER };
 
+static const ProtobufCMessageDescriptor *const response_types[] = {
+    [WATCH_NAME] = &brood__name__descriptor,
+    [WATCH_GROUP] = NULL, /* a page is not in the schema: see read_page */
+    [WATCH_CLUSTER] = &brood__cluster__descriptor,
+};
+
 struct watch {
     struct view *view;
     enum watch_kind kind;
@@ -39,11 +45,9 @@ struct watch {
     uint64_t index;   /* to wait for a change after; 0: do not wait */
 
     struct client_call *call;
-    char *server;            /* that is being asked */
-    uint64_t answered_index; /* of its answer */
-    bool is_out_of_touch;    /* that server has no leader, by the same answer */
-    GPtrArray *gathered;     /* Brood__Name, from the pages so far */
-    char *cursor;            /* of the next page; NULL: the first */
+    char *server;        /* that is being asked */
+    GPtrArray *gathered; /* Brood__Name, from the pages so far */
+    char *cursor;        /* of the next page; NULL: the first */
 };
 
 struct view {
@@ -126,66 +130,69 @@ static void watch_close(void *data)
 
 /* ---------------------------------------------------------------- answers */
 
-static void *decode(const ProtobufCMessageDescriptor *type, const cJSON *object)
+/* Takes ownership of `member`, which may be NULL. Returns false if it is malformed. */
+static bool add_member(struct watch *watch, Brood__Name *member)
+{
+    bool valid = member != NULL && member->name != NULL;
+    /* On a silent node a child is `unknown`, long before the lease ends. */
+    if (valid && member->state == BROOD__CHILD_STATE__RUNNING && member->ready &&
+        member->address != NULL)
+        g_ptr_array_add(watch->gathered, member);
+    else message_free(member);
+    return valid;
+}
+
+static Brood__Name *decode_member(const cJSON *object)
 {
     g_autofree char *text = cJSON_PrintUnformatted(object);
-    return text != NULL ? json_decode_tolerant(type, text, strlen(text), NULL) : NULL;
+    if (text == NULL) return NULL;
+    return (Brood__Name *)json_decode_tolerant(&brood__name__descriptor, text, strlen(text), NULL);
 }
 
-static bool read_member(struct watch *watch, const cJSON *object)
+static bool read_page(struct watch *watch, const struct call_response *response)
 {
-    message_autofree Brood__Name *member = decode(&brood__name__descriptor, object);
-    if (member == NULL || member->name == NULL) return false;
-    /* On a silent node a child is `unknown`, long before the lease ends. */
-    if (member->state == BROOD__CHILD_STATE__RUNNING && member->ready && member->address != NULL)
-        g_ptr_array_add(watch->gathered, g_steal_pointer(&member));
-    return true;
-}
-
-static bool read_page(struct watch *watch, const cJSON *page)
-{
+    g_autoptr(cJSON) page = json_parse(response->body, response->size, NULL);
     const cJSON *members = json_member(page, "members");
+    const char *cursor = json_text(page, "next_cursor");
     if (!cJSON_IsArray(members)) return false;
     for (const cJSON *member = members->child; member != NULL; member = member->next)
-        if (!read_member(watch, member)) return false;
-    const char *cursor = json_text(page, "next_cursor");
+        if (!add_member(watch, decode_member(member))) return false;
     if (cursor != NULL) watch->cursor = g_uri_escape_string(cursor, NULL, FALSE);
     return true;
 }
 
-static bool read_cluster(struct watch *watch, const cJSON *object)
+static bool read_cluster(struct watch *watch, const Brood__Cluster *cluster)
 {
-    message_autofree Brood__Cluster *cluster = decode(&brood__cluster__descriptor, object);
     if (cluster == NULL) return false;
     watch->view->lease_ms = cluster->lease_ms;
-    /* Another machine's loopback address would lead to this one. */
-    bool here = address_is_loopback(strrchr(watch->server, '/') + 1);
-    for (size_t i = 0; i < cluster->n_servers; i++)
-        if (here || !address_is_loopback(cluster->servers[i]->http))
-            endpoints_add(watch->view->options.endpoints, cluster->servers[i]->http);
+    endpoints_learn(watch->view->options.endpoints, watch->server, cluster);
     return true;
 }
 
-/* False: it says nothing about the members, as a proxy's own 404 does. */
-static bool read_answer(struct watch *watch, unsigned status, const cJSON *body)
+static bool is_out_of_touch(const struct call_response *response)
 {
-    if (watch->answered_index == 0 || watch->is_out_of_touch) return false;
-    if (status != 200) return status == 403 || status == 404;
+    return response->leaderless || response->last_contact_ms > ANSWER_MS;
+}
+
+/* Returns false if the response is no evidence about the members, such as a proxy's own 404. */
+static bool read_response(struct watch *watch, struct call_response *response)
+{
+    if (response->index == 0 || is_out_of_touch(response)) return false;
+    if (response->status != 200) return response->status == 403 || response->status == 404;
     switch (watch->kind) {
-    case WATCH_NAME: return read_member(watch, body);
-    case WATCH_GROUP: return read_page(watch, body);
-    case WATCH_CLUSTER: return read_cluster(watch, body);
+    case WATCH_NAME: return add_member(watch, g_steal_pointer(&response->message));
+    case WATCH_GROUP: return read_page(watch, response);
+    case WATCH_CLUSTER: return read_cluster(watch, response->message);
     }
     return false;
 }
 
-static bool complain(struct watch *watch, const struct client_response *answer, const cJSON *body)
+static bool complain(struct watch *watch, const struct call_response *response)
 {
     struct view *view = watch->view;
     uint64_t now_ms = uv_now(view->options.loop);
-    const char *why =
-        answer->outcome != CLIENT_RESPONDED ? answer->error : json_text(body, "detail");
-    if (why == NULL && watch->is_out_of_touch) why = "this server has no leader";
+    const char *why = response->status == 0 ? response->error : response->problem.detail;
+    if (why == NULL && is_out_of_touch(response)) why = "this server has no leader";
     if (view->complained_ms != 0 && now_ms - view->complained_ms < COMPLAIN_MS) return false;
     view->complained_ms = now_ms;
     g_printerr("brood: %s%s: %s\n", watch->server, watch->path,
@@ -242,48 +249,25 @@ static void publish(struct watch *watch, unsigned status)
     if (watch->kind != WATCH_CLUSTER) view->options.heard(view->options.data);
 }
 
-static void on_answer(const struct client_response *answer, void *data)
+static void on_response(struct call_response *response, void *data)
 {
     struct watch *watch = data;
     watch->call = NULL;
-    if (answer->outcome == CLIENT_CANCELLED) return;
+    if (response->outcome == CLIENT_CANCELLED) return;
     /* The first page's index, so that a change between two pages ends the next wait at once. */
-    if (watch->cursor == NULL) watch->index = watch->answered_index;
+    if (watch->cursor == NULL) watch->index = response->index;
     g_clear_pointer(&watch->cursor, g_free);
-    cJSON *body = json_parse(answer->body, answer->size, NULL);
-    if (answer->outcome != CLIENT_RESPONDED || !read_answer(watch, answer->status, body)) {
-        watch->view->warned_away |= complain(watch, answer, body);
+    if (!read_response(watch, response)) {
+        watch->view->warned_away |= complain(watch, response);
         try_again(watch);
     } else if (watch->cursor != NULL) {
         uv_timer_start(&watch->timer, ask, 0, 0);
     } else {
-        if (answer->status == 403 && watch->members.outcome != MEMBERS_DENIED)
-            complain(watch, answer, body);
-        publish(watch, answer->status);
+        if (response->status == 403 && watch->members.outcome != MEMBERS_DENIED)
+            complain(watch, response);
+        publish(watch, response->status);
     }
     end_turn(watch);
-    cJSON_Delete(body);
-}
-
-/* NULL if the line is another header. */
-static const char *header_value(const char *line, const char *name)
-{
-    size_t size = strlen(name);
-    return g_ascii_strncasecmp(line, name, size) == 0 ? line + size + strspn(line + size, " ")
-                                                      : NULL;
-}
-
-static void on_header(struct client_call *call, const char *line, void *data)
-{
-    struct watch *watch = data;
-    (void)call;
-    const char *index = header_value(line, "X-Brood-Index:");
-    const char *leader = header_value(line, "X-Brood-Leader:");
-    const char *contact = header_value(line, "X-Brood-Last-Contact-Ms:");
-    if (index != NULL) watch->answered_index = g_ascii_strtoull(index, NULL, 10);
-    if ((leader != NULL && *leader == '\0') ||
-        (contact != NULL && g_ascii_strtoull(contact, NULL, 10) > ANSWER_MS))
-        watch->is_out_of_touch = true;
 }
 
 /* ---------------------------------------------------------------- queries */
@@ -316,21 +300,20 @@ static void ask(uv_timer_t *timer)
         watch->server = g_strdup(endpoints_current(view->options.endpoints));
     }
     uint64_t index = watch->cursor == NULL ? watch->index : 0;
-    g_autoptr(GString) url = g_string_new(watch->server);
-    g_string_append_printf(url, "%s?index=%" PRIu64 "&wait_ms=%d", watch->path, index, WAIT_MS);
+    g_autoptr(GString) path = g_string_new(watch->path);
+    g_string_append_printf(path, "?index=%" PRIu64 "&wait_ms=%d", index, WAIT_MS);
     /* The leader gives the first answer. From its index on, any server can wait for changes. */
-    if (index != 0) g_string_append(url, "&stale");
-    if (watch->kind == WATCH_GROUP) g_string_append_printf(url, "&limit=%d", LIMIT_LIST_MAX);
-    if (watch->cursor != NULL) g_string_append_printf(url, "&cursor=%s", watch->cursor);
-    const struct client_request request = {.method = "GET",
-                                           .url = url->str,
-                                           .timeout_ms = ANSWER_MS + (index != 0 ? WAIT_MS : 0),
-                                           .data = watch,
-                                           .on_header = on_header,
-                                           .done = on_answer};
-    watch->answered_index = 0;
-    watch->is_out_of_touch = false;
-    watch->call = client_send(view->options.client, &request);
+    if (index != 0) g_string_append(path, "&stale");
+    if (watch->kind == WATCH_GROUP) g_string_append_printf(path, "&limit=%d", LIMIT_LIST_MAX);
+    if (watch->cursor != NULL) g_string_append_printf(path, "&cursor=%s", watch->cursor);
+    const struct call_request request = {.method = "GET",
+                                         .server = watch->server,
+                                         .path = path->str,
+                                         .response_type = response_types[watch->kind],
+                                         .timeout_ms = ANSWER_MS + (index != 0 ? WAIT_MS : 0),
+                                         .data = watch,
+                                         .done = on_response};
+    watch->call = call_send(view->options.client, &request);
 }
 
 /* The watch that gives way to a new one, or NULL. */

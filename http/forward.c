@@ -43,15 +43,14 @@ static bool is_passed_on(const char *line)
     return false;
 }
 
-static void on_header(struct client_call *call, const char *line, void *data)
+static void on_header(const char *line, void *data)
 {
     struct forwarded *forwarded = ((struct request *)data)->data;
-    (void)call;
     if (forwarded != NULL && strchr(line, ':') != NULL && is_passed_on(line))
         g_ptr_array_add(forwarded->headers, g_strdup(line));
 }
 
-static void pass_on(struct request *request, const struct client_response *answer)
+static void pass_on(struct request *request, const struct call_response *answer)
 {
     struct forwarded *forwarded = request->data;
     struct MHD_Response *response =
@@ -72,22 +71,6 @@ static void free_forwarded(void *data)
     struct forwarded *forwarded = data;
     g_ptr_array_free(forwarded->headers, TRUE);
     g_free(forwarded);
-}
-
-/* For HERE_CAUGHT_UP: the leader was only asked for its revision. */
-static void show_here(struct request *request)
-{
-    static const char name[] = "X-Brood-Index:";
-    const struct forwarded *forwarded = request->data;
-    uint64_t revision = 0;
-
-    for (guint i = 0; i < forwarded->headers->len; i++) {
-        const char *line = forwarded->headers->pdata[i];
-        if (g_ascii_strncasecmp(line, name, strlen(name)) != 0) continue;
-        revision = g_ascii_strtoull(line + strlen(name), NULL, 10);
-    }
-    request_clear_data(request);
-    reading_reach(request, revision);
 }
 
 static void look_for_leader(struct request *request, enum wake_reason reason)
@@ -113,20 +96,13 @@ static bool wait_for_leader(struct request *request)
     return true;
 }
 
-/* The receiver was not the leader, so nothing has happened. */
-static bool is_no_leader(const struct client_response *answer)
-{
-    return answer->status == MHD_HTTP_SERVICE_UNAVAILABLE &&
-           strstr(answer->body, "\"no_leader\"") != NULL;
-}
-
 /* A blob is named by its content, so pushing it twice does no harm. */
 static bool is_repeatable(const struct request *request)
 {
     return request->method == HTTP_GET || request->route->receive != NULL;
 }
 
-static void forward_done(const struct client_response *answer, void *data)
+static void forward_done(struct call_response *answer, void *data)
 {
     struct request *request = data;
 
@@ -134,10 +110,15 @@ static void forward_done(const struct client_response *answer, void *data)
     request->call = NULL;
     switch (answer->outcome) {
     case CLIENT_RESPONDED:
-        if (is_no_leader(answer) && wait_for_leader(request)) break;
-        if (request->route->where == HERE_CAUGHT_UP && answer->status == MHD_HTTP_OK)
-            show_here(request);
-        else pass_on(request, answer);
+        /* With no_leader the receiver has done nothing, so any request may be repeated. */
+        if (call_failed_with(answer, FAULT_NO_LEADER) && wait_for_leader(request)) break;
+        if (request->route->where == HERE_CAUGHT_UP && answer->status == MHD_HTTP_OK) {
+            /* Only the leader's revision was requested: serve the request here. */
+            request_clear_data(request);
+            reading_reach(request, answer->index);
+        } else {
+            pass_on(request, answer);
+        }
         break;
     case CLIENT_UNREACHABLE:
         if (wait_for_leader(request)) break;
@@ -225,44 +206,41 @@ static void send_on(struct request *request, const char *leader)
     g_autoptr(GPtrArray) headers = headers_for_leader(request);
     const char *target =
         request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
-    g_autofree char *url =
-        g_strconcat(client_scheme(request->thread->client), "://", leader, target, NULL);
 
     forwarded->headers = g_ptr_array_new_with_free_func(g_free);
     forwarded->leader_id = http_thread_status(request->thread)->leader_id;
     request_set_data(request, forwarded, free_forwarded);
     request->waited = true;
     request->caller.audited = request->route->where != HERE_CAUGHT_UP; /* by the leader */
-    request->call = client_send(request->thread->client,
-                                &(struct client_request){
-                                    .method = http_method_name(request->method),
-                                    .url = url,
-                                    .headers = (const char *const *)headers->pdata,
-                                    .body = request->body == NULL ? NULL : request->body->str,
-                                    .body_size = request->body == NULL ? 0 : request->body->len,
-                                    .timeout_ms = longest_ms(request),
-                                    .data = request,
-                                    .on_header = on_header,
-                                    .done = forward_done,
-                                });
+    request->call = call_send(request->thread->client,
+                              &(struct call_request){
+                                  .method = http_method_name(request->method),
+                                  .server = leader,
+                                  .path = target,
+                                  .headers = (const char *const *)headers->pdata,
+                                  .body = request->body == NULL ? NULL : request->body->str,
+                                  .body_size = request->body == NULL ? 0 : request->body->len,
+                                  .timeout_ms = longest_ms(request),
+                                  .data = request,
+                                  .on_header = on_header,
+                                  .done = forward_done,
+                              });
 }
 
 bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
-                             void (*done)(const struct client_response *answer, void *request))
+                             void (*done)(struct call_response *response, void *request))
 {
     const struct server_status *status = http_thread_status(request->thread);
     if (!another_leads(request)) return false;
-    struct client *client = request->thread->client;
-    g_autofree char *url =
-        g_strdup_printf("%s://%s/v1/tokens/self", client_scheme(client), status->leader_http);
     g_autoptr(GPtrArray) headers = headers_for_leader(request);
-    request->call =
-        client_send(client, &(struct client_request){.method = "GET",
-                                                     .url = url,
-                                                     .headers = (const char *const *)headers->pdata,
-                                                     .timeout_ms = timeout_ms,
-                                                     .data = request,
-                                                     .done = done});
+    const struct call_request call = {.method = "GET",
+                                      .server = status->leader_http,
+                                      .path = "/v1/tokens/self",
+                                      .headers = (const char *const *)headers->pdata,
+                                      .timeout_ms = timeout_ms,
+                                      .data = request,
+                                      .done = done};
+    request->call = call_send(request->thread->client, &call);
     return true;
 }
 

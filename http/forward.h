@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_FORWARD_H
 #define BROOD_HTTP_FORWARD_H
 
-#include "client/client.h"
+#include "client/call.h"
 #include "http/request.h"
 
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"    /* by the client, before it was forwarded */
@@ -19,6 +19,6 @@ void forward_on_leader(struct http_thread *thread);
 /* Asks the leader for GET /v1/tokens/self with the request's token, as request->call. False: no
  * other server is known to lead. */
 bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
-                             void (*done)(const struct client_response *answer, void *request));
+                             void (*done)(struct call_response *response, void *request));
 
 #endif

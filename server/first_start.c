@@ -3,7 +3,7 @@
 #include "base/message.h"
 #include "base/random.h"
 #include "controlplane/decide/bootstrap.h"
-#include "server/ask_servers.h"
+#include "server/cluster_client.h"
 
 #define FIRST_START_ERROR g_quark_from_static_string("brood-first-start")
 #define ASK_MS 200
@@ -11,7 +11,7 @@
 #define LOG_MS 5000
 
 struct first_start {
-    struct asker asker;
+    struct cluster_client client;
     struct server_identity *identity;
     unsigned expect;
     char **addresses;
@@ -25,7 +25,7 @@ struct first_start {
 
 static bool log_is_due(struct first_start *start)
 {
-    uint64_t now_ms = uv_now(&start->asker.loop);
+    uint64_t now_ms = uv_now(&start->client.loop);
     if (now_ms < start->next_log_ms) return false;
     start->next_log_ms = now_ms + LOG_MS;
     return true;
@@ -55,18 +55,18 @@ static bool prepare_to_join(struct first_start *start)
     return self->token != NULL && server_identity_store(start->identity, &start->error);
 }
 
-static void on_added(const struct reply *reply, void *data)
+static void on_added(const struct call_response *response, void *data)
 {
     struct first_start *start = data;
-    if (reply->failure == NULL) {
+    if (response->error == NULL) {
         g_message("the cluster takes this server in");
-        asker_stop(&start->asker);
-    } else if (reply->refused) {
+        cluster_client_stop(&start->client);
+    } else if (cluster_client_is_rejection(response)) {
         g_set_error(&start->error, FIRST_START_ERROR, 0,
-                    "the cluster does not take this server in: %s", reply->failure);
-        asker_stop(&start->asker);
+                    "the cluster does not take this server in: %s", response->error);
+        cluster_client_stop(&start->client);
     } else if (log_is_due(start)) {
-        g_message("waiting until the cluster takes this server in: %s", reply->failure);
+        g_message("waiting until the cluster takes this server in: %s", response->error);
     }
 }
 
@@ -92,33 +92,33 @@ static bool decide(struct first_start *start)
     }
 }
 
-static void on_self(const struct reply *reply, void *data)
+static void on_self(const struct call_response *response, void *data)
 {
     struct first_start *start = data;
-    if (reply->failure == NULL) {
-        g_ptr_array_add(start->answers, message_copy(reply->message));
+    if (response->error == NULL) {
+        g_ptr_array_add(start->answers, message_copy(response->message));
     } else {
         g_string_append_printf(start->silent, "%s%s (%s)", start->silent->len > 0 ? ", " : "",
-                               reply->address, reply->failure);
+                               response->server, response->error);
     }
-    if (start->asker.pending == 0 && !decide(start)) asker_stop(&start->asker);
+    if (start->client.pending == 0 && !decide(start)) cluster_client_stop(&start->client);
 }
 
-static void on_round(void *data)
+static void on_tick(void *data)
 {
     struct first_start *start = data;
-    if (start->asker.pending > 0) return;
+    if (start->client.pending > 0) return;
     guint count = g_strv_length(start->addresses);
     if (start->joining) {
-        ask_server_to_add(&start->asker, start->addresses[start->attempts++ % count],
-                          start->identity->self, 0, on_added);
+        cluster_client_add_server(&start->client, start->addresses[start->attempts++ % count],
+                                  start->identity->self, 0, on_added);
         return;
     }
     g_ptr_array_set_size(start->answers, 0);
     g_string_truncate(start->silent, 0);
     for (guint i = 0; i < count; i++)
-        ask_server_self(&start->asker, start->addresses[i], on_self);
-    if (count == 0 && !decide(start)) asker_stop(&start->asker);
+        cluster_client_get_self(&start->client, start->addresses[i], on_self);
+    if (count == 0 && !decide(start)) cluster_client_stop(&start->client);
 }
 
 bool first_start_wait(struct server_identity *identity, unsigned expect, GError **error)
@@ -135,13 +135,13 @@ bool first_start_wait(struct server_identity *identity, unsigned expect, GError 
                                 .addresses = addresses,
                                 .answers = answers,
                                 .silent = silent};
-    start.asker = (struct asker){.round = on_round,
-                                 .data = &start,
-                                 .every_ms = ASK_MS,
-                                 .timeout_ms = ASK_TIMEOUT_MS,
-                                 .tls = identity->https};
-    bool done = asker_wait(&start.asker, &start.error);
-    if (start.asker.interrupted) g_message("stopping, before this server has taken part");
+    start.client = (struct cluster_client){.tick = on_tick,
+                                           .data = &start,
+                                           .interval_ms = ASK_MS,
+                                           .timeout_ms = ASK_TIMEOUT_MS,
+                                           .tls = identity->https};
+    bool done = cluster_client_wait(&start.client, &start.error);
+    if (start.client.interrupted) g_message("stopping, before this server has taken part");
     if (start.error == NULL) return done;
     g_propagate_error(error, start.error);
     return false;

@@ -1,7 +1,7 @@
 # server: the program `brood server`: its settings, how it enters and leaves its cluster, the order of its parts.
 noinst_LIBRARIES += server/libserver.a
 server_libserver_a_SOURCES = \
-	server/ask_servers.c server/ask_servers.h \
+	server/cluster_client.c server/cluster_client.h \
 	server/config.c server/config.h \
 	server/first_start.c server/first_start.h \
 	server/identity_file.c server/identity_file.h \

@@ -5,7 +5,7 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/peers/peer_credentials.h"
-#include "server/ask_servers.h"
+#include "server/cluster_client.h"
 #include <unistd.h>
 
 #define READMISSION_ERROR g_quark_from_static_string("brood-rejoin")
@@ -15,7 +15,7 @@
 #define REJOIN_FILE "rejoin.json"
 
 struct readmission {
-    struct asker asker;
+    struct cluster_client client;
     const char *data_dir, *damage;
     const Brood__ServerSelf *self;
     const struct peer_options *peers;
@@ -32,7 +32,7 @@ struct readmission {
 static void end(struct readmission *readmission, enum readmission_outcome outcome)
 {
     readmission->outcome = outcome;
-    asker_stop(&readmission->asker);
+    cluster_client_stop(&readmission->client);
 }
 
 /* On an error the wait ends. */
@@ -65,7 +65,7 @@ static Brood__Rejoin *resume_or_begin(const char *data_dir, uint64_t id, GError 
 /* Logs why it waits: when the reason changes, and every LOG_MS. */
 static void explain(struct readmission *readmission, const char *why)
 {
-    uint64_t now = uv_now(&readmission->asker.loop);
+    uint64_t now = uv_now(&readmission->client.loop);
     if (g_strcmp0(why, readmission->reason) == 0 && now < readmission->logged_ms + LOG_MS) return;
     if (g_strcmp0(why, readmission->reason) != 0) {
         g_autofree char *whole = g_strdup_printf(
@@ -98,12 +98,13 @@ static bool has_certificate(struct readmission *readmission)
     return false;
 }
 
-static void on_added(const struct reply *reply, void *data)
+static void on_added(const struct call_response *response, void *data)
 {
     struct readmission *readmission = data;
-    if (reply->failure != NULL) {
-        explain(readmission, reply->failure);
-        if (reply->refused) readmission->kept->asked_id = 0; /* another server has taken it */
+    if (response->error != NULL) {
+        explain(readmission, response->error);
+        if (cluster_client_is_rejection(response))
+            readmission->kept->asked_id = 0; /* another server has taken it */
         return;
     }
     g_autoptr(GDateTime) now = g_date_time_new_now_utc();
@@ -158,31 +159,31 @@ static bool should_ask(struct readmission *readmission, const Brood__Cluster *cl
     return has_certificate(readmission);
 }
 
-static void on_cluster(const struct reply *reply, void *data)
+static void on_cluster(const struct call_response *response, void *data)
 {
     struct readmission *readmission = data;
-    if (reply->failure != NULL) {
+    if (response->error != NULL) {
         g_autofree char *why =
-            reply->status > 200
-                ? g_strdup_printf("%s answers with status %u: no quorum, it seems", reply->address,
-                                  reply->status)
-                : g_strdup_printf("no answer from %s (%s)", reply->address, reply->failure);
+            response->status > 200
+                ? g_strdup_printf("%s answers with status %u: no quorum, it seems",
+                                  response->server, response->status)
+                : g_strdup_printf("no answer from %s (%s)", response->server, response->error);
         explain(readmission, why);
-    } else if (should_ask(readmission, reply->message)) {
+    } else if (should_ask(readmission, response->message)) {
         Brood__ServerSelf successor = *readmission->self;
         successor.id = readmission->kept->asked_id;
         successor.token = readmission->kept->token;
-        ask_server_to_add(&readmission->asker, reply->address, &successor, readmission->self->id,
-                          on_added);
+        cluster_client_add_server(&readmission->client, response->server, &successor,
+                                  readmission->self->id, on_added);
     }
 }
 
-static void on_round(void *data)
+static void on_tick(void *data)
 {
     struct readmission *readmission = data;
-    if (readmission->asker.pending > 0) return;
+    if (readmission->client.pending > 0) return;
     guint next = readmission->round++ % g_strv_length(readmission->addresses);
-    ask_server_cluster(&readmission->asker, readmission->addresses[next], on_cluster);
+    cluster_client_get_cluster(&readmission->client, readmission->addresses[next], on_cluster);
 }
 
 enum readmission_outcome readmission_wait(const struct server_identity *identity,
@@ -210,12 +211,12 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
                                       .board = board,
                                       .addresses = addresses,
                                       .kept = kept};
-    readmission.asker = (struct asker){.round = on_round,
-                                       .data = &readmission,
-                                       .every_ms = ASK_MS,
-                                       .timeout_ms = ASK_TIMEOUT_MS,
-                                       .tls = identity->https};
-    bool done = asker_wait(&readmission.asker, &readmission.error);
+    readmission.client = (struct cluster_client){.tick = on_tick,
+                                                 .data = &readmission,
+                                                 .interval_ms = ASK_MS,
+                                                 .timeout_ms = ASK_TIMEOUT_MS,
+                                                 .tls = identity->https};
+    bool done = cluster_client_wait(&readmission.client, &readmission.error);
     g_free(readmission.reason);
     if (readmission.error == NULL) return done ? readmission.outcome : READMISSION_STOPPED;
     g_propagate_error(error, readmission.error);

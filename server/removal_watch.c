@@ -3,7 +3,7 @@
 #include "controlplane/decide/bootstrap.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/tokens.h"
-#include "server/ask_servers.h"
+#include "server/cluster_client.h"
 
 #define ROUND_MS 500
 #define SILENCE_MS 3000 /* of the leader, before others are asked */
@@ -11,7 +11,7 @@
 #define RELEASE_PAUSE_ROUNDS 10
 
 struct removal_watch {
-    struct asker asker;
+    struct cluster_client client;
     pthread_t thread;
     struct server *server;
     struct controlplane *plane;
@@ -24,10 +24,10 @@ struct removal_watch {
     char *cluster_id;       /* NULL: to be learnt, from the state or from the others */
 };
 
-static void on_cluster(const struct reply *reply, void *data)
+static void on_cluster(const struct call_response *response, void *data)
 {
     struct removal_watch *watch = data;
-    const Brood__Cluster *cluster = reply->message;
+    const Brood__Cluster *cluster = response->message;
     if (cluster == NULL || cluster->leader == NULL || cluster->n_servers == 0) return;
     if (g_strcmp0(cluster->cluster_id, watch->cluster_id) != 0) return;
     for (size_t i = 0; i < cluster->n_servers; i++)
@@ -37,15 +37,15 @@ static void on_cluster(const struct reply *reply, void *data)
               "its place needs an empty directory and a new --id",
               watch->id, watch->cluster_id);
     server_end_removed(watch->server);
-    asker_stop(&watch->asker);
+    cluster_client_stop(&watch->client);
 }
 
 /* A server that was killed in its first moments has not stored its cluster's id. It takes that of
  * a server with the same first members. */
-static void on_self(const struct reply *reply, void *data)
+static void on_self(const struct call_response *response, void *data)
 {
     struct removal_watch *watch = data;
-    const Brood__ServerSelf *other = reply->message;
+    const Brood__ServerSelf *other = response->message;
     if (other == NULL || watch->cluster_id != NULL) return;
     g_autofree char *theirs = bootstrap_cluster_name(other);
     g_autofree char *ours = bootstrap_cluster_name(watch->identity->self);
@@ -57,8 +57,9 @@ static void ask_others(struct removal_watch *watch, char **addresses)
 {
     for (size_t i = 0; addresses[i] != NULL; i++) {
         if (strcmp(addresses[i], watch->identity->self->http) == 0) continue;
-        if (watch->cluster_id != NULL) ask_server_cluster(&watch->asker, addresses[i], on_cluster);
-        else ask_server_self(&watch->asker, addresses[i], on_self);
+        if (watch->cluster_id != NULL)
+            cluster_client_get_cluster(&watch->client, addresses[i], on_cluster);
+        else cluster_client_get_self(&watch->client, addresses[i], on_self);
     }
 }
 
@@ -69,10 +70,10 @@ static void report_release(struct removal_watch *watch, const char *leader)
     release.has_format = true;
     release.format = STATE_FORMAT;
     watch->release_pause = RELEASE_PAUSE_ROUNDS;
-    ask_server_to_note(&watch->asker, leader, watch->id, &release);
+    cluster_client_report_release(&watch->client, leader, watch->id, &release);
 }
 
-static void on_round(void *data)
+static void on_tick(void *data)
 {
     struct removal_watch *watch = data;
     const struct state *state = shared_state_read(watch->plane->state);
@@ -99,17 +100,18 @@ static void on_round(void *data)
     else if (new_release && status.leader_http[0] != '\0')
         report_release(watch, status.leader_http);
     if (first_token && status.leader_http[0] != '\0')
-        ask_server_to_bootstrap(&watch->asker, status.leader_http, watch->tokens->admin_hash);
+        cluster_client_bootstrap_token(&watch->client, status.leader_http,
+                                       watch->tokens->admin_hash);
 
     bool in_doubt = !status.leads && (!member || status.last_contact_ms > SILENCE_MS);
-    if (!in_doubt || watch->asker.pending > 0) return;
+    if (!in_doubt || watch->client.pending > 0) return;
     ask_others(watch, addresses);
     ask_others(watch, watch->addresses);
 }
 
-static void *run(void *asker)
+static void *run(void *client)
 {
-    asker_run(asker);
+    cluster_client_run(client);
     return NULL;
 }
 
@@ -125,12 +127,12 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
                                          GError **error)
 {
     struct removal_watch *watch = g_new(struct removal_watch, 1);
-    *watch = (struct removal_watch){.asker = {.round = on_round,
-                                              .data = watch,
-                                              .delay_ms = ROUND_MS,
-                                              .every_ms = ROUND_MS,
-                                              .timeout_ms = ASK_TIMEOUT_MS,
-                                              .tls = identity->https},
+    *watch = (struct removal_watch){.client = {.tick = on_tick,
+                                               .data = watch,
+                                               .delay_ms = ROUND_MS,
+                                               .interval_ms = ROUND_MS,
+                                               .timeout_ms = ASK_TIMEOUT_MS,
+                                               .tls = identity->https},
                                     .server = server,
                                     .plane = server_controlplane(server),
                                     .identity = identity,
@@ -139,13 +141,13 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
                                     .version = version,
                                     .addresses = server_identity_other_addresses(identity),
                                     .cluster_id = g_strdup(identity->self->cluster_id)};
-    if (asker_open(&watch->asker, error)) {
+    if (cluster_client_open(&watch->client, error)) {
         /* Without a certificate it is the only server, and asks itself. */
-        if (strcmp(client_scheme(watch->asker.client), "http") == 0)
-            client_set_token(watch->asker.client, tokens->local);
-        if (pthread_create(&watch->thread, NULL, run, &watch->asker) == 0) return watch;
+        if (strcmp(client_scheme(watch->client.http), "http") == 0)
+            client_set_token(watch->client.http, tokens->local);
+        if (pthread_create(&watch->thread, NULL, run, &watch->client) == 0) return watch;
         g_set_error_literal(error, G_THREAD_ERROR, G_THREAD_ERROR_AGAIN, "cannot start a thread");
-        asker_close(&watch->asker);
+        cluster_client_close(&watch->client);
     }
     watch_free(watch);
     return NULL;
@@ -154,8 +156,8 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
 void removal_watch_close(struct removal_watch *watch)
 {
     if (watch == NULL) return;
-    asker_cancel(&watch->asker);
+    cluster_client_cancel(&watch->client);
     pthread_join(watch->thread, NULL);
-    asker_close(&watch->asker);
+    cluster_client_close(&watch->client);
     watch_free(watch);
 }

@@ -1,7 +1,7 @@
 #include "agent/session/renewer.h"
 #include "agent/decide/pulse.h"
 #include "agent/loop_thread.h"
-#include "agent/session/exchange.h"
+#include "agent/session/request_slot.h"
 #include "agent/session/stuck.h"
 #include "agent/session/waits.h"
 #include "agent/warden_link.h"
@@ -37,7 +37,7 @@ struct renewer {
     /* The thread's. */
     struct client *client;
     struct endpoints *servers;
-    struct exchange first, second; /* the second hedges a slow first, to another server */
+    struct request_slot first, second; /* the second hedges a slow first, to another server */
     struct lease lease;
     uint64_t session;
     int socket;
@@ -97,17 +97,17 @@ static void on_heard(uv_async_t *async)
 
 static void stop(struct renewer *renewer)
 {
-    exchange_cancel(&renewer->first);
-    exchange_cancel(&renewer->second);
+    request_slot_cancel(&renewer->first);
+    request_slot_cancel(&renewer->second);
     renewer->lease.sent_ms = renewer->lease.second_ms = 0;
 }
 
-static void take_grant(struct renewer *renewer, const struct exchange *exchange,
+static void take_grant(struct renewer *renewer, const struct request_slot *slot,
                        Brood__LeaseGrant *grant)
 {
     uint64_t now_ms = clock_boot_ms();
     uint64_t lease_ms = (uint64_t)grant->lease_ms, budget_ms = (uint64_t)grant->kill_budget_ms;
-    if (exchange->asks_second) {
+    if (slot->is_hedge) {
         endpoints_failed(renewer->servers); /* the second is quicker, so it is the current one */
         lease_second_granted(&renewer->lease, now_ms, lease_ms, budget_ms);
     } else {
@@ -116,8 +116,8 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
     lease_keep_phase(&renewer->lease, hash_pair(renewer->node, ""));
     endpoints_succeeded(renewer->servers);
     trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(renewer->lease.end_ms - now_ms));
-    exchange_cancel(&renewer->second);
-    exchange_cancel(&renewer->first);
+    request_slot_cancel(&renewer->second);
+    request_slot_cancel(&renewer->first);
     warden_tell_lease(renewer->socket, renewer->lease.end_ms, renewer->lease.lease_ms);
     endpoints_update(renewer->servers, (const char *const *)grant->servers, grant->n_servers);
     char *server = g_strdup(endpoints_current(renewer->servers));
@@ -130,40 +130,36 @@ static void take_grant(struct renewer *renewer, const struct exchange *exchange,
 }
 
 /* No retry is scheduled while the other request is still in flight. */
-static void take_failure(struct renewer *renewer, const struct exchange *exchange,
-                         const struct client_response *answer)
+static void take_failure(struct renewer *renewer, const struct request_slot *slot,
+                         const struct call_response *answer)
 {
     uint64_t wait_ms = 0;
-    if (!exchange->asks_second) {
+    if (!slot->is_hedge) {
         char *server = g_strdup(endpoints_current(renewer->servers));
         wait_ms = endpoints_failed(renewer->servers);
-        tell(renewer, (struct news){.failed = answer_describe_fault(answer), .server = server});
-        if (renewer->second.call == NULL) exchange_cancel(&renewer->second);
+        tell(renewer,
+             (struct news){.failed = request_slot_describe_error(answer), .server = server});
+        if (renewer->second.call == NULL) request_slot_cancel(&renewer->second);
     }
     if (renewer->first.call != NULL || renewer->second.call != NULL) return;
     trace_note(TRACE_LEASE, "not renewed status=%u", answer->status);
     lease_failed(&renewer->lease, clock_boot_ms(), wait_ms);
 }
 
-static void on_renewed(const struct client_response *answer, void *data)
+static void on_renewed(struct request_slot *slot, struct call_response *answer)
 {
-    struct exchange *exchange = data;
-    struct renewer *renewer = exchange->owner;
-    struct fault fault;
-    if (answer->outcome == CLIENT_CANCELLED) return;
-    exchange->call = NULL;
-    Brood__LeaseGrant *grant = answer_decode(answer, &brood__lease_grant__descriptor, &fault);
+    struct renewer *renewer = slot->owner;
+    const Brood__LeaseGrant *grant = answer->message;
     if (grant != NULL && grant->lease_ms > 0) {
-        take_grant(renewer, exchange, g_steal_pointer(&grant));
-    } else if (answer_has_status(answer, 409)) {
+        take_grant(renewer, slot, g_steal_pointer(&answer->message));
+    } else if (answer->status == 409) {
         trace_note(TRACE_LEASE, "refused");
         stop(renewer);
         tell(renewer, (struct news){.refused = true});
         renewer->session = 0;
     } else {
-        take_failure(renewer, exchange, answer);
+        take_failure(renewer, slot, answer);
     }
-    message_free(grant);
     if (renewer->session != 0)
         deadline_set(&renewer->first.next, lease_renew_at_ms(&renewer->lease));
 }
@@ -182,9 +178,9 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
     if (has_stopped && !process_is_stuck()) warden_tell_hanging(renewer->socket);
 }
 
-static void send_renewal(struct exchange *exchange)
+static void send_renewal(struct request_slot *slot)
 {
-    struct renewer *renewer = exchange->owner;
+    struct renewer *renewer = slot->owner;
     Brood__LeaseRequest request = BROOD__LEASE_REQUEST__INIT;
     char waits_for[WAITS_TEXT_SIZE];
     request.has_session = TRUE;
@@ -193,37 +189,36 @@ static void send_renewal(struct exchange *exchange)
     request.waited_ms = (int64_t)waits_longest(waits_for);
     request.has_waited_ms = request.waited_ms >= TOLD_MS;
     if (request.has_waited_ms) request.waits_for = waits_for;
-    exchange_send(exchange, "POST", "/lease", &request.base, lease_try_ms(&renewer->lease),
-                  on_renewed);
+    request_slot_send(slot, "POST", "/lease", &request.base, lease_try_ms(&renewer->lease));
 }
 
 static void send_first(void *data)
 {
-    struct exchange *exchange = data;
-    struct renewer *renewer = exchange->owner;
+    struct request_slot *slot = data;
+    struct renewer *renewer = slot->owner;
     lease_sent(&renewer->lease, clock_boot_ms());
     deadline_set(&renewer->second.next, lease_second_at_ms(&renewer->lease));
-    send_renewal(exchange);
+    send_renewal(slot);
 }
 
 /* The first has not answered in half of its time. */
 static void send_second(void *data)
 {
-    struct exchange *exchange = data;
-    struct renewer *renewer = exchange->owner;
+    struct request_slot *slot = data;
+    struct renewer *renewer = slot->owner;
     if (renewer->first.call == NULL ||
         g_str_equal(endpoints_second(renewer->servers), endpoints_current(renewer->servers)))
         return;
     lease_second_sent(&renewer->lease, clock_boot_ms());
-    send_renewal(exchange);
+    send_renewal(slot);
 }
 
 /* ---------------------------------------------------------------- orders */
 
 static void close_parts(struct renewer *renewer)
 {
-    exchange_close(&renewer->first);
-    exchange_close(&renewer->second);
+    request_slot_close(&renewer->first);
+    request_slot_close(&renewer->second);
     client_close(g_steal_pointer(&renewer->client), NULL, NULL);
     uv_close((uv_handle_t *)&renewer->ordered, NULL);
 }
@@ -290,15 +285,18 @@ void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t c
 
 /* ---------------------------------------------------------------- opening and closing */
 
-static void open_exchange(struct renewer *renewer, struct exchange *exchange, bool second,
-                          void (*send)(void *exchange))
+static void open_slot(struct renewer *renewer, struct request_slot *slot, bool second,
+                      void (*send)(void *slot))
 {
-    *exchange = (struct exchange){.owner = renewer,
+    *slot = (struct request_slot){.owner = renewer,
                                   .client = renewer->client,
                                   .node = renewer->node,
                                   .endpoints = renewer->servers,
-                                  .asks_second = second};
-    exchange_open(exchange, loop_thread_loop(renewer->thread), send);
+                                  .is_hedge = second,
+                                  .response_type = &brood__lease_grant__descriptor,
+                                  .send = send,
+                                  .done = on_renewed};
+    request_slot_open(slot, loop_thread_loop(renewer->thread));
 }
 
 static void renewer_free(uv_handle_t *handle)
@@ -333,8 +331,8 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
     renewer->socket = socket;
     renewer->hooks = *hooks;
     renewer->ordered.data = renewer->heard.data = renewer;
-    open_exchange(renewer, &renewer->first, false, send_first);
-    open_exchange(renewer, &renewer->second, true, send_second);
+    open_slot(renewer, &renewer->first, false, send_first);
+    open_slot(renewer, &renewer->second, true, send_second);
     uv_async_init(loop_thread_loop(thread), &renewer->ordered, on_ordered);
     uv_async_init(owner, &renewer->heard, on_heard);
     uv_unref((uv_handle_t *)&renewer->heard);

@@ -1,11 +1,9 @@
 #include "agent/session/session.h"
 #include "agent/log.h"
-#include "agent/session/exchange.h"
 #include "agent/session/renewer.h"
+#include "agent/session/request_slot.h"
 #include "base/clock.h"
 #include "base/message.h"
-#include "model/json/json.h"
-#include <cjson/cJSON.h>
 #include <inttypes.h>
 #include <malloc.h>
 
@@ -32,7 +30,7 @@ struct session {
     struct session_hooks hooks;
     struct lease lease;
     struct renewer *renewer;
-    struct exchange registering, polling, reporting;
+    struct request_slot registering, polling, reporting;
     struct deadline poll_begins; /* by when the answer to a poll must begin */
     struct deadline renewals_begin, leave_limit;
     uint64_t id;              /* of the session; 0: not registered */
@@ -49,7 +47,7 @@ struct session {
     bool told;          /* the leader knows of the leave */
 };
 
-/* ---------------------------------------------------------------- exchanges */
+/* ----------------------------------------------------------------- requests */
 
 static void log_silence(struct session *session, const char *what, const char *server,
                         const char *why)
@@ -62,33 +60,22 @@ static void log_silence(struct session *session, const char *what, const char *s
 }
 
 /* Logs the failure and switches to the next server. Returns how long to wait, in ms. */
-static uint64_t exchange_failed(struct exchange *exchange, const char *what,
-                                const struct client_response *answer)
+static uint64_t fail_over(struct request_slot *slot, const char *what,
+                          const struct call_response *answer)
 {
-    g_autofree char *why = answer_describe_fault(answer);
-    log_silence(exchange->owner, what, endpoints_current(exchange->endpoints), why);
-    return endpoints_failed(exchange->endpoints);
-}
-
-/* The message in an answer with status 200, or NULL. */
-static void *exchange_decode(const struct client_response *answer,
-                             const ProtobufCMessageDescriptor *type)
-{
-    struct fault fault;
-    ProtobufCMessage *message = answer_decode(answer, type, &fault);
-    if (fault.code != FAULT_NONE)
-        log_warning("an answer is not understood field=%s why=%s", fault.field, fault.detail);
-    return message;
+    g_autofree char *why = request_slot_describe_error(answer);
+    log_silence(slot->owner, what, endpoints_current(slot->endpoints), why);
+    return endpoints_failed(slot->endpoints);
 }
 
 /* The final report has arrived, or its time is up. */
 static void session_finish_leave(struct session *session)
 {
     deadline_set(&session->leave_limit, UINT64_MAX);
-    exchange_cancel(&session->registering);
+    request_slot_cancel(&session->registering);
     renewer_stop(session->renewer); /* a refused renewal would register the node again */
-    exchange_cancel(&session->polling);
-    exchange_cancel(&session->reporting);
+    request_slot_cancel(&session->polling);
+    request_slot_cancel(&session->reporting);
     session->hooks.left(session->told, session->hooks.data);
 }
 
@@ -99,10 +86,10 @@ static void session_lost(struct session *session, const char *why)
     log_info("the session is over node=%s why=%s", session->node, why);
     session->id = 0;
     renewer_stop(session->renewer);
-    exchange_cancel(&session->polling);
-    exchange_cancel(&session->reporting);
+    request_slot_cancel(&session->polling);
+    request_slot_cancel(&session->reporting);
     reports_failed(session->reports);
-    exchange_later(&session->registering, 0);
+    request_slot_schedule(&session->registering, 0);
 }
 
 static void session_take_servers(struct session *session, char **servers, size_t count)
@@ -147,38 +134,35 @@ static void poll_after_old_answer(struct session *session, uint64_t index)
 {
     /* It was as new as asked for, and a report has overtaken it: no fault of its server. */
     if (index >= session->polled_index && index < session->min_index) {
-        exchange_later(&session->polling, 0);
+        request_slot_schedule(&session->polling, 0);
         return;
     }
     log_info("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, index,
              session->min_index);
     endpoints_failed(session->poll_servers);
-    exchange_later(&session->polling, POLL_PAUSE_MS);
+    request_slot_schedule(&session->polling, POLL_PAUSE_MS);
 }
 
-static void on_assignments(const struct client_response *answer, void *data)
+static void on_assignments(struct request_slot *slot, struct call_response *answer)
 {
-    struct exchange *exchange = data;
-    struct session *session = exchange->owner;
-    if (answer->outcome == CLIENT_CANCELLED) return;
-    exchange->call = NULL;
-    Brood__Assignments *assignments = exchange_decode(answer, &brood__assignments__descriptor);
+    struct session *session = slot->owner;
+    Brood__Assignments *assignments = g_steal_pointer(&answer->message);
     bool whole = session->index == 0;
     if (assignments == NULL) {
-        exchange_later(exchange, exchange_failed(exchange, "fetching assignments", answer));
+        request_slot_schedule(slot, fail_over(slot, "fetching assignments", answer));
     } else if (assignments->session > session->id) {
         session_lost(session, "another registration has taken its place");
     } else if (is_quiet(session, assignments)) {
-        endpoints_succeeded(exchange->endpoints);
+        endpoints_succeeded(slot->endpoints);
         /* Do not spin on a server that answers at once. */
-        exchange_later(exchange,
-                       clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
+        request_slot_schedule(
+            slot, clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
     } else if (!is_usable(session, assignments)) {
         poll_after_old_answer(session, assignments->index);
     } else {
-        endpoints_succeeded(exchange->endpoints);
+        endpoints_succeeded(slot->endpoints);
         take_assignments(session, assignments, whole);
-        if (session->id != 0 && !session->holding) exchange_later(exchange, 0);
+        if (session->id != 0 && !session->holding) request_slot_schedule(slot, 0);
     }
     if (assignments == NULL) return;
     bool was_large = assignments->n_assignments > LARGE_COUNT;
@@ -200,8 +184,8 @@ static uint64_t slack_ms_of(const struct session *session)
 
 static void session_poll(void *data)
 {
-    struct exchange *exchange = data;
-    struct session *session = exchange->owner;
+    struct request_slot *slot = data;
+    struct session *session = slot->owner;
     uint64_t wait_ms = wait_ms_of(session);
     uint64_t slack_ms = session->index == 0 ? WHOLE_MS : slack_ms_of(session);
     g_autofree char *path =
@@ -211,15 +195,15 @@ static void session_poll(void *data)
     session->polled_index = session->min_index;
     /* A full list may be slow to transfer, but must begin on time. */
     deadline_set(&session->poll_begins, session->polled_ms + wait_ms + slack_ms_of(session));
-    exchange_send(exchange, "GET", path, NULL, wait_ms + slack_ms, on_assignments);
+    request_slot_send(slot, "GET", path, NULL, wait_ms + slack_ms);
 }
 
 static void ask_another(struct session *session)
 {
-    exchange_cancel(&session->polling);
+    request_slot_cancel(&session->polling);
     endpoints_failed(session->poll_servers);
     session->behind = 0;
-    exchange_later(&session->polling, 0);
+    request_slot_schedule(&session->polling, 0);
 }
 
 static void session_poll_is_late(void *data)
@@ -251,20 +235,9 @@ static void session_note_newest(struct session *session, uint64_t index)
 
 /* ---------------------------------------------------------------- reports */
 
-/* The revision at which the reports were applied: older states know less than we have told. */
-static uint64_t index_of(const struct client_response *answer)
+/* `index` is the revision that applied the reports: older states do not reflect them. */
+static void reported(struct session *session, uint64_t index)
 {
-    cJSON *object = json_parse(answer->body, answer->size, NULL);
-    const cJSON *index = cJSON_GetObjectItemCaseSensitive(object, "index");
-    uint64_t value =
-        cJSON_IsNumber(index) && index->valuedouble > 0 ? (uint64_t)index->valuedouble : 0;
-    cJSON_Delete(object);
-    return value;
-}
-
-static void reported(struct session *session, const struct client_response *answer)
-{
-    uint64_t index = index_of(answer);
     endpoints_succeeded(session->reporting.endpoints);
     session->report_failed = false;
     if (index > session->min_index) session->min_index = index;
@@ -283,36 +256,34 @@ static void report_by(struct session *session, uint64_t due_ms)
         deadline_set(next, due_ms);
 }
 
-static void on_reported(const struct client_response *answer, void *data)
+static void on_reported(struct request_slot *slot, struct call_response *answer)
 {
-    struct exchange *exchange = data;
-    struct session *session = exchange->owner;
-    if (answer->outcome == CLIENT_CANCELLED) return;
-    exchange->call = NULL;
-    if (answer_has_status(answer, 200)) {
-        reported(session, answer);
+    struct session *session = slot->owner;
+    const Brood__ReportResponse *result = answer->message;
+    if (result != NULL) {
+        reported(session, result->index);
         if (session->leaving && reports_idle(session->reports)) session_finish_leave(session);
         else report_by(session, session->report_due_ms);
         return;
     }
     reports_failed(session->reports);
-    if (answer_has_status(answer, 409)) {
+    if (answer->status == 409) {
         if (session->leaving && session->told)
             session_finish_leave(session); /* the first batch has ended the session */
         else session_lost(session, "a report was refused");
         return;
     }
-    uint64_t wait_ms = exchange_failed(exchange, "a report", answer);
+    uint64_t wait_ms = fail_over(slot, "a report", answer);
     session->report_failed = true;
-    bool refused = answer->outcome == CLIENT_RESPONDED && answer->status < 500;
-    exchange_later(exchange, refused ? REFUSED_RETRY_MS : wait_ms);
+    bool refused = answer->status != 0 && answer->status < 500;
+    request_slot_schedule(slot, refused ? REFUSED_RETRY_MS : wait_ms);
 }
 
 static void session_send_reports(void *data)
 {
-    struct exchange *exchange = data;
-    struct session *session = exchange->owner;
-    if (session->id == 0 || exchange->call != NULL) return;
+    struct request_slot *slot = data;
+    struct session *session = slot->owner;
+    if (session->id == 0 || slot->call != NULL) return;
     Brood__AgentReport report = BROOD__AGENT_REPORT__INIT;
     if (!session->leaving && !reports_ready(session->reports)) return;
     session->report_due_ms = 0;
@@ -324,7 +295,7 @@ static void session_send_reports(void *data)
         (Brood__ChildStatus **)(uintptr_t)reports_take(session->reports, &report.n_children);
     report.has_leaving = session->leaving;
     report.leaving = session->leaving;
-    exchange_send(exchange, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS, on_reported);
+    request_slot_send(slot, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS);
 }
 
 void session_report(struct session *session, uint64_t wait_ms)
@@ -338,7 +309,7 @@ void session_report(struct session *session, uint64_t wait_ms)
 void session_hold(struct session *session)
 {
     session->holding = true;
-    exchange_cancel(&session->polling);
+    request_slot_cancel(&session->polling);
 }
 
 void session_leave(struct session *session, uint64_t limit_ms)
@@ -356,10 +327,10 @@ void session_leave(struct session *session, uint64_t limit_ms)
 /* A server is reachable again: retry at once. */
 static void try_again(struct session *session)
 {
-    struct exchange *const exchanges[] = {&session->reporting, &session->polling};
-    for (size_t i = 0; i < G_N_ELEMENTS(exchanges); i++)
-        if (exchanges[i]->call == NULL && exchanges[i]->next.due_ms != UINT64_MAX)
-            exchange_later(exchanges[i], 0);
+    struct request_slot *const slots[] = {&session->reporting, &session->polling};
+    for (size_t i = 0; i < G_N_ELEMENTS(slots); i++)
+        if (slots[i]->call == NULL && slots[i]->next.due_ms != UINT64_MAX)
+            request_slot_schedule(slots[i], 0);
 }
 
 static void on_granted(const struct lease *lease, const Brood__LeaseGrant *grant,
@@ -418,58 +389,70 @@ static void take_registration(struct session *session, const Brood__AgentRegiste
     session->hooks.registered(answer, session->hooks.data);
     renewer_set_servers(session->renewer, answer->servers, answer->n_servers);
     begin_renewals(session);
-    if (!session->holding) exchange_later(&session->polling, 0);
+    if (!session->holding) request_slot_schedule(&session->polling, 0);
     session->report_failed = false;
     session_report(session, 0);
 }
 
-static void log_conflict(struct session *session, const struct client_response *answer)
+static void log_conflict(struct session *session, const struct call_response *answer)
 {
     uint64_t now_ms = clock_boot_ms();
     if (session->conflict_logged_ms != 0 && now_ms - session->conflict_logged_ms < LOG_AGAIN_MS)
         return;
-    g_autofree char *why = answer_describe_fault(answer);
+    g_autofree char *why = request_slot_describe_error(answer);
     session->conflict_logged_ms = now_ms;
     log_warning("the name is refused node=%s why=%s", session->node, why);
 }
 
-static void on_registered(const struct client_response *answer, void *data)
+static void on_registered(struct request_slot *slot, struct call_response *answer)
 {
-    struct exchange *exchange = data;
-    struct session *session = exchange->owner;
-    if (answer->outcome == CLIENT_CANCELLED) return;
-    exchange->call = NULL;
-    Brood__AgentRegistered *registered =
-        exchange_decode(answer, &brood__agent_registered__descriptor);
+    struct session *session = slot->owner;
+    const Brood__AgentRegistered *registered = answer->message;
     if (registered != NULL && registered->session != 0 && registered->lease_ms > 0) {
-        endpoints_succeeded(exchange->endpoints);
+        endpoints_succeeded(slot->endpoints);
         take_registration(session, registered);
-    } else if (answer_has_status(answer, 409) || answer_has_status(answer, 400)) {
+    } else if (answer->status == 409 || answer->status == 400) {
         log_conflict(session, answer);
-        exchange_later(exchange, CONFLICT_RETRY_MS);
+        request_slot_schedule(slot, CONFLICT_RETRY_MS);
     } else {
-        exchange_later(exchange, exchange_failed(exchange, "registration", answer));
+        request_slot_schedule(slot, fail_over(slot, "registration", answer));
     }
-    message_free(registered);
 }
 
 static void send_registration(void *data)
 {
-    struct exchange *exchange = data;
-    struct session *session = exchange->owner;
+    struct request_slot *slot = data;
+    struct session *session = slot->owner;
     Brood__AgentRegistration *registration = session->hooks.describe(session->hooks.data);
-    exchange_send(exchange, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS, on_registered);
+    request_slot_send(slot, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS);
     message_free(registration);
 }
 
 /* ---------------------------------------------------------------- opening and closing */
 
-static void open_exchange(struct session *session, struct exchange *exchange,
-                          struct endpoints *endpoints, void (*send)(void *data))
+static void open_slots(struct session *session)
 {
-    *exchange = (struct exchange){
-        .owner = session, .client = session->client, .node = session->node, .endpoints = endpoints};
-    exchange_open(exchange, session->loop, send);
+    session->registering =
+        (struct request_slot){.endpoints = session->servers,
+                              .response_type = &brood__agent_registered__descriptor,
+                              .send = send_registration,
+                              .done = on_registered};
+    session->polling = (struct request_slot){.endpoints = session->poll_servers,
+                                             .response_type = &brood__assignments__descriptor,
+                                             .send = session_poll,
+                                             .done = on_assignments};
+    session->reporting = (struct request_slot){.endpoints = session->servers,
+                                               .response_type = &brood__report_response__descriptor,
+                                               .send = session_send_reports,
+                                               .done = on_reported};
+    struct request_slot *const slots[] = {&session->registering, &session->polling,
+                                          &session->reporting};
+    for (size_t i = 0; i < G_N_ELEMENTS(slots); i++) {
+        slots[i]->owner = session;
+        slots[i]->client = session->client;
+        slots[i]->node = session->node;
+        request_slot_open(slots[i], session->loop);
+    }
 }
 
 static void leave_limit_passed(void *data)
@@ -515,9 +498,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     session->renewer =
         renewer_open(loop, servers, tls, token, node, lease_socket, &renewer_hooks, error);
     if (session->renewer == NULL) goto close_client;
-    open_exchange(session, &session->registering, session->servers, send_registration);
-    open_exchange(session, &session->polling, session->poll_servers, session_poll);
-    open_exchange(session, &session->reporting, session->servers, session_send_reports);
+    open_slots(session);
     deadline_open(&session->poll_begins, loop, session_poll_is_late, session);
     deadline_open(&session->renewals_begin, loop, begin_renewals, session);
     deadline_open(&session->leave_limit, loop, leave_limit_passed, session);
@@ -534,7 +515,7 @@ void session_start(struct session *session, const struct lease *lease)
 {
     g_assert(session->id == 0);
     session->lease = *lease;
-    exchange_later(&session->registering, 0);
+    request_slot_schedule(&session->registering, 0);
 }
 
 uint64_t session_id(const struct session *session)
@@ -570,9 +551,9 @@ void session_close(struct session *session)
 {
     if (session == NULL) return;
     renewer_close(session->renewer);
-    exchange_close(&session->registering);
-    exchange_close(&session->polling);
-    exchange_close(&session->reporting);
+    request_slot_close(&session->registering);
+    request_slot_close(&session->polling);
+    request_slot_close(&session->reporting);
     deadline_close(&session->poll_begins);
     deadline_close(&session->renewals_begin);
     deadline_set(&session->leave_limit, UINT64_MAX);

@@ -234,12 +234,8 @@ static void on_connection(uv_stream_t *listener, int status)
 
 static bool is_loopback(const struct sockaddr *address)
 {
-    if (address->sa_family == AF_INET) {
-        const struct sockaddr_in *four = (const struct sockaddr_in *)(const void *)address;
-        return ntohl(four->sin_addr.s_addr) >> 24 == 127;
-    }
-    const struct sockaddr_in6 *six = (const struct sockaddr_in6 *)(const void *)address;
-    return IN6_IS_ADDR_LOOPBACK(&six->sin6_addr);
+    char host[INET6_ADDRSTRLEN];
+    return uv_ip_name(address, host, sizeof host) == 0 && address_host_is_loopback(host);
 }
 
 /* Do its peers have to prove who they are? */

@@ -1,5 +1,6 @@
 #include "http/auth/gate.h"
 
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/message.h"
 #include "http/auth/audit.h"
@@ -52,7 +53,7 @@ static void take_connection(struct request *request)
     struct caller *caller = &request->caller;
     const char *name = request->certificate.name;
     take_address(request);
-    bool local = g_str_has_prefix(caller->from, "127.") || strcmp(caller->from, "::1") == 0;
+    bool local = address_host_is_loopback(caller->from);
     switch (request->certificate.role) {
     case TLS_SERVER: name_caller(caller, BROOD__TOKEN__KIND__SERVER, "server:", name); break;
     case TLS_AGENT: name_caller(caller, BROOD__TOKEN__KIND__NODE, "node:", name); break;
@@ -356,14 +357,13 @@ static void refuse_unknown(struct request *request, bool bootstrapped)
     gate_refuse(request, &fault);
 }
 
-static void on_leader_answer(const struct client_response *answer, void *data)
+static void on_leader_answer(struct call_response *response, void *data)
 {
     struct request *request = data;
     if (request->call == NULL) return; /* the request has ended */
     request->call = NULL;
-    unsigned status = answer->outcome == CLIENT_RESPONDED ? answer->status : 0;
-    request->caller.confirmed = status == MHD_HTTP_OK;
-    if (status == MHD_HTTP_UNAUTHORIZED) refuse_unknown(request, true);
+    request->caller.confirmed = response->status == MHD_HTTP_OK;
+    if (response->status == MHD_HTTP_UNAUTHORIZED) refuse_unknown(request, true);
     else wait_ms(request, request->caller.confirmed ? LOOK_MS : 10 * LOOK_MS, look_up);
 }
 

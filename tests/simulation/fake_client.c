@@ -83,6 +83,12 @@ void client_set_token(struct client *client, const char *token)
     g_assert(token == NULL);
 }
 
+const char *client_scheme(const struct client *client)
+{
+    (void)client;
+    return "http";
+}
+
 void client_close(struct client *client, void (*closed)(void *data), void *data)
 {
     if (client == NULL) return;

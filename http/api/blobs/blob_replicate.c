@@ -1,12 +1,11 @@
 /* blob_replicate.c — the leader's part of a push: it has every server copy the file from the one
  * that received it, and only then enters the blob into the state. */
-#include "base/message.h"
+#include "client/call.h"
 #include "http/api/blobs/blob_transfer.h"
 #include "http/api/handlers.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/blobs.h"
 
@@ -118,7 +117,7 @@ static void on_own_copy(struct request *request, struct operation *operation)
     count_outcome(request, &((struct transfer *)request->data)->fault);
 }
 
-static void on_peer_copy(const struct client_response *answer, void *data)
+static void on_peer_copy(struct call_response *answer, void *data)
 {
     struct peer *peer = data;
     struct fault fault = {.code = FAULT_NONE};
@@ -129,13 +128,11 @@ static void on_peer_copy(const struct client_response *answer, void *data)
                   "'brood push --majority' or ?majority does without it",
                   peer->id);
     } else if (answer->status != MHD_HTTP_NO_CONTENT) {
-        message_autofree Brood__Problem *problem = (Brood__Problem *)json_decode_tolerant(
-            &brood__problem__descriptor, answer->body, answer->size, NULL);
         enum fault_code code = answer->status == MHD_HTTP_NOT_FOUND  ? FAULT_NOT_FOUND
                                : answer->status == MHD_HTTP_CONFLICT ? FAULT_LIMIT
                                                                      : FAULT_UNAVAILABLE;
         fault_set(&fault, code, "", "copy to server %" G_GUINT64_FORMAT ": %s", peer->id,
-                  problem != NULL ? problem->detail : "its answer is not understood");
+                  answer->error != NULL ? answer->error : "its answer is not understood");
     }
     count_outcome(peer->request, &fault);
 }
@@ -161,20 +158,20 @@ static void ask_peer(struct request *request, const Brood__ServerRecord *server)
 {
     struct replication *replication = request->data;
     const struct blob_copy *copy = &replication->copy;
-    g_autofree char *url =
-        g_strdup_printf("%s://%s/v1/blobs/%s/copy?size_bytes=%" G_GUINT64_FORMAT
-                        "&from=%" G_GUINT64_FORMAT "&asked_index=%" G_GUINT64_FORMAT,
-                        client_scheme(request->thread->client), server->http,
+    g_autofree char *path =
+        g_strdup_printf("/v1/blobs/%s/copy?size_bytes=%" G_GUINT64_FORMAT "&from=%" G_GUINT64_FORMAT
+                        "&asked_index=%" G_GUINT64_FORMAT,
                         replication->transfer.sum, copy->size, copy->from, copy->asked_index);
     g_assert(replication->peer_count < G_N_ELEMENTS(replication->peers));
     struct peer *peer = &replication->peers[replication->peer_count++];
     *peer = (struct peer){.request = request, .id = server->id};
-    peer->call =
-        client_send(request->thread->client, &(struct client_request){.method = "PUT",
-                                                                      .url = url,
-                                                                      .timeout_ms = LIMIT_FETCH_MS,
-                                                                      .data = peer,
-                                                                      .done = on_peer_copy});
+    const struct call_request call = {.method = "PUT",
+                                      .server = server->http,
+                                      .path = path,
+                                      .timeout_ms = LIMIT_FETCH_MS,
+                                      .data = peer,
+                                      .done = on_peer_copy};
+    peer->call = call_send(request->thread->client, &call);
 }
 
 static void ask_servers(struct request *request)

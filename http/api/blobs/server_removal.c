@@ -1,4 +1,5 @@
 #include "http/api/blobs/server_removal.h"
+#include "client/call.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "model/json/json.h"
@@ -86,7 +87,7 @@ static void conclude(struct request *request)
     response_fault(request, &fault);
 }
 
-static void read_list(struct holder *holder, const struct client_response *answer)
+static void read_list(struct holder *holder, const struct call_response *answer)
 {
     cJSON *list = json_parse(answer->body, answer->size, NULL);
     const cJSON *items = cJSON_GetObjectItem(list, "items"), *blob = NULL;
@@ -101,13 +102,12 @@ static void read_list(struct holder *holder, const struct client_response *answe
     cJSON_Delete(list);
 }
 
-static void on_answer(const struct client_response *answer, void *data)
+static void on_answer(struct call_response *answer, void *data)
 {
     struct holder *holder = data;
     if (g_steal_pointer(&holder->call) == NULL) return; /* the request has ended */
     struct removal *removal = holder->request->data;
-    if (answer->outcome == CLIENT_RESPONDED && answer->status == MHD_HTTP_OK)
-        read_list(holder, answer);
+    if (answer->status == MHD_HTTP_OK) read_list(holder, answer);
     if (++removal->answers == removal->count) conclude(holder->request);
 }
 
@@ -115,15 +115,18 @@ static void on_answer(const struct client_response *answer, void *data)
 static const struct holder *ask(struct request *request, const Brood__ServerRecord *server)
 {
     struct removal *removal = request->data;
-    g_autofree char *url =
-        g_strdup_printf("%s://%s/v1/blobs?stale&missing&limit=1000&min_index=%" G_GUINT64_FORMAT,
-                        client_scheme(request->thread->client), server->http, request->shown_index);
+    g_autofree char *path = g_strdup_printf(
+        "/v1/blobs?stale&missing&limit=1000&min_index=%" G_GUINT64_FORMAT, request->shown_index);
     g_assert(removal->count < G_N_ELEMENTS(removal->holders));
     struct holder *holder = &removal->holders[removal->count++];
-    struct client_request call = {
-        .method = "GET", .url = url, .timeout_ms = ANSWER_MS, .data = holder, .done = on_answer};
+    const struct call_request call = {.method = "GET",
+                                      .server = server->http,
+                                      .path = path,
+                                      .timeout_ms = ANSWER_MS,
+                                      .data = holder,
+                                      .done = on_answer};
     *holder = (struct holder){.request = request, .id = server->id};
-    holder->call = client_send(request->thread->client, &call);
+    holder->call = call_send(request->thread->client, &call);
     return holder;
 }
 

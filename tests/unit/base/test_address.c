@@ -29,6 +29,8 @@ START_TEST(loopback_is_told_from_what_only_looks_so)
         ck_assert_msg(address_is_loopback(inside[i]), "%s", inside[i]);
     for (size_t i = 0; i < G_N_ELEMENTS(outside); i++)
         ck_assert_msg(!address_is_loopback(outside[i]), "%s", outside[i]);
+    ck_assert(address_host_is_loopback("127.0.0.2") && address_host_is_loopback("::1"));
+    ck_assert(!address_host_is_loopback("127.0.0.") && !address_host_is_loopback("1270.0.0.1"));
 }
 END_TEST
 

@@ -54,6 +54,18 @@ static enum MHD_Result respond_and_cut(struct MHD_Connection *connection, const 
     return result;
 }
 
+static enum MHD_Result respond_stale(struct MHD_Connection *connection)
+{
+    static const char text[] = "{\"name\":\"web\",\"added_later\":1}";
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(strlen(text), (void *)text, MHD_RESPMEM_PERSISTENT);
+    MHD_add_response_header(response, "x-brood-leader", " ");
+    MHD_add_response_header(response, "X-Brood-Last-Contact-Ms", "2500");
+    enum MHD_Result result = MHD_queue_response(connection, MHD_HTTP_OK, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
 /* A server that has not heard of it, then an agent that has not begun it, then one that is lost. */
 static enum MHD_Result answer_late_output(struct MHD_Connection *connection)
 {
@@ -84,6 +96,11 @@ static enum MHD_Result answer_request(struct MHD_Connection *connection, const c
         return respond(connection, 404, "no such thing");
     if (strcmp(url, "/leaderless") == 0)
         return respond(connection, 503, "{\"code\":\"no_leader\",\"detail\":\"none is known\"}");
+    if (strcmp(url, "/busy") == 0)
+        return respond(connection, 409,
+                       "{\"code\":\"conflict\",\"title\":\"Busy\",\"detail\":\"\","
+                       "\"field\":\"/name\",\"retryable\":true}");
+    if (strcmp(url, "/stale") == 0) return respond_stale(connection);
     if (strcmp(url, "/v1/children/mute/logs") == 0)
         return respond(connection, 503, "{\"code\":\"unavailable\",\"detail\":\"no agent\"}");
     if (strcmp(url, "/v1/children/late/logs") == 0) return answer_late_output(connection);

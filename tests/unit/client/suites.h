@@ -5,6 +5,7 @@
 
 Suite *endpoints_suite(void);
 Suite *client_suite(void);
+Suite *call_suite(void);
 Suite *turns_suite(void);
 
 #endif

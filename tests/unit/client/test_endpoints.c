@@ -180,6 +180,26 @@ START_TEST(a_leader_out_of_reach_costs_one_try_and_is_tried_rarely)
 }
 END_TEST
 
+START_TEST(loopback_addresses_are_learned_only_from_a_loopback_server)
+{
+    static const char *const cases[][2] = {
+        {"https://a:1", "https://a:1 https://b:1"},
+        {"127.0.0.2:1", "http://127.0.0.2:1 http://127.0.0.3:1 http://[::1]:1 http://b:1"}};
+    Brood__ClusterServer servers[] = {{.http = (char *)"127.0.0.3:1"},
+                                      {.http = (char *)"[::1]:1"},
+                                      {.http = NULL},
+                                      {.http = (char *)"b:1"}};
+    Brood__ClusterServer *list[] = {&servers[0], &servers[1], &servers[2], &servers[3]};
+    const Brood__Cluster cluster = {.servers = list, .n_servers = G_N_ELEMENTS(list)};
+    struct endpoints *endpoints = endpoints_new(cases[_i][0]);
+    endpoints_learn(endpoints, endpoints_current(endpoints), &cluster);
+    g_auto(GStrv) urls = endpoints_urls(endpoints, "");
+    g_autofree char *joined = g_strjoinv(" ", urls);
+    ck_assert_str_eq(joined, cases[_i][1]);
+    endpoints_free(endpoints);
+}
+END_TEST
+
 Suite *endpoints_suite(void)
 {
     Suite *suite = suite_create("endpoints");
@@ -194,6 +214,7 @@ Suite *endpoints_suite(void)
     tcase_add_test(all, a_new_list_keeps_the_current_one_where_it_is_still_in_it);
     tcase_add_test(all, those_that_were_given_are_asked_again_when_no_other_answers);
     tcase_add_test(all, an_empty_or_malformed_list_changes_nothing);
+    tcase_add_loop_test(all, loopback_addresses_are_learned_only_from_a_loopback_server, 0, 2);
     suite_add_tcase(suite, all);
     return suite;
 }

@@ -5,6 +5,7 @@ int main(void)
 {
     SRunner *runner = srunner_create(endpoints_suite());
     srunner_add_suite(runner, client_suite());
+    srunner_add_suite(runner, call_suite());
     srunner_add_suite(runner, turns_suite());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

@@ -1,0 +1,41 @@
+/* request_slot.h — one kind of request that an agent sends repeatedly (registration, poll, report,
+ * renewal): at most one is in flight, and a timer starts the next. Belongs to one loop. */
+#ifndef BROOD_AGENT_SESSION_REQUEST_SLOT_H
+#define BROOD_AGENT_SESSION_REQUEST_SLOT_H
+
+#include "base/deadline.h"
+#include "client/call.h"
+#include "client/endpoints.h"
+
+struct request_slot {
+    /* Set by the owner before request_slot_open; the pointers are borrowed. */
+    void *owner;
+    struct client *client;
+    const char *node;
+    struct endpoints *endpoints;
+    bool is_hedge; /* sends to endpoints_second instead of endpoints_current */
+    const ProtobufCMessageDescriptor *response_type; /* as in call_request */
+    void (*send)(void *slot);                        /* called when `next` expires */
+    /* Called when `call` is NULL again; not for a cancelled request. */
+    void (*done)(struct request_slot *slot, struct call_response *response);
+
+    struct client_call *call; /* NULL: no request is in flight */
+    struct deadline next;
+};
+
+void request_slot_open(struct request_slot *slot, uv_loop_t *loop);
+/* The struct must live until the loop's next turn. */
+void request_slot_close(struct request_slot *slot);
+
+/* Sends `message` (NULL: no body) to /v1/agents/{node}{path}. */
+void request_slot_send(struct request_slot *slot, const char *method, const char *path,
+                       const ProtobufCMessage *message, uint64_t timeout_ms);
+/* Cancels the request in flight and the timer. */
+void request_slot_cancel(struct request_slot *slot);
+/* Sets the timer to `wait_ms` from now. */
+void request_slot_schedule(struct request_slot *slot, uint64_t wait_ms);
+
+/* Describes an unusable response for the log, such as "409: DETAIL". For g_free. */
+char *request_slot_describe_error(const struct call_response *response);
+
+#endif
