@@ -207,7 +207,7 @@ def apply_nowhere(cluster, count, prefix="k", server=None):
             }
             for i in range(start, min(count, start + 1000))
         ]
-        cluster.ask("POST", "/v1/apply", {"children": children}, server=server)
+        cluster.api("POST", "/v1/apply", {"children": children}, server=server)
 
 
 def memory_kib(pid):

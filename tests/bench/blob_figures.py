@@ -52,7 +52,7 @@ def run_on_each_node(cluster, blob):
         ]
     )
     for number in range(3):
-        cluster.ask("GET", f"/v1/names/{name}-{number}?wait=running")
+        cluster.api("GET", f"/v1/names/{name}-{number}?wait=running")
 
 
 def curl_thrice(cluster, blob, then):

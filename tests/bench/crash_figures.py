@@ -90,7 +90,7 @@ def measure(bench, title, count, rounds, *options):
     try:
         command = [
             os.path.join(bench.options.tools, "tests/system/e2e/witness"),
-            cluster.testimony,
+            cluster.witness_dir,
             *options,
         ]
         names = [f"child-{number}" for number in range(count)]

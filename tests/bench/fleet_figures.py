@@ -24,7 +24,7 @@ async def reader(fleet, server, name):
     client, index = fleet.client(), 0
     await fleet.loop.sleep(random.uniform(0, 2))
     while True:
-        status, head, _ = await client.ask(
+        status, head, _ = await client.request(
             server,
             "GET",
             f"/v1/names/{name}?index={index}&wait_ms=4000" + ("&stale" if index else ""),
@@ -42,7 +42,7 @@ class Dashboard:
         self.fleet, self.server, self.client, self.changed = fleet, server, fleet.client(), set()
         self.child_query = "" if fleet.early_build else f"?stale&min_index={index}"
         fleet.loop.start(
-            self.client.ask(
+            self.client.request(
                 server, "GET", f"/v1/events?after={index}", seconds=3600, on_bytes=self.on_events
             )
         )
@@ -58,17 +58,17 @@ class Dashboard:
         await self.fleet.loop.sleep(random.uniform(0, 2))
         while True:
             polls += 1
-            await self.client.ask(self.server, "GET", "/v1/cluster")
+            await self.client.request(self.server, "GET", "/v1/cluster")
             if self.fleet.early_build or polls % 30 == 0:
-                await self.client.ask(self.server, "GET", "/v1/nodes?limit=1000")
-                await self.client.ask(self.server, "GET", "/v1/supervisors?limit=1000")
+                await self.client.request(self.server, "GET", "/v1/nodes?limit=1000")
+                await self.client.request(self.server, "GET", "/v1/supervisors?limit=1000")
             await self.fleet.loop.sleep(2)
 
     async def fetch_children(self):
         while self.changed:
             await self.fleet.loop.sleep(0.12)
             for name in list(self.changed):
-                await self.client.ask(
+                await self.client.request(
                     self.server, "GET", f"/v1/children/{name.decode()}{self.child_query}"
                 )
                 self.changed.remove(name)
@@ -102,7 +102,7 @@ def place(fleet, count):
                 "supervisor": f"part{part}",
                 "children": [{"name": f"part{part}", "count": 1000, "command": SLEEP}],
             }
-            while (await client.ask(fleet.leader, "POST", "/v1/apply", json.dumps(manifest)))[
+            while (await client.request(fleet.leader, "POST", "/v1/apply", json.dumps(manifest)))[
                 0
             ] in (0, 503, 504):
                 await fleet.loop.sleep(0.1)
@@ -136,7 +136,7 @@ def say_put_to_agent(name, fleet, count, gap_s):
     async def put(number):
         await fleet.loop.sleep(random.uniform(0.1, count * gap_s))
         sent[f"{name}-{number}"] = time.monotonic()
-        await client.ask(
+        await client.request(
             fleet.server_of(number),
             "PUT",
             f"/v1/children/{name}-{number}",
@@ -166,7 +166,7 @@ def fleet_figures(bench):
         say_rest("fleet", cluster, 5)  # one long poll of each agent
         say_put_to_agent("fleet", fleet, 200, 0.025)
         say_errors("fleet", fleet)
-        index = cluster.ask("GET", "/v1/cluster")["index"]
+        index = cluster.api("GET", "/v1/cluster")["index"]
         for number in range(1000):
             fleet.loop.start(reader(fleet, fleet.server_of(number), f"part0-{number}"))
         for number in range(200):

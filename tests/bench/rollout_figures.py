@@ -23,7 +23,7 @@ def spec(number, release):
 
 
 def revision(cluster):
-    return cluster.ask("GET", "/v1/cluster")["index"]
+    return cluster.api("GET", "/v1/cluster")["index"]
 
 
 def measure_writes(cluster, name, method, path, bodies):
@@ -45,7 +45,7 @@ def measure_one_change(cluster):
     """The children are stopped, so that the deployment has nothing to watch in the others, as when they run well."""
     others = [spec(number, 0) for number in range(1, 1000)]
     for step in cluster.apply([spec(0, 0), *others])["plan"]:
-        cluster.ask("POST", f"/v1/children/{step['name']}/stop", status=(200, 202))
+        cluster.api("POST", f"/v1/children/{step['name']}/stop", status=(200, 202))
     before = revision(cluster)
     measure_writes(
         cluster,
@@ -76,7 +76,7 @@ def measure_entries(cluster):
             for i in range(20)
         ]
         before = revision(cluster)
-        cluster.ask(
+        cluster.api(
             "POST",
             "/v1/apply?wait=running",
             {"update": {"stable_ms": 1}, "children": children},
@@ -125,7 +125,7 @@ def measure_generations(cluster):
                 "MiB",
             )
     expect_equal(
-        len(cluster.ask("GET", "/v1/children/k00000/generations")["items"]), 21, "kept generations"
+        len(cluster.api("GET", "/v1/children/k00000/generations")["items"]), 21, "kept generations"
     )
 
 

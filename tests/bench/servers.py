@@ -8,7 +8,7 @@ import subprocess
 
 from bench import NOWHERE, cluster_ask
 from cluster import Cluster
-from credentials import Desk
+from credentials import Credentials
 from harness import free_port, wait_until
 from programs import Program
 
@@ -39,12 +39,14 @@ class Servers(Members):
             if election_ms
             else [],
         )
-        self.peers, self.desk = peers, Desk(self.directory, range(1, 7))  # also for three that join
+        self.peers, self.credentials = peers, Credentials(
+            self.directory, range(1, 7)
+        )  # also for three that join
         self.help = subprocess.check_output([self.brood, "server", "--help"], text=True)
 
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags = self.flags + self.desk.flags(
+        server.flags = self.flags + self.credentials.flags(
             number, secret=self.peers == "hmac", tls=self.peers == "tls"
         )
         if "--insecure" not in self.help:  # a build from before closed clusters
@@ -57,14 +59,14 @@ class Servers(Members):
         self.members.append(number)
 
     def wait_removed(self, number):
-        wait_until(f"server {number} has ended", lambda: not self.server(number).lives(), 60)
+        wait_until(f"server {number} has ended", lambda: not self.server(number).alive(), 60)
         self.members.remove(number)
 
     def leader(self):
         return wait_until("a server leads", super().leader, 30)
 
     def roles(self):
-        view = self.server(self.leader()).ask("GET", "/v1/cluster")[1]
+        view = self.server(self.leader()).api("GET", "/v1/cluster")[1]
         return {int(server["id"]): server["role"] for server in view["servers"]} if view else {}
 
     def wait_voters(self, numbers, seconds=60):

@@ -28,7 +28,7 @@ class Loop:
 
     @types.coroutine
     def park(self, until):
-        """Until that time, or `wake`. Each answer wakes the coroutine that has asked."""
+        """Until that time, or `wake`. Each response wakes the coroutine that sent its request."""
         self.parked[self.current] = ticket = next(self.tickets)
         heapq.heappush(self.timers, (until, ticket, self.current))
         yield
@@ -81,9 +81,8 @@ class Connection:
             )
         self.socket.connect_ex((host, int(port)))
         self.input = self.output = b""
-        self.asker = (
-            self.path
-        ) = self.sent = self.answer = self.on_bytes = None  # of the request under way
+        # The request in progress.
+        self.waiter = self.path = self.sent = self.response = self.on_bytes = None
         loop.connections[self.socket.fileno()] = self
         loop.epoll.register(self.socket, self.events)
 
@@ -93,7 +92,7 @@ class Connection:
             if self.output:
                 self.output = self.output[self.socket.send(self.output) :]
             elif received := self.socket.recv(65536):
-                (self.on_bytes or self.take)(received)
+                (self.on_bytes or self.receive)(received)
             else:
                 raise ConnectionError("the connection has ended")
         except (BlockingIOError, ssl.SSLWantWriteError):
@@ -101,8 +100,8 @@ class Connection:
         except ssl.SSLWantReadError:
             wants_input = True
         except OSError as error:
-            self.answer = self.answer or (0, b"", str(error).encode())
-            self.loop.wake(self.asker)
+            self.response = self.response or (0, b"", str(error).encode())
+            self.loop.wake(self.waiter)
             self.close()
             return
         events = select.EPOLLOUT if self.output and not wants_input else select.EPOLLIN
@@ -110,13 +109,13 @@ class Connection:
             self.events = events
             self.loop.epoll.modify(self.socket, events)
 
-    def take(self, received):
+    def receive(self, received):
         self.input = text = self.input + received
         body_at = text.find(b"\r\n\r\n") + 4
         length = LENGTH.search(text, 0, body_at)
         if body_at >= 4 and len(text) >= body_at + (int(length[1]) if length else 0):
-            self.answer, self.input = (int(text[9:12]), text[:body_at], text[body_at:]), b""
-            self.loop.wake(self.asker)
+            self.response, self.input = (int(text[9:12]), text[:body_at], text[body_at:]), b""
+            self.loop.wake(self.waiter)
 
     def close(self):
         if self.loop.connections.pop(self.socket.fileno(), None):
@@ -141,7 +140,7 @@ class Client:
         while idle and idle[-1].socket.fileno() < 0:
             idle.pop()
         call = idle.pop() if idle else Connection(self.loop, address, self.context)
-        call.asker, call.path, call.sent, call.answer, call.on_bytes = (
+        call.waiter, call.path, call.sent, call.response, call.on_bytes = (
             self.loop.current,
             path,
             monotonic(),
@@ -157,18 +156,18 @@ class Client:
         return call
 
     def finish(self, call):
-        """(status, head, body); the status is 0 if no answer has come."""
-        answer, call.asker = call.answer or (0, b"", b"no answer in time"), None
-        if answer[0]:
+        """(status, head, body); the status is 0 if no response has come."""
+        response, call.waiter = call.response or (0, b"", b"no response in time"), None
+        if response[0]:
             self.idle[call.address].append(call)
         else:
             call.close()
-        if not 200 <= answer[0] < 300:
-            self.errors.append(f"{call.path}: {answer[0]} {answer[2][:200]}")
-        return answer
+        if not 200 <= response[0] < 300:
+            self.errors.append(f"{call.path}: {response[0]} {response[2][:200]}")
+        return response
 
-    async def ask(self, address, method, path, body="", seconds=15, on_bytes=None):
+    async def request(self, address, method, path, body="", seconds=15, on_bytes=None):
         call = self.send(address, method, path, body, on_bytes)
-        if not call.answer:
+        if not call.response:
             await self.loop.park(call.sent + seconds)
         return self.finish(call)

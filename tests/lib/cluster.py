@@ -16,12 +16,12 @@ from harness import (
     expect,
     expect_equal,
     kill_all,
-    process_lives,
+    process_alive,
     processes_of,
     remark,
     wait_until,
 )
-from programs import UNREACHABLE, Agent, Program, Server, connect, exchange, fetch
+from programs import UNREACHABLE, Agent, Program, Server, connect, send_request, fetch
 
 
 class Cluster:
@@ -35,8 +35,8 @@ class Cluster:
             self.build, "tests/system/e2e/witness"
         )
         self.directory, self.port = directory, port
-        self.data, self.testimony = os.path.join(directory, "data"), os.path.join(
-            directory, "testimony"
+        self.data, self.witness_dir = os.path.join(directory, "data"), os.path.join(
+            directory, "witness"
         )
         self.server_count, self.agent_count = servers, agents
         self.programs = {}  # by name, in the order of starting
@@ -44,7 +44,7 @@ class Cluster:
         self.environment = {}  # added for the command line
         self._local = threading.local()
         os.makedirs(self.data, exist_ok=True)
-        os.makedirs(self.testimony, exist_ok=True)
+        os.makedirs(self.witness_dir, exist_ok=True)
 
     def install(self, build):
         """Runs copies of `build`'s programs from now on. Earlier copies are replaced by rename, as a package manager does."""
@@ -77,15 +77,15 @@ class Cluster:
         """Starts every program that does not run, and waits until the cluster is ready."""
         self.programs = self.programs or {program.name: program for program in self.new_programs()}
         for program in self.programs.values():
-            if not program.lives():
+            if not program.alive():
                 program.start()
         self.wait_ready(seconds)
 
     def ready(self):
         """Whether all servers serve and all nodes are ready. May raise what `wait_until` counts as not yet."""
         for number in self.numbers():
-            answer = fetch(self.address(number), "GET", "/readyz", timeout=2)
-            expect(answer.status == 200, f"server {number} is not ready: {answer}")
+            response = fetch(self.address(number), "GET", "/readyz", timeout=2)
+            expect(response.status == 200, f"server {number} is not ready: {response}")
         return (
             not self.agent_count
             or [node["state"] for node in self.nodes(timeout=2)].count("ready") == self.agent_count
@@ -120,7 +120,7 @@ class Cluster:
         return [
             server
             for server in map(self.server, self.numbers())
-            if server.lives() and not server.frozen
+            if server.alive() and not server.frozen
         ]
 
     def pid(self, unit):
@@ -130,7 +130,7 @@ class Cluster:
                 pid = int(file.read())
         except (OSError, ValueError):
             return None
-        return pid if process_lives(pid) else None
+        return pid if process_alive(pid) else None
 
     def kill(self, unit, signal_number=signal.SIGKILL):
         pid = wait_until(f"{unit} lives", lambda: self.pid(unit))
@@ -151,7 +151,7 @@ class Cluster:
     def leader(self):
         """The number of a server that claims to lead; None while none does."""
         for server in self.running():
-            view = server.ask("GET", "/v1/cluster?stale", timeout=1)[1]
+            view = server.api("GET", "/v1/cluster?stale", timeout=1)[1]
             if view and view["leader"] and int(view["leader"]["id"]) == server.number:
                 return server.number
         return None
@@ -177,18 +177,18 @@ class Cluster:
         return f"http://{self.address(server)}"
 
     def request(self, method, path, body=None, server=1, headers=None, timeout=30, again=True):
-        """One request, as in `exchange`. A 503 `no_leader` means that nothing has happened and the client should repeat the request:
+        """One request, as in `send_request`. A 503 `no_leader` means that nothing has happened and the client should repeat the request:
         with `again` that is done for half a second."""
-        patience = time.monotonic() + 0.5 * self.slow
+        deadline = time.monotonic() + 0.5 * self.slow
         while True:
-            answer = self._request(method, path, body, server, headers, timeout)
+            response = self._request(method, path, body, server, headers, timeout)
             if (
                 not again
-                or answer.status != 503
-                or b'"no_leader"' not in answer.body
-                or time.monotonic() > patience
+                or response.status != 503
+                or b'"no_leader"' not in response.body
+                or time.monotonic() > deadline
             ):
-                return answer
+                return response
             time.sleep(0.02)
 
     def _request(self, method, path, body, server, headers, timeout):
@@ -199,39 +199,39 @@ class Cluster:
             if method == "GET":
                 try:
                     kept.sock.settimeout(timeout)
-                    return exchange(kept, method, path, body, headers)
+                    return send_request(kept, method, path, body, headers)
                 except (ConnectionError, ssl.SSLError, http.client.HTTPException):
                     pass
             kept.close()
         connections[server] = connect(self.address(server), timeout)
-        return exchange(connections[server], method, path, body, headers)
+        return send_request(connections[server], method, path, body, headers)
 
     def get(self, path, **options):
         return self.request("GET", path, **options)
 
-    def ask(self, method, path, body=None, status=(200,), **options):
+    def api(self, method, path, body=None, status=(200,), **options):
         """A request whose status must be one of these; returns the JSON."""
-        answer = self.request(method, path, body, **options)
+        response = self.request(method, path, body, **options)
         statuses = status if isinstance(status, tuple) else (status,)
-        expect(answer.status in statuses, f"{method} {path}: expected {statuses}, got {answer}")
-        return answer.json if answer.body else None
+        expect(response.status in statuses, f"{method} {path}: expected {statuses}, got {response}")
+        return response.json if response.body else None
 
     # ------------------------------------------------------------ reading the state
 
     def nodes(self, **options):
-        return self.ask("GET", "/v1/nodes", **options)["items"]
+        return self.api("GET", "/v1/nodes", **options)["items"]
 
     def node(self, name):
-        return self.ask("GET", f"/v1/nodes/{name}")
+        return self.api("GET", f"/v1/nodes/{name}")
 
     def child(self, name, **options):
-        return self.ask("GET", f"/v1/children/{name}", **options)
+        return self.api("GET", f"/v1/children/{name}", **options)
 
     def children(self, query="", **options):
         items, cursor = [], ""
         while True:
             more = f"&cursor={urllib.parse.quote(cursor)}" if cursor else ""
-            page = self.ask(
+            page = self.api(
                 "GET", f"/v1/children?limit=1000{query and '&' + query}{more}", **options
             )
             items += page["items"]
@@ -241,14 +241,14 @@ class Cluster:
 
     def events(self, after=0, query="", server=1):
         """All events that this server has after `after`, up to what it has now."""
-        answer = fetch(
+        response = fetch(
             self.address(server),
             "GET",
             f"/v1/events?follow=false&after={after}{query and '&' + query}",
             timeout=30 * self.slow,
         )
-        expect_equal(answer.status, 200, "GET /v1/events")
-        return [json.loads(line) for line in answer.body.splitlines() if line.strip()]
+        expect_equal(response.status, 200, "GET /v1/events")
+        return [json.loads(line) for line in response.body.splitlines() if line.strip()]
 
     # ------------------------------------------------------------ children
 
@@ -259,7 +259,7 @@ class Cluster:
         if "fork" in options and not self.has_cgroups():
             remark("without grandchildren: only cgroups find them")
             options = [option for option in options if option != "fork"]
-        spec = {"name": name, "command": [self.witness, self.testimony, *options]}
+        spec = {"name": name, "command": [self.witness, self.witness_dir, *options]}
         spec.update(fields)
         return spec
 
@@ -268,7 +268,7 @@ class Cluster:
         query = (
             f"?wait={wait}&timeout_ms={int(seconds * 1000 * self.slow)}&stable_ms=0" if wait else ""
         )
-        return self.ask(
+        return self.api(
             "PUT",
             f"/v1/children/{spec['name']}{query}",
             spec,
@@ -278,7 +278,7 @@ class Cluster:
         )
 
     def apply(self, children, **fields):
-        return self.ask(
+        return self.api(
             "POST", "/v1/apply", dict(fields, children=children), timeout=30 * self.slow
         )
 
@@ -310,10 +310,10 @@ class Cluster:
 
     # ------------------------------------------------------------ what the children recorded (tests/system/e2e/witness.c)
 
-    def testimony_of(self, name):
+    def witness_log(self, name):
         """A list of (word, fence, pid, ns, node), in the order of writing."""
         try:
-            with open(os.path.join(self.testimony, name), encoding="ascii") as file:
+            with open(os.path.join(self.witness_dir, name), encoding="ascii") as file:
                 return [
                     (word, int(fence), int(pid), int(ns), node)
                     for word, fence, pid, ns, node in map(str.split, file)
@@ -321,17 +321,17 @@ class Cluster:
         except FileNotFoundError:
             return []
 
-    def testimonies(self):
+    def witness_logs(self):
         return {
-            name: self.testimony_of(name)
-            for name in os.listdir(self.testimony)
+            name: self.witness_log(name)
+            for name in os.listdir(self.witness_dir)
             if not name.endswith(".lock")
         }
 
-    def check_testimonies(self):
+    def check_witness_logs(self):
         """No name ever had two live processes, and its fencing token grew with every start."""
         faults = []
-        for name, lines in self.testimonies().items():
+        for name, lines in self.witness_logs().items():
             if name in self.may_overlap:
                 continue
             fence, pid = 0, 0
@@ -354,7 +354,7 @@ class Cluster:
         )
 
     def starts(self, name):
-        return [line for line in self.testimony_of(name) if line[0] == "start"]
+        return [line for line in self.witness_log(name) if line[0] == "start"]
 
     def check_sanitizers(self):
         for name in sorted(os.listdir(self.directory)):
@@ -417,17 +417,17 @@ class DevCluster(Cluster):
         Older builds have no such field."""
         self.programs["dev"].expect_alive()
         return super().ready() and all(
-            server.get("version", "?") for server in self.ask("GET", "/v1/cluster")["servers"]
+            server.get("version", "?") for server in self.api("GET", "/v1/cluster")["servers"]
         )
 
     def leader(self):
         """The number of the server that leads, according to the first server that names a living one."""
         for server in self.numbers():
             try:
-                answer = self.get("/v1/cluster?stale", server=server, timeout=1)
+                response = self.get("/v1/cluster?stale", server=server, timeout=1)
                 leader = (
-                    answer.json["leader"]["id"]
-                    if answer.status == 200 and answer.json["leader"]
+                    response.json["leader"]["id"]
+                    if response.status == 200 and response.json["leader"]
                     else 0
                 )
             except (*UNREACHABLE, ValueError, KeyError):

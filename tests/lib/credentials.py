@@ -3,11 +3,9 @@
 import os
 import re
 
-from harness import call, expect
+from harness import ROOT, call, expect
 
-PAGE = os.path.join(
-    os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "certificates.md"
-)
+PAGE = ROOT / "docs/certificates.md"
 
 
 def commands(name):
@@ -19,12 +17,12 @@ def commands(name):
     return found.group(1)
 
 
-class Desk:
+class Credentials:
     """An operator's directory in which credentials are made, and a directory for each server to which they are copied."""
 
     def __init__(self, directory, servers):
         self.directory, self.servers, self.made = directory, servers, 0
-        self.desk = None
+        self.workspace = None
         for server in servers:
             os.makedirs(self.place(server))
         self.new()
@@ -34,21 +32,21 @@ class Desk:
             self.put(server, "peer-secret", self.read("peer-secret"))
 
     def new(self):
-        """A new authority and a new secret, at a desk of their own."""
+        """A new authority and a new secret, in a workspace of their own."""
         self.made += 1
-        self.desk = os.path.join(self.directory, f"desk-{self.made}")
-        os.makedirs(self.desk)
+        self.workspace = os.path.join(self.directory, f"workspace-{self.made}")
+        os.makedirs(self.workspace)
         self.run(commands("authority"))
         self.run(commands("secret"))
 
     def run(self, lines):
-        call("sh", "-ec", lines, cwd=self.desk)
+        call("sh", "-ec", lines, cwd=self.workspace)
 
     def place(self, server):
         return os.path.join(self.directory, f"etc-{server}")
 
-    def read(self, name, desk=None):
-        with open(os.path.join(desk or self.desk, name), encoding="ascii") as file:
+    def read(self, name, directory=None):
+        with open(os.path.join(directory or self.workspace, name), encoding="ascii") as file:
             return file.read()
 
     def put(self, server, name, text):

@@ -11,7 +11,7 @@ from time import monotonic
 from async_http import Client, Loop
 from harness import expect, wait_until
 
-TRY_AGAIN = 0.1
+RETRY_S = 0.1
 REPORT_CHILDREN = 256
 # To parse the specs would cost this one thread more than it costs three servers to write them.
 HEAD = re.compile(rb'\{"index":(\d+),"session":(\d+)')
@@ -33,7 +33,7 @@ class Agent:
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
         self.running, self.unreported, self.loop = {}, [], fleet.loop
 
-    async def live(self, start_s):
+    async def run(self, start_s):
         await self.loop.sleep(random.uniform(0, start_s))
         while True:
             await self.register()
@@ -57,23 +57,23 @@ class Agent:
                 ],
             }
         )
-        while (answer := await self.client.ask(self.reports_at, "PUT", self.path, body, 5))[
+        while (response := await self.client.request(self.reports_at, "PUT", self.path, body, 5))[
             0
         ] != 200:
             self.reports_at = self.fleet.after(self.reports_at)
-            await self.loop.sleep(TRY_AGAIN)
-        answer = json.loads(answer[2])
+            await self.loop.sleep(RETRY_S)
+        response = json.loads(response[2])
         self.session, self.min_index, self.lease, self.granted = (
-            answer["session"],
-            answer["index"],
-            answer["lease_ms"] / 1000,
+            response["session"],
+            response["index"],
+            response["lease_ms"] / 1000,
             monotonic(),
         )
 
     async def renew(self):
-        """A slow request is sent to the next server as well, and the first answer counts."""
+        """A slow request is sent to the next server as well, and the first response counts."""
         calls = []
-        for server, patience in (
+        for server, timeout in (
             (self.renews_at, self.lease / 20),
             (self.fleet.after(self.renews_at), self.lease / 10),
         ):
@@ -82,11 +82,11 @@ class Agent:
                     server, "POST", self.path + "/lease", f'{{"session":{self.session}}}'
                 )
             )
-            if not calls[-1].answer:
-                await self.loop.sleep(patience)
-            if calls[0].answer:
+            if not calls[-1].response:
+                await self.loop.sleep(timeout)
+            if calls[0].response:
                 break
-        first, *others = sorted(calls, key=lambda call: call.answer is None)
+        first, *others = sorted(calls, key=lambda call: call.response is None)
         for call in others:
             call.close()
         status, _, body = self.renewer.finish(first)
@@ -101,7 +101,7 @@ class Agent:
                 return
             if status != 200:
                 self.renews_at = self.fleet.after(self.renews_at)
-                await self.loop.sleep(TRY_AGAIN)
+                await self.loop.sleep(RETRY_S)
                 continue
             self.fleet.longest_s = max(self.fleet.longest_s, monotonic() - self.granted)
             if monotonic() - self.granted > self.lease:
@@ -117,25 +117,25 @@ class Agent:
     async def poll(self, own_session):
         index = 0
         while self.session == own_session:
-            asked = self.min_index
-            path = f"{self.path}/assignments?index={index}&wait_ms={int(self.lease * 500)}&min_index={asked}"
-            status, _, body = await self.client.ask(
+            requested = self.min_index
+            path = f"{self.path}/assignments?index={index}&wait_ms={int(self.lease * 500)}&min_index={requested}"
+            status, _, body = await self.client.request(
                 self.polls_at, "GET", path, "", self.lease * 0.7
             )
             shown, session = map(int, HEAD.match(body).groups()) if status == 200 else (0, 0)
-            if asked <= shown < self.min_index and not self.fleet.early_build:
+            if requested <= shown < self.min_index and not self.fleet.early_build:
                 continue
             if (
                 session != own_session or index != shown < self.min_index
-            ):  # an answer older than the last report is not taken
+            ):  # a response older than the last report is ignored
                 self.polls_at = self.fleet.after(self.polls_at)
-                await self.loop.sleep(TRY_AGAIN)
+                await self.loop.sleep(RETRY_S)
                 continue
             index, self.min_index = shown, max(shown, self.min_index)
             for name, (epoch, want) in zip(NAME.findall(body), WANT.findall(body), strict=True):
-                self.take(name.decode(), int(epoch), want == b"up")
+                self.assign(name.decode(), int(epoch), want == b"up")
 
-    def take(self, name, epoch, up):
+    def assign(self, name, epoch, up):
         if up:
             self.running[name] = epoch
             self.fleet.arrived.setdefault(name, monotonic())
@@ -151,16 +151,16 @@ class Agent:
         while self.unreported:
             self.sequence, batch = self.sequence + 1, self.unreported[:REPORT_CHILDREN]
             body = f'{{"session":{self.session},"sequence":{self.sequence},"children":[{",".join(batch)}]}}'
-            status, _, answer = await self.client.ask(
+            status, _, response = await self.client.request(
                 self.reports_at, "POST", self.path + "/reports", body, 2
             )
             if status == 200:
-                self.min_index = max(self.min_index, json.loads(answer)["index"])
+                self.min_index = max(self.min_index, json.loads(response)["index"])
                 self.fleet.reported += len(batch)
                 del self.unreported[: len(batch)]
             else:
                 self.reports_at = self.fleet.after(self.reports_at)
-                await self.loop.sleep(TRY_AGAIN)
+                await self.loop.sleep(RETRY_S)
 
 
 class Fleet:
@@ -180,7 +180,7 @@ class Fleet:
         self.errors, self.loop = [], Loop()
         self.agents = [Agent(self, number) for number in range(count)]
         for agent in self.agents:
-            self.loop.start(agent.live(start_s))
+            self.loop.start(agent.run(start_s))
         self.thread = threading.Thread(target=self.loop.run, daemon=True)
         self.thread.start()
 

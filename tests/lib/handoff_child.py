@@ -1,8 +1,15 @@
 #!/usr/bin/env python3
-"""A witness that has something to hand over: a number that grows. It testifies as witness.c does, and tells beside that, in
-RECORDS/NAME, what it was asked, has handed over and was given.
-  handoff_child.py TESTIMONY RECORDS [answer=resume|restart|ignore|nothing|leave] [answer-after=MS] [read-after=MS] [stop-ms=MS] [size=BYTES]
-leave: it answers resume and ends by itself. size: of what it hands over. read-after: its channel is not read before."""
+"""A child that hands over its state, a growing number. It writes the same log as witness.c, and
+records in RECORDS/NAME the requests that it got and the states that it handed over or was given.
+
+  handoff_child.py WITNESS_DIR RECORDS [OPTION=VALUE...]
+
+answer=resume|restart|ignore|nothing|leave  its response; leave: it sends resume and then exits
+answer-after=MS   the delay before the response
+read-after=MS     the delay before it reads its channel
+stop-ms=MS        the delay between SIGTERM and its exit
+size=BYTES        the size of the state
+"""
 
 import fcntl
 import json
@@ -15,19 +22,21 @@ import time
 options = dict(word.split("=", 1) for word in sys.argv[3:])
 answer = options.get("answer", "resume")
 name, fence, node = (os.environ["BROOD_" + key] for key in ("NAME", "FENCE", "NODE"))
-testimony = os.open(os.path.join(sys.argv[1], name), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+witness_log = os.open(
+    os.path.join(sys.argv[1], name), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644
+)
 records = os.open(os.path.join(sys.argv[2], name), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
 stopped = False
 
 
-def testify(word):
+def log(word):
     os.write(
-        testimony,
+        witness_log,
         f"{word} {fence} {os.getpid()} {time.clock_gettime_ns(time.CLOCK_MONOTONIC)} {node}\n".encode(),
     )
 
 
-def tell(word, value):
+def record(word, value):
     os.write(records, (json.dumps([word, int(fence), value]) + "\n").encode())
 
 
@@ -36,7 +45,7 @@ def on_terminate(*_):
     stopped = True
 
 
-def say(message):
+def send(message):
     data = (json.dumps(message) + "\n").encode()
     while data:
         data = data[os.write(channel, data) :]
@@ -46,8 +55,8 @@ lock = os.open(os.path.join(sys.argv[1], name + ".lock"), os.O_WRONLY | os.O_CRE
 try:
     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
 except OSError:
-    testify("overlap")
-testify("start")
+    log("overlap")
+log("start")
 signal.signal(signal.SIGTERM, on_terminate)
 channel = int(os.environ["BROOD_CHANNEL_FD"])
 os.set_blocking(channel, True)
@@ -69,19 +78,19 @@ while not stopped:
             message = json.loads(line)
             if message["type"] == "end_handoff":
                 count = message["state"]["count"]
-                tell("given", count)
+                record("given", count)
             elif message["type"] == "resolve_conflict" and "state" in message:
-                tell("resolved", message["state"]["count"])
+                record("resolved", message["state"]["count"])
             elif message["type"] in ("begin_handoff", "resolve_conflict"):
-                tell("asked", count)
+                record("asked", count)
                 due = (
                     time.monotonic() + float(options.get("answer-after", 0)) / 1000,
                     message["id"],
                 )
     if due is not None and time.monotonic() >= due[0]:
         if answer in ("resume", "leave"):
-            tell("handed", count)
-            say(
+            record("handed", count)
+            send(
                 {
                     "type": "resume",
                     "id": due[1],
@@ -91,8 +100,8 @@ while not stopped:
             if answer == "leave":
                 break
         elif answer != "nothing":
-            say({"type": answer, "id": due[1]})
+            send({"type": answer, "id": due[1]})
         due = None
 if stopped:
     time.sleep(float(options.get("stop-ms", 0)) / 1000)
-testify("end")
+log("end")

@@ -11,7 +11,7 @@ def handoff_spec(cluster, name, *options, **fields):
     os.makedirs(records, exist_ok=True)
     spec = {
         "name": name,
-        "command": ["/usr/bin/python3", HANDOFF_CHILD, cluster.testimony, records, *options],
+        "command": ["/usr/bin/python3", HANDOFF_CHILD, cluster.witness_dir, records, *options],
         "channel": True,
         "backoff": {"initial_ms": 50},
     }
@@ -19,7 +19,7 @@ def handoff_spec(cluster, name, *options, **fields):
     return spec
 
 
-def told(cluster, name, word):
+def handoff_records(cluster, name, word):
     """The child's records of this kind, as (fence, number)."""
     with open(os.path.join(cluster.directory, "handoffs", name), encoding="ascii") as file:
         return [(fence, value) for kind, fence, value in map(json.loads, file) if kind == word]
@@ -28,7 +28,7 @@ def told(cluster, name, word):
 def event_types(cluster, name):
     return [
         event["type"]
-        for event in cluster.ask("GET", f"/v1/children/{name}/events?limit=1000")["items"]
+        for event in cluster.api("GET", f"/v1/children/{name}/events?limit=1000")["items"]
     ]
 
 

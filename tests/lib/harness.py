@@ -17,7 +17,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]  # of the source tree
 
 
 class Failure(Exception):
-    """A promise that was not kept, in a sentence."""
+    """A failed check."""
 
 
 def expect(condition, what):
@@ -30,16 +30,15 @@ def expect_equal(found, wanted, what):
         raise Failure(f"{what}: expected {wanted!r}, found {found!r}")
 
 
-def wait_until(what, question, seconds=10.0, every=0.02):
-    """Calls `question` until it returns a true value, and returns that. Network errors and Failure count as not yet."""
+def wait_until(what, condition, seconds=10.0, every=0.02):
+    """Calls `condition` until it returns a true value, and returns that. Network errors and Failure count as not yet."""
     deadline = time.monotonic() + seconds
     last = None
     while True:
         try:
-            answer = question()
-            if answer:
-                return answer
-            last = answer
+            last = condition()
+            if last:
+                return last
         except (OSError, http.client.HTTPException, Failure) as error:
             last = error
         if time.monotonic() > deadline:
@@ -101,8 +100,8 @@ def isolate_mounts():
     )
 
 
-def process_lives(pid):
-    """A zombie does not live."""
+def process_alive(pid):
+    """A zombie does not count as alive."""
     try:
         with open(f"/proc/{pid}/stat", encoding="latin-1") as file:
             return file.read().rpartition(")")[2].split()[0] not in "ZX"
@@ -125,7 +124,7 @@ def processes_of(directory):
                     mine = b"BROOD_DATA_DIR=" + needle in file.read()
         except OSError:
             continue
-        if mine and process_lives(int(entry)):
+        if mine and process_alive(int(entry)):
             found.append(int(entry))
     return found
 

@@ -16,7 +16,7 @@ UNREACHABLE = (OSError, http.client.HTTPException)
 CLOSED = {}  # a server's address: its ClosedCluster
 
 
-class Answer:
+class Response:
     """An HTTP response."""
 
     def __init__(self, status, headers, body):
@@ -39,7 +39,7 @@ class Answer:
 
 
 def connect(address, timeout=10):
-    """A connection for `exchange`. To a closed cluster it has TLS, and the admin's token."""
+    """A connection for `send_request`. To a closed cluster it has TLS, and the admin's token."""
     if address not in CLOSED:
         return http.client.HTTPConnection(address, timeout=timeout)
     connection = http.client.HTTPSConnection(
@@ -49,7 +49,7 @@ def connect(address, timeout=10):
     return connection
 
 
-def exchange(connection, method, path, body=None, headers=None):
+def send_request(connection, method, path, body=None, headers=None):
     """One request. A `body` of bytes or str is sent as it is, anything else as JSON. Closes the connection if it fails."""
     headers = {**getattr(connection, "usual_headers", {}), **(headers or {})}
     headers = {name: value for name, value in headers.items() if value is not None}
@@ -63,18 +63,18 @@ def exchange(connection, method, path, body=None, headers=None):
     try:
         connection.request(method, path, body, headers)
         response = connection.getresponse()
-        return Answer(response.status, response.headers, response.read())
+        return Response(response.status, response.headers, response.read())
     except BaseException:
         connection.close()
         raise
 
 
 def fetch(address, method, path, body=None, timeout=10):
-    """One request on a new connection. Raises one of UNREACHABLE when there is no answer."""
+    """One request on a new connection. Raises one of UNREACHABLE when there is no response."""
     connection = connect(address, timeout)
-    answer = exchange(connection, method, path, body)
+    response = send_request(connection, method, path, body)
     connection.close()
-    return answer
+    return response
 
 
 class Program:
@@ -112,12 +112,12 @@ class Program:
         self.frozen, self.runs = False, self.runs + 1
         return self
 
-    def lives(self):
+    def alive(self):
         return self.process is not None and self.process.poll() is None
 
     def expect_alive(self):
-        if not self.lives():
-            raise Failure(f"{self.name} ended with {self.process.poll()}: {self.said()[-500:]}")
+        if not self.alive():
+            raise Failure(f"{self.name} ended with {self.process.poll()}: {self.log_text()[-500:]}")
 
     def end(self, signal_number=signal.SIGKILL):
         """Signals it, even if it is frozen, and waits. Returns its exit code; None if it was never started."""
@@ -175,7 +175,7 @@ class Program:
         finally:
             libc.ptrace(PTRACE_DETACH, thread, None, None)
 
-    def said(self):
+    def log_text(self):
         with open(self.log, encoding="utf-8", errors="replace") as file:
             return file.read()
 
@@ -216,13 +216,13 @@ class Server(Program):
     def get(self, path, timeout=5):
         return fetch(self.http, "GET", path, timeout=timeout)
 
-    def ask(self, method, path, body=None, timeout=3):
-        """(status, the JSON of a successful answer or None). The status is 0 when there was no answer."""
+    def api(self, method, path, body=None, timeout=3):
+        """(status, the JSON of a successful response or None). The status is 0 when there was no response."""
         try:
-            answer = fetch(self.http, method, path, body, timeout)
+            response = fetch(self.http, method, path, body, timeout)
         except UNREACHABLE:
             return 0, None
-        return answer.status, answer.json if answer.status < 300 and answer.body else None
+        return response.status, response.json if response.status < 300 and response.body else None
 
     def put(self, name, timeout=3):
         """Writes a child that fits no node. Returns whether the write was acknowledged."""
@@ -231,7 +231,7 @@ class Server(Program):
             "command": ["/bin/true"],
             "placement": {"require": ["planet == mars"]},
         }
-        return self.ask("PUT", f"/v1/children/{name}", spec, timeout)[0] in (200, 201)
+        return self.api("PUT", f"/v1/children/{name}", spec, timeout)[0] in (200, 201)
 
     def metrics(self, *names):
         """Their values as integers, all from one scrape."""

@@ -24,7 +24,7 @@ def parser(description):
     made.add_argument(
         "--build",
         type=os.path.abspath,
-        default=os.path.join(os.path.dirname(__file__), "..", "..", "build"),
+        default=str(harness.ROOT / "build"),
     )
     made.add_argument(
         "--slow", type=float, default=1.0, help="the factor by which time limits are stretched"
@@ -56,17 +56,13 @@ def load_scenarios(directory, pattern, words=()):
     ]
 
 
-def judge(cluster, function):
+def run_scenario(cluster, function):
     """Starts the cluster, calls `function` with it, stops and checks it. Returns whether all went well."""
     failed = False
     try:
         cluster.start()
         function(cluster)
-    except (
-        Exception,
-        KeyboardInterrupt,
-        SystemExit,
-    ) as error:  # the cluster must be stopped in any case
+    except BaseException as error:  # the cluster must be stopped in any case
         failed = True
         if isinstance(error, harness.Failure):
             print(f"FAILED {error}")
@@ -77,7 +73,7 @@ def judge(cluster, function):
             )
         else:
             traceback.print_exc(file=sys.stdout)
-    for check in (cluster.stop, cluster.check_testimonies, cluster.check_sanitizers):
+    for check in (cluster.stop, cluster.check_witness_logs, cluster.check_sanitizers):
         try:
             check()
         except harness.Failure as error:

@@ -43,18 +43,18 @@ class Writer(threading.Thread):
             }
             while not self.ending.is_set():
                 try:
-                    answer = self.cluster.request(
+                    response = self.cluster.request(
                         "PUT",
                         f"/v1/children/{name}",
                         spec,
                         server=self.servers[server % len(self.servers)],
                         timeout=1.0,
                     )
-                    if answer.status in (200, 201):
+                    if response.status in (200, 201):
                         self.acknowledged.append((name, time.monotonic()))
                         break
-                    if answer.status not in (503, 504):
-                        self.refused = f"{name}: {answer}"
+                    if response.status not in (503, 504):
+                        self.refused = f"{name}: {response}"
                         return
                 except (OSError, http.client.HTTPException):
                     pass

@@ -7,7 +7,7 @@ import urllib.parse
 import jsonschema
 
 from harness import expect
-from programs import connect, exchange
+from programs import connect, send_request
 
 JSON = "application/json"
 Request = collections.namedtuple("Request", "method target body headers")
@@ -131,7 +131,7 @@ class Api:
     """Collects faults until the end of its `with`, so that one run shows all of them. `seen` has each (operationId, status) that was answered."""
 
     def __init__(self, cluster, server):
-        document = cluster.ask("GET", "/openapi.json")
+        document = cluster.api("GET", "/openapi.json")
         self.operations = {
             described["operationId"]: Operation(method, path, described)
             for path, methods in resolve(document["paths"], document).items()
@@ -149,7 +149,7 @@ class Api:
         self.faults.setdefault(f"{operation.id}: {what}", evidence)
 
     def send(self, operation, request, statuses):
-        answer = exchange(self.connection, *request)
+        answer = send_request(self.connection, *request)
         self.seen.add((operation.id, answer.status))
         for what in operation.faults_of(answer):
             self.fault(operation, f"{answer.status}: {what}", request.target[:100])

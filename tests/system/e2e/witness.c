@@ -1,7 +1,7 @@
-/* witness.c — a child that testifies: it appends to DIRECTORY/NAME when it starts, lives and ends,
- * with its fence, its pid and CLOCK_MONOTONIC in nanoseconds. It holds DIRECTORY/NAME.lock while
- * any process of it lives; a second live process of the name finds it held, and writes `overlap`.
- *   witness DIRECTORY [beat=MS] [exit-after=MS] [code=N] [stop-ms=MS] [stubborn] [fork]
+/* witness.c — a child that logs its life: it appends to DIRECTORY/NAME when it starts, lives and
+ * ends, with its fence, its pid and CLOCK_MONOTONIC in nanoseconds. It holds DIRECTORY/NAME.lock
+ * while any process of it lives; a second live process of the name finds it held, and writes
+ * `overlap`. witness DIRECTORY [beat=MS] [exit-after=MS] [code=N] [stop-ms=MS] [stubborn] [fork]
  *   witness DIRECTORY -- PROGRAM [ARGUMENT…]    records its start, and becomes that program
  * beat         between two lines that say that it lives (0: none)
  * exit-after   ends by itself, with exit code `code`
@@ -22,7 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
-static int testimony;
+static int log_fd;
 static sigset_t
     stop_signals; /* blocked: they are waited for, so none is missed between a check and a sleep */
 static bool asked_to_stop;
@@ -41,7 +41,7 @@ static void say(const char *word)
     const char *node = getenv("BROOD_NODE");
     int size = snprintf(line, sizeof line, "%s %s %ld %" PRIu64 " %s\n", word, fence ? fence : "0",
                         (long)getpid(), now_ns(), node ? node : "-");
-    if (write(testimony, line, (size_t)size) != size) _exit(99);
+    if (write(log_fd, line, (size_t)size) != size) _exit(99);
 }
 
 static void sleep_ms(long ms)
@@ -98,7 +98,7 @@ int main(int argc, char **argv)
     if (option(argc, argv, "stubborn", 0)) signal(SIGTERM, SIG_IGN);
     else sigaddset(&stop_signals, SIGTERM);
     sigprocmask(SIG_BLOCK, &stop_signals, NULL);
-    testimony = open_in(argv[1], name, "");
+    log_fd = open_in(argv[1], name, "");
     int lock = open_in(argv[1], name, ".lock");
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) say("overlap");
     say("start");

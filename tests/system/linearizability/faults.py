@@ -108,7 +108,7 @@ class Faults(threading.Thread):
     def hand_over(self):
         leader = self.leader()
         self.note(f"{leader} is asked to hand leadership over")
-        self.cluster.server(leader).ask("POST", "/v1/cluster/transfer")
+        self.cluster.server(leader).api("POST", "/v1/cluster/transfer")
 
     # ------------------------------------------------------------ partitions
 

@@ -4,7 +4,7 @@ a routing rule can tell which of them sends a packet."""
 import os
 
 from cluster import Cluster
-from credentials import Desk
+from credentials import Credentials
 from harness import Failure, call, isolate
 
 SERVERS = (1, 2, 3)
@@ -27,7 +27,7 @@ class Servers(Cluster):
         super().__init__(tools, directory, port, len(SERVERS), agents=2)
         self.can_cut = isolate() and os.geteuid() == 0 and prepare_rules()
         self.cuts = set()
-        self.desk = Desk(directory, SERVERS)
+        self.credentials = Credentials(directory, SERVERS)
         self.install(self.build)  # the servers' users may have no access to the build directory
         for path in (directory, self.data, os.path.dirname(self.brood)):
             os.chmod(path, 0o711)
@@ -35,7 +35,7 @@ class Servers(Cluster):
     def new_server(self, number):
         server = super().new_server(number)
         server.flags = [
-            *self.desk.flags(number, tls=False),
+            *self.credentials.flags(number, tls=False),
             "--lease-ms",
             "3000",
             "--election-ms",
@@ -49,7 +49,7 @@ class Servers(Cluster):
             user = FIRST_USER + number
             server.options.update(user=user, group=user, extra_groups=[])
             os.makedirs(server.directory)
-            call("chown", "-R", f"{user}:{user}", server.directory, self.desk.place(number))
+            call("chown", "-R", f"{user}:{user}", server.directory, self.credentials.place(number))
         return server
 
     def _rules(self, action, source, target):

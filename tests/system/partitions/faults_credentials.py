@@ -27,14 +27,14 @@ class Breaker(threading.Thread):
             self.broken += bool(found) and break_connection(pid, random.choice(found))
 
 
-def replace(desk, name, texts, rest):
+def replace(credentials, name, texts, rest):
     """Step by step, as docs/certificates.md says; `rest` comes between two servers, while one has more than the other."""
     for text in texts:
-        for server in desk.servers:
+        for server in credentials.servers:
             if text is None:
-                desk.certify(server)
+                credentials.certify(server)
             else:
-                desk.put(server, name, text)
+                credentials.put(server, name, text)
             rest()
 
 
@@ -46,10 +46,10 @@ def watch(cluster, before):
 
 @scenario(short=True, seconds=120, sealed=True)
 def certificates_authority_and_secret_are_replaced_under_writes_while_connections_break(cluster):
-    leader, desk = cluster.leader(), cluster.desk
+    leader, credentials = cluster.leader(), cluster.credentials
     cluster.front = leader
     before = (leader, cluster.get("/v1/cluster").json["term"])
-    old_authority, old_secret = desk.read("ca.pem"), desk.read("peer-secret")
+    old_authority, old_secret = credentials.read("ca.pem"), credentials.read("peer-secret")
     load = Load(
         cluster.build,
         [cluster.address(leader)],
@@ -74,10 +74,15 @@ def certificates_authority_and_secret_are_replaced_under_writes_while_connection
         )
         watch(cluster, before)
 
-    desk.new()
-    replace(desk, "ca.pem", [old_authority + desk.read("ca.pem"), None, desk.read("ca.pem")], rest)
-    secret = desk.read("peer-secret")
-    replace(desk, "peer-secret", [old_secret + secret, secret + old_secret, secret], rest)
+    credentials.new()
+    replace(
+        credentials,
+        "ca.pem",
+        [old_authority + credentials.read("ca.pem"), None, credentials.read("ca.pem")],
+        rest,
+    )
+    secret = credentials.read("peer-secret")
+    replace(credentials, "peer-secret", [old_secret + secret, secret + old_secret, secret], rest)
     rest()
     breaker.ending.set()
     breaker.join()
@@ -96,10 +101,10 @@ def certificates_authority_and_secret_are_replaced_under_writes_while_connection
 
 @scenario(short=True, sealed=True)
 def new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
-    leader, desk = cluster.leader(), cluster.desk
+    leader, credentials = cluster.leader(), cluster.credentials
     server = f"s{leader}"
     cluster.front = leader
-    good = desk.read("server.pem", desk.place(server))
+    good = credentials.read("server.pem", credentials.place(server))
 
     def alarm():
         """This server's own: with its connections it may have lost its lead."""
@@ -112,9 +117,12 @@ def new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
     for text, why in (
         (good[: len(good) // 2], "holds no certificate"),
         ("", "holds no certificate"),
-        (desk.read("server.pem", desk.place(other)), "does not belong to the certificate"),
+        (
+            credentials.read("server.pem", credentials.place(other)),
+            "does not belong to the certificate",
+        ),
     ):
-        desk.put(server, "server.pem", text)
+        credentials.put(server, "server.pem", text)
         wait_until(f"an alarm says: {why}", lambda w=why: w in alarm(), 10 * cluster.slow, 0.1)
         pid = cluster.pid(f"server-{leader}")
         for descriptor in connections(pid, RAFT_PORT):
@@ -126,7 +134,7 @@ def new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
             0.05,
         )
         cluster.wait_leader()
-    desk.put(server, "server.pem", good)
+    credentials.put(server, "server.pem", good)
     cluster.signal(server, signal.SIGHUP)  # it reads them at once, and goes on
     wait_until("the alarm is over", lambda: not alarm(), 10 * cluster.slow, 0.1)
     expect_equal(cluster.pid(f"server-{leader}"), pid, "the server's process")

@@ -4,8 +4,8 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, process_lives, remark, wait_until
-from handoffs import event_types, handoff_spec, told
+from harness import expect, expect_equal, process_alive, remark, wait_until
+from handoffs import event_types, handoff_spec, handoff_records
 from machines import scenario
 from series import blip_s
 from writer import Writer
@@ -265,7 +265,7 @@ def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_a
     before = pids(cluster)
     names = sorted(before)
     for name in names[:5]:
-        cluster.ask("PUT", f"/v1/groups/early/members/{name}", status=(201,))
+        cluster.api("PUT", f"/v1/groups/early/members/{name}", status=(201,))
     # Agents need the servers, not each other.
     cluster.wires.sever([(a, b) for a in ("n1", "n2", "n3") for b in ("n1", "n2", "n3") if a != b])
     time.sleep(2 * cluster.lease_ms / 1000)
@@ -283,7 +283,7 @@ def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_a
     moved = cluster.await_moved(behind, began, cluster.bound(leader=True))
     cluster.wait_all_running(10, query="prefix=w-")
     expect(not on(cluster.places(), "n1"), "names are said to run on the side of the minority")
-    cluster.ask("PUT", f"/v1/groups/early/members/{names[9]}", status=(201,))  # while it is cut
+    cluster.api("PUT", f"/v1/groups/early/members/{names[9]}", status=(201,))  # while it is cut
     cluster.wires.mend()
     cluster.wait_ready()
     cluster.wait_all_running(10, query="prefix=w-")
@@ -335,7 +335,7 @@ def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one
 ):
     """A fenced child runs beside it, and must never run twice."""
     cluster.may_overlap.add("twice")
-    cluster.ask("PATCH", "/v1/nodes/n1", {"labels": {"wire": "cut"}})
+    cluster.api("PATCH", "/v1/nodes/n1", {"labels": {"wire": "cut"}})
     here = {"placement": {"prefer": ["wire == cut"]}}
     older = cluster.put(handoff_spec(cluster, "twice", partition="overlap", **here))
     fenced = cluster.put(handoff_spec(cluster, "once", **here))
@@ -343,7 +343,7 @@ def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one
     cluster.wires.cut("n1")
     newer, successor = wait_elsewhere(cluster, older), wait_elsewhere(cluster, fenced)
     time.sleep(cluster.lease_ms / 1000)  # long after the lease, nothing has ended it
-    expect(process_lives(older["pid"]) and process_lives(newer["pid"]), "not both of them live")
+    expect(process_alive(older["pid"]) and process_alive(newer["pid"]), "not both of them live")
     expect_equal(living(cluster, "twice"), sorted(["n1", newer["node"]]), "where two of it live")
     expect_equal(living(cluster, "once"), [successor["node"]], "where the one that is fenced lives")
     expect(
@@ -354,7 +354,9 @@ def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one
         "'n1'" in newer["reason"],
         f"the reason does not say where the older one is: {newer['reason']!r}",
     )
-    expect_equal(told(cluster, "twice", "asked"), [], "who was told while the wire is cut")
+    expect_equal(
+        handoff_records(cluster, "twice", "asked"), [], "who was told while the wire is cut"
+    )
     cluster.wires.mend()
     wait_until(
         "only the newer one lives",
@@ -363,18 +365,18 @@ def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one
     )
     wait_until(
         "it has the state of the older one",
-        lambda: told(cluster, "twice", "resolved"),
+        lambda: handoff_records(cluster, "twice", "resolved"),
         20 * cluster.slow,
     )
-    handed = told(cluster, "twice", "handed")
+    handed = handoff_records(cluster, "twice", "handed")
     expect_equal(
-        [fence for fence, _ in told(cluster, "twice", "asked")],
+        [fence for fence, _ in handoff_records(cluster, "twice", "asked")],
         [older["fence"]],
         "who was told of another",
     )
     expect_equal([fence for fence, _ in handed], [older["fence"]], "who has handed a state over")
     expect_equal(
-        told(cluster, "twice", "resolved"),
+        handoff_records(cluster, "twice", "resolved"),
         [(newer["fence"], handed[0][1])],
         "who was given which state",
     )
@@ -414,7 +416,7 @@ def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one
         "its starts",
     )
     expect_equal(
-        told(cluster, "once", "handed") + told(cluster, "once", "resolved"),
+        handoff_records(cluster, "once", "handed") + handoff_records(cluster, "once", "resolved"),
         [],
         "what it has handed over or was given",
     )

@@ -80,7 +80,9 @@ def the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_it_wak
     time.sleep(2 * cluster.lease_ms / 1000)
     cluster.kill("warden-n1", signal.SIGCONT)
     wait_until(
-        "all names testify", lambda: cluster.testimony_reader.count_living() == 6, cluster.bound()
+        "all names write their log",
+        lambda: cluster.witness_reader.count_living() == 6,
+        cluster.bound(),
     )
     cluster.wait_all_running(6, query="prefix=w-")
     for name, child in cluster.places().items():
@@ -110,8 +112,8 @@ def kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_name(cl
     writer = Writer(cluster, "write", 30)
     longest = 0.0
     for number in (1, 2, 3):
-        cluster.testimony_reader.mark()
-        said = cluster.programs[f"agent-n{number}"].said
+        cluster.witness_reader.mark()
+        said = cluster.programs[f"agent-n{number}"].log_text
         starts = said().count("agent of node=")
         cluster.crash(f"agent-n{number}")
         # Until then the two would die together, and nothing here starts them again.
@@ -127,7 +129,7 @@ def kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_name(cl
         cluster.boot(f"s{number}")
         cluster.wait_ready()
         cluster.wait_all_running(6, query="prefix=w-")
-        longest = max(longest, cluster.testimony_reader.longest_gap()[0])
+        longest = max(longest, cluster.witness_reader.longest_gap()[0])
     writer.finish()
     writer.check()
     expect(longest <= cluster.bound(leader=True), f"a name had no process for {longest:.2f} s")
@@ -238,12 +240,12 @@ def servers_whose_clocks_run_2_percent_faster_than_the_nodes_do_not_give_names_a
 def servers_whose_clocks_run_three_times_too_fast_break_the_promise_and_the_witness_sees_it(
     cluster,
 ):
-    """Far outside of what is promised: this shows that the census and the testimony would see two at once."""
+    """Far outside of what is promised: this shows that the census and the witness logs would see two at once."""
     cluster.witnesses(9, "stubborn")
     move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
     cluster.wires.mend()
     wait_until("the census sees two of one name", lambda: cluster.census.overlaps, 1)
-    expect(cluster.testimony_reader.overlaps, "the children did not see each other")
+    expect(cluster.witness_reader.overlaps, "the children did not see each other")
     cluster.expected_overlaps = True
 
 

@@ -10,10 +10,10 @@ import time
 
 import harness
 from cluster import Cluster
-from credentials import Desk
-from harness import call, expect, process_lives, wait_until
+from credentials import Credentials
+from harness import call, expect, process_alive, wait_until
 from programs import UNREACHABLE
-from watch import Census, Testimony
+from watch import Census, WitnessReader
 
 NET = "10.77.0"
 HTTP_PORT, RAFT_PORT = 4700, 4701
@@ -167,7 +167,7 @@ class Wires:
 
 class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine → variables of its programs.
-    `sealed`: the servers use TLS, and each has files of its own (`desk`).
+    `sealed`: the servers use TLS, and each has files of its own (`credentials`).
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the folder `workspace`.
     """
 
@@ -190,13 +190,13 @@ class Machines(Cluster):
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
         self.server_flags, self.expected_overlaps = server_flags, False
         self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
-        self.sealed, self.desk = sealed, None
+        self.sealed, self.credentials = sealed, None
         self.front = 1  # the server that is asked when no other is named
         self.servers = [f"s{number}" for number in range(1, servers + 1)]
         self.agents = [f"n{number}" for number in range(1, agents + 1)]
         self.forwarder_path, self.wires, self.census = tools.forwarder, None, None
         self.cgroup = os.path.join(cgroup_root(), os.path.basename(directory))
-        self.testimony_reader = Testimony(self.testimony, self.offsets)
+        self.witness_reader = WitnessReader(self.witness_dir, self.offsets)
 
     # ------------------------------------------------------------ life
 
@@ -204,7 +204,7 @@ class Machines(Cluster):
         expect(harness.isolate() and harness.isolate_mounts(), "namespaces cannot be made")
         os.makedirs("/run/netns", exist_ok=True)
         call("mount", "-t", "tmpfs", "none", "/run/netns")
-        self.desk = Desk(os.path.join(self.directory, "credentials"), self.servers)
+        self.credentials = Credentials(os.path.join(self.directory, "credentials"), self.servers)
         self.wires = Wires(self.forwarder_path, os.path.join(self.directory, "forwarder.log"))
         for machine in self.servers + self.agents:
             os.makedirs(os.path.join(self.cgroup, machine))
@@ -226,7 +226,7 @@ class Machines(Cluster):
         server = super().new_server(number)
         server.wrapper = self._enter(f"s{number}")
         server.flags = [
-            *self.desk.flags(f"s{number}", tls=self.sealed),
+            *self.credentials.flags(f"s{number}", tls=self.sealed),
             "--lease-ms",
             str(self.lease_ms),
             "--pid-file",
@@ -318,7 +318,7 @@ class Machines(Cluster):
                     found += [int(line) for line in file]
             except OSError:
                 continue  # it was removed meanwhile
-        return [pid for pid in found if process_lives(pid)]
+        return [pid for pid in found if process_alive(pid)]
 
     def signal(self, machine, number):
         harness.kill_all(self.members(machine), number)
@@ -360,7 +360,7 @@ class Machines(Cluster):
     # ------------------------------------------------------------ children
 
     def witnesses(self, count, *options, **fields):
-        """`count` names that testify a hundred times a second, and may crash as often as they like."""
+        """`count` names that write their log a hundred times a second, and may crash as often as they like."""
         fields = dict(
             {
                 "backoff": {"reset_after_ms": 100},
@@ -395,9 +395,9 @@ class Machines(Cluster):
         found = {}
 
         def moved():
-            self.testimony_reader.read()
+            self.witness_reader.read()
             for name in names:
-                for start in self.testimony_reader.starts(name):
+                for start in self.witness_reader.starts(name):
                     if start.ns > since_ns and name not in found:
                         found[name] = (start.ns - since_ns) / 1e9
             return len(found) == len(names)
@@ -405,10 +405,10 @@ class Machines(Cluster):
         wait_until(f"{len(names)} names run again", moved, limit + 10 * self.slow)
         return found
 
-    def check_testimonies(self):
+    def check_witness_logs(self):
         if self.expected_overlaps:
             return
-        super().check_testimonies()
+        super().check_witness_logs()
         if self.census is not None:
             self.census.check()
 

@@ -54,7 +54,7 @@ def lose_node(cluster, node, server, how):
     machines = [node] + ([f"s{server}"] if server else [])
     if server:
         cluster.front = server % cluster.server_count + 1
-    cluster.testimony_reader.read()
+    cluster.witness_reader.read()
     began = time.monotonic_ns()
     if how == "cut":
         cluster.wires.cut(*machines)
@@ -136,8 +136,8 @@ def blips(cluster, options):
             for name, child in cluster.places().items()
         }
         expect_equal(now, before, f"pids, epochs and incarnations after blip {number + 1}")
-    cluster.testimony_reader.read()
-    starts = cluster.testimony_reader.count_starts()
+    cluster.witness_reader.read()
+    starts = cluster.witness_reader.count_starts()
     expect_equal(starts, NAMES, "starts of all names")
     say(
         f"| lease | blip | blips | starts after the first | same pids |\n|---|---|---|---|---|\n"
@@ -250,8 +250,8 @@ def settle(cluster):
     cluster.wait_ready()
     cluster.wait_all_running(NAMES, query="prefix=w-")
     wait_until(
-        "all names testify",
-        lambda: cluster.testimony_reader.count_living() == NAMES,
+        "all names write their log",
+        lambda: cluster.witness_reader.count_living() == NAMES,
         20 * cluster.slow,
     )
 
@@ -260,13 +260,13 @@ def suffer(cluster, dice):
     """Applies one fault and waits for recovery. Returns (fault, duration, names moved, longest time without a process, bound)."""
     fault = random_fault(cluster, dice)
     before = {name: (child["node"], child["epoch"]) for name, child in cluster.places().items()}
-    cluster.testimony_reader.mark()
+    cluster.witness_reader.mark()
     lasted = dice.uniform(0.1, 1.8) * cluster.lease_ms / 1000
     fault.apply()
     time.sleep(lasted)
     fault.mend()
     settle(cluster)
-    gap, _ = cluster.testimony_reader.longest_gap()
+    gap, _ = cluster.witness_reader.longest_gap()
     moved = sum(
         (child["node"], child["epoch"]) != before[name] for name, child in cluster.places().items()
     )
@@ -293,7 +293,7 @@ def random_round(cluster, number, dice, seconds):
             f"/v1/children?stale&min_index={index}&prefix=round{number}-&limit=1", server=server
         )
         expect_equal(found.status, 200, f"server {server} at revision {index}")
-    cluster.ask(
+    cluster.api(
         "POST",
         "/v1/apply",
         {
@@ -317,7 +317,7 @@ def random_rounds(cluster, options):
         rows, writes = random_round(cluster, number, dice, options.seconds)
         longest = max(rows, key=lambda row: row[3] - row[4])
         late += sum(row[3] > row[4] for row in rows)
-        overlaps = len(cluster.census.overlaps) + len(cluster.testimony_reader.overlaps)
+        overlaps = len(cluster.census.overlaps) + len(cluster.witness_reader.overlaps)
         table.append(
             f"| {number} | {'; '.join(row[0].name for row in rows)} | {sum(row[2] for row in rows)} | "
             f"{max(row[3] for row in rows):.2f} s | {longest[0].name}: {longest[3]:.2f} of {longest[4]:.2f} s | {writes} | {overlaps} |"

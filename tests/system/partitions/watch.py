@@ -1,4 +1,4 @@
-"""What is seen from outside of the machines. The testimony: what each child wrote, with the one clock of the host. The census: which
+"""What is seen from outside of the machines. The witness logs: what each child wrote, with the one clock of the host. The census: which
 starts of which names have living processes, as the kernel's cgroups say, whether those processes can write or are halted."""
 
 import collections
@@ -13,7 +13,7 @@ START = re.compile(r"(.+)\.\d+\.\d+$")  # a start's cgroup: name, epoch, incarna
 Start = collections.namedtuple("Start", "ns fence pid node")
 
 
-class Testimony:
+class WitnessReader:
     """Reads the children's records incrementally. Keeps each name's starts, and its longest gap since `mark`."""
 
     def __init__(self, directory, offsets):

@@ -152,7 +152,7 @@ class Disk(Faults):
             self.sleep(0.05)
             for server in full:
                 try:
-                    noticed = not server.lives() or b"[-] disk" in server.get("/readyz", 1).body
+                    noticed = not server.alive() or b"[-] disk" in server.get("/readyz", 1).body
                 except (OSError, http.client.HTTPException):
                     noticed = True
                 if noticed:

@@ -44,7 +44,7 @@ class TendedServer(Server):
 
     def tend(self):
         """Restarts it if it has ended by itself. Raises Ended unless a failing disk explains that."""
-        if not self.wanted or self.lives():
+        if not self.wanted or self.alive():
             self.ended_at = 0.0
             return
         code, now = self.process.poll(), time.monotonic()
@@ -53,7 +53,7 @@ class TendedServer(Server):
             self.ends[code] = self.ends.get(code, 0) + 1
             if not (self.disk_may_fail and code in (1, TEMPORARY)):
                 raise Ended(
-                    f"server {self.number} ended by itself with {code}: {self.said()[-1500:]}"
+                    f"server {self.number} ended by itself with {code}: {self.log_text()[-1500:]}"
                 )
         elif now - self.ended_at > 0.3:
             self.start()

@@ -8,7 +8,7 @@ import socket
 import subprocess
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 
 
 def witnesses(cluster, count, *options, **fields):
@@ -78,13 +78,13 @@ def a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
         )
         cluster.put(cluster.witness_spec("z", "beat=0"), wait=None)
         cluster.wait_state("z", "starting")
-        cluster.ask("POST", "/v1/children/z/stop", status=(200, 202))
+        cluster.api("POST", "/v1/children/z/stop", status=(200, 202))
         cluster.wait_state("z", "stopped")
     finally:
         os.kill(warden, signal.SIGCONT)
     wait_until(
         "some have started",
-        lambda: len(os.listdir(cluster.testimony)) >= 40,
+        lambda: len(os.listdir(cluster.witness_dir)) >= 40,
         20 * cluster.slow,
         0.002,
     )
@@ -107,7 +107,7 @@ def killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
     began = time.monotonic()
     wait_until(
         "its children are gone",
-        lambda: not any(process_lives(child["pid"]) for child in mine),
+        lambda: not any(process_alive(child["pid"]) for child in mine),
         1 * cluster.slow,
         0.001,
     )
@@ -166,7 +166,7 @@ def a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
 
         wait_until("its names run on n2", moved, 15 * cluster.slow, 0.05)
         for name, child in mine.items():
-            expect(not process_lives(child["pid"]), f"{name} still lives on n1")
+            expect(not process_alive(child["pid"]), f"{name} still lives on n1")
     finally:
         os.kill(agent, signal.SIGCONT)
     wait_until(
@@ -193,8 +193,8 @@ def an_agent_that_was_halted_ends_nothing_of_the_warden_that_came_after_its_own(
             20 * cluster.slow,
         )
         os.kill(halted, signal.SIGCONT)
-        wait_until("the halted one has ended", lambda: not process_lives(halted), 10 * cluster.slow)
-        expect(process_lives(child["pid"]), "it has ended what was not its own")
+        wait_until("the halted one has ended", lambda: not process_alive(halted), 10 * cluster.slow)
+        expect(process_alive(child["pid"]), "it has ended what was not its own")
         expect_equal(cluster.child("web")["pid"], child["pid"], "the child's pid")
     finally:
         second.terminate()
@@ -230,7 +230,7 @@ def an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster)
             wait_until(
                 "it runs under the second warden",
                 lambda: cluster.pid("agent-n1") not in (None, halted)
-                and any(process_lives(start[2]) for start in cluster.starts("web")),
+                and any(process_alive(start[2]) for start in cluster.starts("web")),
                 20 * cluster.slow,
             )
             successor = cluster.kill("agent-n1", signal.SIGSTOP)
@@ -245,7 +245,7 @@ def an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster)
             before = records.read_bytes()
             os.kill(halted, signal.SIGCONT)
             wait_until(
-                "the halted agent ends", lambda: not process_lives(halted), 20 * cluster.slow
+                "the halted agent ends", lambda: not process_alive(halted), 20 * cluster.slow
             )
             expect(records.read_bytes() == before, "the successor's records have been changed")
         finally:
@@ -278,7 +278,7 @@ def a_held_child_keeps_running_when_its_node_is_silent(cluster):
     agent = cluster.kill(f"agent-{held['node']}", signal.SIGSTOP)
     try:
         time.sleep(6)
-        expect(process_lives(held["pid"]), "a held child was ended")
+        expect(process_alive(held["pid"]), "a held child was ended")
         child = cluster.child("held")
         expect_equal(
             (child["node"], child["epoch"], child["state"]),
@@ -342,7 +342,7 @@ def an_agent_that_is_asked_to_end_leaves_nothing_and_its_children_move(cluster):
     expect(mine, "nothing runs on n1")
     began = time.monotonic()
     warden = cluster.kill("warden-n1", signal.SIGTERM)
-    wait_until("the warden has ended", lambda: not process_lives(warden), 15 * cluster.slow)
+    wait_until("the warden has ended", lambda: not process_alive(warden), 15 * cluster.slow)
     wait_until(
         "all run on n2",
         lambda: len(cluster.children("state=running&node=n2")) == 8,
@@ -351,7 +351,7 @@ def an_agent_that_is_asked_to_end_leaves_nothing_and_its_children_move(cluster):
     )
     remark(f"after {time.monotonic() - began:.1f} s")
     expect(
-        not any(process_lives(child["pid"]) for child in mine),
+        not any(process_alive(child["pid"]) for child in mine),
         "processes of the node that left live on",
     )
     expect_equal(cluster.node("n1")["state"], "left", "the node's state")
@@ -371,9 +371,9 @@ def a_node_that_leaves_while_its_agent_is_restarted_tells_the_servers(cluster):
     wardens.append(cluster.kill("warden-n2", signal.SIGTERM))
     os.kill(agent, signal.SIGKILL)
     wait_until(
-        "the wardens have ended", lambda: not any(map(process_lives, wardens)), 15 * cluster.slow
+        "the wardens have ended", lambda: not any(map(process_alive, wardens)), 15 * cluster.slow
     )
-    expect(not any(process_lives(child["pid"]) for child in children), "a child lives on")
+    expect(not any(process_alive(child["pid"]) for child in children), "a child lives on")
     told = {
         event["name"]
         for event in cluster.events(after)
@@ -397,7 +397,7 @@ def a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluste
         0.005,
     )
     os.kill(warden, signal.SIGKILL)
-    wait_until("the agent has ended", lambda: not process_lives(agent), 15 * cluster.slow)
+    wait_until("the agent has ended", lambda: not process_alive(agent), 15 * cluster.slow)
     os.kill(server, signal.SIGCONT)
     expect_equal(lease.read_text().split()[1], "0", "the end of the stored lease")
 
@@ -451,8 +451,8 @@ def an_end_that_cannot_be_written_down_is_not_told(cluster):
     _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
     pid = cluster.child("w")["pid"]
-    cluster.ask("POST", "/v1/children/w/stop")
-    wait_until("its process is gone", lambda: not process_lives(pid), 10 * cluster.slow, 0.05)
+    cluster.api("POST", "/v1/children/w/stop")
+    wait_until("its process is gone", lambda: not process_alive(pid), 10 * cluster.slow, 0.05)
     time.sleep(1)  # long enough to be told what should not be
     expect_equal(
         cluster.child("w")["state"], "stopping", "what is known of an end that is on no disk"
@@ -470,7 +470,7 @@ def an_end_that_cannot_be_written_down_is_not_told(cluster):
     expect_equal(
         len(cluster.starts("w")), starts, "starts of a child, since it was told that it is stopped"
     )
-    cluster.ask("POST", "/v1/children/w/start?wait=running&timeout_ms=10000")
+    cluster.api("POST", "/v1/children/w/start?wait=running&timeout_ms=10000")
 
 
 @scenario(servers=1, agents=1, restart=False, seconds=60)
@@ -488,14 +488,14 @@ def a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster):
 
     wait_until("the agent is a warden", is_warden, 10 * cluster.slow, 0.05)
     time.sleep(1)  # long enough to give up
-    expect(process_lives(agent), "the new warden has ended on a full disk")
+    expect(process_alive(agent), "the new warden has ended on a full disk")
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (hard, hard))
     with open(f"/proc/{agent}/task/{agent}/children", encoding="ascii") as file:
         for pid in file.read().split():
             resource.prlimit(int(pid), resource.RLIMIT_FSIZE, (hard, hard))
     cluster.wait_state("w", "running", seconds=20 * cluster.slow)
     wait_until(
-        "it writes again", lambda: process_lives(cluster.child("w")["pid"]), 10 * cluster.slow
+        "it writes again", lambda: process_alive(cluster.child("w")["pid"]), 10 * cluster.slow
     )
 
 
@@ -511,7 +511,7 @@ def a_leave_that_cannot_be_written_down_is_not_told(cluster):
     os.kill(warden, signal.SIGTERM)
     wait_until(
         "warden and agent have ended",
-        lambda: not process_lives(warden) and not process_lives(agent),
+        lambda: not process_alive(warden) and not process_alive(agent),
         20 * cluster.slow,
         0.05,
     )
@@ -542,5 +542,5 @@ def an_agent_leaves_although_another_process_holds_the_output_of_a_child(cluster
     with open(f"/proc/{child['pid']}/fd/1", "wb"):
         warden = cluster.kill("warden-n1", signal.SIGTERM)
         wait_until(
-            "the warden has left", lambda: not process_lives(warden), 12
+            "the warden has left", lambda: not process_alive(warden), 12
         )  # it kills a hung agent after 15 s at the earliest

@@ -5,7 +5,7 @@ import shutil
 import signal
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 from programs import Agent
 
 
@@ -24,12 +24,12 @@ def a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
     try:
         wait_until(
             "the copy says that it is another agent",
-            lambda: "was copied" in copies[0].said(),
+            lambda: "was copied" in copies[0].log_text(),
             10 * cluster.slow,
         )
         wait_until(
             "and is told why it is refused",
-            lambda: "another agent holds the name" in copies[0].said(),
+            lambda: "another agent holds the name" in copies[0].log_text(),
             10 * cluster.slow,
         )
         wait_until(
@@ -49,7 +49,7 @@ def a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
     finally:
         for copy in copies:
             copy.stop()
-    expect(all(process_lives(pid) for pid in before.values()), "the copies' end has ended children")
+    expect(all(process_alive(pid) for pid in before.values()), "the copies' end has ended children")
 
 
 @scenario(servers=3, agents=1, restart=False, seconds=90)
@@ -95,7 +95,7 @@ def when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(clust
 
         def alarm():
             return [
-                a for a in cluster.ask("GET", "/v1/cluster")["alarms"] if a["code"] == "moves_held"
+                a for a in cluster.api("GET", "/v1/cluster")["alarms"] if a["code"] == "moves_held"
             ]
 
         said = wait_until("moves are held", alarm, 15 * cluster.slow, 0.05)

@@ -2,7 +2,7 @@
 
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 
 
 @scenario(seconds=120, timed=True)
@@ -18,7 +18,7 @@ def a_drained_node_loses_none_of_200_children(cluster):
         10 * cluster.slow,
     )
     began = time.monotonic()
-    cluster.ask("POST", "/v1/nodes/n2/drain", {"deadline_ms": 10000}, status=(200, 202))
+    cluster.api("POST", "/v1/nodes/n2/drain", {"deadline_ms": 10000}, status=(200, 202))
 
     def away():
         now = cluster.children("state=running")
@@ -30,7 +30,7 @@ def a_drained_node_loses_none_of_200_children(cluster):
         "the node is drained", lambda: cluster.node("n2")["state"] == "drained", 10 * cluster.slow
     )
     expect(
-        not any(process_lives(child["pid"]) for child in mine),
+        not any(process_alive(child["pid"]) for child in mine),
         "processes are left on the drained node",
     )
     now = {child["spec"]["name"]: child for child in cluster.children()}
@@ -46,11 +46,11 @@ def a_drained_node_loses_none_of_200_children(cluster):
         lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine),
         10 * cluster.slow,
     )
-    testimonies = cluster.testimonies()
+    witness_logs = cluster.witness_logs()
     for child in mine:
-        words = [line[0] for line in testimonies[child["spec"]["name"]] if line[0] != "beat"]
+        words = [line[0] for line in witness_logs[child["spec"]["name"]] if line[0] != "beat"]
         expect_equal(words, ["start", "end", "start"], f"what {child['spec']['name']} saw")
-    cluster.ask("POST", "/v1/nodes/n2/undrain", status=(200, 202))
+    cluster.api("POST", "/v1/nodes/n2/undrain", status=(200, 202))
     wait_until(
         "the node is ready", lambda: cluster.node("n2")["state"] == "ready", 10 * cluster.slow
     )
@@ -79,13 +79,13 @@ def what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
     )
     expect(answer.status in (409, 504), f"waiting for it: {answer}")
     expect("disk" in answer.text, f"the answer does not say why: {answer}")
-    cluster.ask("PATCH", "/v1/nodes/n2", {"labels": {"disk": "ssd"}})
+    cluster.api("PATCH", "/v1/nodes/n2", {"labels": {"disk": "ssd"}})
     child = cluster.wait_state("picky", "running")
     expect_equal(child["node"], "n2", "the node that fits")
     cluster.put(cluster.witness_spec("other", "beat=250", placement={"require": ["disk != ssd"]}))
     expect(cluster.child("other")["node"] != "n2", "`disk != ssd` was put on an ssd")
-    cluster.ask("PATCH", "/v1/nodes/n1", {"eligible": False})
-    cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n1", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.put(cluster.witness_spec("late", "beat=250"))
     expect_equal(cluster.child("late")["node"], "n2", "the only eligible node")
 
@@ -109,7 +109,7 @@ def a_thousand_children_in_one_apply(cluster):
         all(step["action"] == "none" for step in again["plan"]),
         "the second apply changes something",
     )
-    emptied = cluster.ask(
+    emptied = cluster.api(
         "POST",
         "/v1/apply",
         {"supervisor": "default", "prune": True, "allow_empty": True, "children": []},
@@ -124,7 +124,7 @@ def a_thousand_children_in_one_apply(cluster):
 def an_apply_is_all_or_nothing(cluster):
     cluster.put({"name": "there", "command": ["/bin/sleep", "1000"]})
     manifest = [{"name": f"good-{i}", "command": ["/bin/sleep", "1000"]} for i in range(5)]
-    problem = cluster.ask(
+    problem = cluster.api(
         "POST", "/v1/apply", {"children": manifest + [{"name": "bad", "command": []}]}, status=400
     )
     expect_equal(problem["field"], "/children/5/command", "field")
@@ -133,19 +133,19 @@ def an_apply_is_all_or_nothing(cluster):
         ["there"],
         "children after a refused apply",
     )
-    cluster.ask("PUT", "/v1/supervisors/small", {"name": "small", "max_children": 3}, status=201)
-    problem = cluster.ask(
+    cluster.api("PUT", "/v1/supervisors/small", {"name": "small", "max_children": 3}, status=201)
+    problem = cluster.api(
         "POST", "/v1/apply", {"supervisor": "small", "children": manifest}, status=409
     )
     expect_equal(problem["code"], "limit", "code past max_children")
     expect_equal(len(cluster.children()), 1, "children after an apply past the limit")
-    plan = cluster.ask(
+    plan = cluster.api(
         "POST", "/v1/apply?dry_run", {"supervisor": "small", "children": manifest[:3]}
     )["plan"]
     expect_equal([step["action"] for step in plan], ["create"] * 3, "a dry run's plan")
     expect_equal(len(cluster.children()), 1, "children after a dry run")
-    cluster.ask("POST", "/v1/apply", {"supervisor": "small", "children": manifest[:3]})
-    problem = cluster.ask(
+    cluster.api("POST", "/v1/apply", {"supervisor": "small", "children": manifest[:3]})
+    problem = cluster.api(
         "POST",
         "/v1/supervisors/small/children",
         {"name": "one-more", "command": ["/bin/sleep", "1000"]},
@@ -153,14 +153,14 @@ def an_apply_is_all_or_nothing(cluster):
     )
     expect_equal(problem["code"], "limit", "code of start_child past max_children")
     # A child makes room when it goes.
-    cluster.ask("DELETE", "/v1/children/good-0?wait=stopped&timeout_ms=10000", status=204)
-    cluster.ask(
+    cluster.api("DELETE", "/v1/children/good-0?wait=stopped&timeout_ms=10000", status=204)
+    cluster.api(
         "POST",
         "/v1/supervisors/small/children",
         {"name": "one-more", "command": ["/bin/sleep", "1000"]},
         status=201,
     )
-    problem = cluster.ask(
+    problem = cluster.api(
         "POST",
         "/v1/supervisors/default/children",
         {"name": "one-more", "command": ["/bin/true"]},
@@ -168,7 +168,7 @@ def an_apply_is_all_or_nothing(cluster):
     )
     expect_equal(problem["code"], "exists", "code of a name that is taken")
     cluster.wait_state("good-1", "running")
-    plan = cluster.ask(
+    plan = cluster.api(
         "POST", "/v1/apply", {"supervisor": "small", "prune": True, "children": manifest[1:2]}
     )["plan"]
     expect_equal(
@@ -179,11 +179,11 @@ def an_apply_is_all_or_nothing(cluster):
     counts = wait_until(
         "pruned",
         lambda: (lambda c: c if c["specs"] == 1 else None)(
-            cluster.ask("GET", "/v1/supervisors/small")["counts"]
+            cluster.api("GET", "/v1/supervisors/small")["counts"]
         ),
     )
     expect_equal((counts["specs"], counts["active"]), (1, 1), "counts of the supervisor")
-    cluster.ask("DELETE", "/v1/supervisors/small", status=(200, 202, 204))
+    cluster.api("DELETE", "/v1/supervisors/small", status=(200, 202, 204))
     wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/small").status == 404)
     expect_equal(
         [child["spec"]["name"] for child in cluster.children()], ["there"], "children in the end"

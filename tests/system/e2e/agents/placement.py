@@ -5,7 +5,7 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 from programs import connect
 from servers.failover import SlowTimers
 
@@ -47,7 +47,7 @@ def an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     remark(f"{len(mine)} children ran elsewhere {time.monotonic() - began:.1f} s after SIGTERM")
     expect_equal(cluster.node("n2")["state"], "left", "the node's state")
     expect(
-        not any(process_lives(child["pid"]) for child in mine),
+        not any(process_alive(child["pid"]) for child in mine),
         "processes are left of the agent that was stopped",
     )
     now = {child["spec"]["name"]: child for child in cluster.children()}
@@ -64,9 +64,9 @@ def an_agent_that_is_stopped_hands_all_its_children_over(cluster):
         lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine),
         10 * cluster.slow,
     )
-    testimonies = cluster.testimonies()
+    witness_logs = cluster.witness_logs()
     for child in mine:
-        words = [line[0] for line in testimonies[child["spec"]["name"]] if line[0] != "beat"]
+        words = [line[0] for line in witness_logs[child["spec"]["name"]] if line[0] != "beat"]
         expect_equal(words, ["start", "end", "start"], f"what {child['spec']['name']} saw")
 
 
@@ -82,7 +82,7 @@ def wait_rebalanced(cluster):
 
 @scenario(seconds=120)
 def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
-    cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.apply(
         [
             cluster.witness_spec("w", "beat=250", "stop-ms=50", count=12),
@@ -91,10 +91,10 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
     )
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(14)}
     expect_equal(
-        cluster.ask("POST", "/v1/rebalance?dry_run")["moves"], [], "moves to a node that takes none"
+        cluster.api("POST", "/v1/rebalance?dry_run")["moves"], [], "moves to a node that takes none"
     )
-    cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": True})
-    plan = cluster.ask("POST", "/v1/rebalance?dry_run", server=2)
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
+    plan = cluster.api("POST", "/v1/rebalance?dry_run", server=2)
     expect_equal(
         {(move["to"], move["name"][:2]) for move in plan["moves"]},
         {("n3", "w-")},
@@ -105,7 +105,7 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
     expect_equal(by_node(cluster)["n3"], 0, "children on n3 after a dry run")
     began = time.monotonic()
     expect_equal(
-        cluster.ask("POST", "/v1/rebalance", status=202, server=3)["moves"],
+        cluster.api("POST", "/v1/rebalance", status=202, server=3)["moves"],
         plan["moves"],
         "the moves",
     )
@@ -116,7 +116,7 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
         0.1,
     )
     expect_equal(
-        list(cluster.ask("GET", "/v1/supervisors/default")["counts"]["by_node"].items()),
+        list(cluster.api("GET", "/v1/supervisors/default")["counts"]["by_node"].items()),
         [("n1", 5), ("n2", 5), ("n3", 4)],
         "its counts",
     )
@@ -140,11 +140,11 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
 # With these timers the leader stays although its followers are frozen for a moment.
 @scenario(kind=SlowTimers, agents=2, seconds=90)
 def a_rebalance_names_its_moves_although_they_begin_before_it_answers(cluster):
-    cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n2", {"eligible": False})
     cluster.apply([cluster.witness_spec("w", count=2)])
     cluster.wait_all_running(2)
-    cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": True})
-    plan = cluster.ask("POST", "/v1/rebalance?dry_run")["moves"]
+    cluster.api("PATCH", "/v1/nodes/n2", {"eligible": True})
+    plan = cluster.api("POST", "/v1/rebalance?dry_run")["moves"]
     expect_equal([move["to"] for move in plan], ["n2"], "where to")
     mover = cluster.child(plan[0]["name"])
     leader = cluster.server(cluster.wait_leader())
@@ -213,7 +213,7 @@ def a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
         ]
     )
     cluster.wait_all_running(4)
-    cluster.ask("PATCH", "/v1/nodes/n2", {"labels": {"good": "no"}})
+    cluster.api("PATCH", "/v1/nodes/n2", {"labels": {"good": "no"}})
     for number in range(4):  # to the node where they would rather be
         cluster.request("POST", f"/v1/children/c-{number}/move", {"node": "n2"})
     node = wait_until(
@@ -230,13 +230,13 @@ def a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
             child["state"] == "running" and child["node"] != "n2",
             f"{child['spec']['name']}: {child['state']} on {child['node']}",
         )
-    fits = {fit["node"]: fit for fit in cluster.ask("GET", "/v1/children/c-0?explain")["nodes"]}
+    fits = {fit["node"]: fit for fit in cluster.api("GET", "/v1/children/c-0?explain")["nodes"]}
     expect_equal(
         (fits["n2"]["fits"], fits["n2"]["reason"]), (False, "set aside"), "what keeps c-0 from n2"
     )
     expect(fits["n2"]["penalty"] > 0 and fits["n1"]["penalty"] == 0, f"penalties of c-0: {fits}")
     wait_until("an event says so", lambda: "set_aside" in event_types(cluster, "node"))
-    cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": True})
+    cluster.api("PATCH", "/v1/nodes/n2", {"eligible": True})
     node = cluster.node("n2")
     expect_equal(
         (node["set_aside"], node["eligible"], node["penalty"]),
@@ -249,7 +249,7 @@ def a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
 def a_changed_placement_moves_what_may_not_stay(cluster):
     """The plan says so first. A node that gets other labels stops nobody: what runs there names the command that moves it."""
     for node, zone in (("n1", "a"), ("n2", "b")):
-        cluster.ask("PATCH", f"/v1/nodes/{node}", {"labels": {"zone": zone}})
+        cluster.api("PATCH", f"/v1/nodes/{node}", {"labels": {"zone": zone}})
 
     def manifest(zone):
         return {
@@ -263,22 +263,22 @@ def a_changed_placement_moves_what_may_not_stay(cluster):
             ],
         }
 
-    cluster.ask("POST", "/v1/apply", manifest("a"))
+    cluster.api("POST", "/v1/apply", manifest("a"))
     wait_until("it runs in zone a", lambda: cluster.child("web")["state"] == "running")
     expect_equal(cluster.child("web")["node"], "n1", "its node")
-    step = cluster.ask("POST", "/v1/apply?dry_run", manifest("b"))["plan"][0]
+    step = cluster.api("POST", "/v1/apply?dry_run", manifest("b"))["plan"][0]
     expect_equal((step["restarts"], step["moves"]), (True, True), "what the plan says")
     expect(
         "'n1'" in step["reason"] and "zone == b" in step["reason"],
         f"the plan's reason: {step['reason']!r}",
     )
-    cluster.ask("POST", "/v1/apply", manifest("b"))
+    cluster.api("POST", "/v1/apply", manifest("b"))
     wait_until(
         "it runs in zone b",
         lambda: (cluster.child("web")["node"], cluster.child("web")["state"]) == ("n2", "running"),
     )
-    cluster.ask("PATCH", "/v1/nodes/n2", {"labels": {"zone": "c"}})
-    cluster.ask("PATCH", "/v1/nodes/n1", {"labels": {"zone": "b"}})
+    cluster.api("PATCH", "/v1/nodes/n2", {"labels": {"zone": "c"}})
+    cluster.api("PATCH", "/v1/nodes/n1", {"labels": {"zone": "b"}})
     child = cluster.child("web")
     expect_equal(
         (child["node"], child["state"]), ("n2", "running"), "the child on a node with other labels"
@@ -298,8 +298,8 @@ def a_name_that_is_removed_is_waited_for(cluster):
     slow = cluster.witness_spec("web", f"stop-ms={int(2000 * cluster.slow)}", shutdown_ms=30000)
     cluster.put(slow)
     wait_until("it takes the signal", lambda: cluster.starts("web"), 10 * cluster.slow)
-    cluster.ask("DELETE", "/v1/children/web", status=202)
-    problem = cluster.ask("PUT", "/v1/children/web", slow, status=409)
+    cluster.api("DELETE", "/v1/children/web", status=202)
+    problem = cluster.api("PUT", "/v1/children/web", slow, status=409)
     expect(problem["retryable"] and "'n1'" in problem["detail"], f"the refusal: {problem}")
     done = cluster.run("run", "web", "--", "/bin/sleep", "100000")
     expect_equal(done.returncode, 0, f"brood run: {done.stderr}")
@@ -316,7 +316,7 @@ def whereis(cluster, name, server=1):
 @scenario(agents=1, seconds=90)
 def a_name_of_something_outside_lives_while_it_is_refreshed(cluster):
     body = {"address": "10.0.0.9", "ports": {"sql": 5432}, "meta": {"team": "a"}, "ttl_ms": 3000}
-    cluster.ask("PUT", "/v1/names/db", body, status=201, server=2)
+    cluster.api("PUT", "/v1/names/db", body, status=201, server=2)
     for server in (1, 2, 3):
         place = wait_until("it is known", lambda s=server: whereis(cluster, "db", s).json)
         expect_equal(
@@ -326,16 +326,16 @@ def a_name_of_something_outside_lives_while_it_is_refreshed(cluster):
         )
     expect("10.0.0.9" in cluster.run("whereis", "db").stdout, "brood whereis does not say where")
     # One name, one owner.
-    problem = cluster.ask("PUT", "/v1/children/db", {"command": ["/bin/true"]}, status=409)
+    problem = cluster.api("PUT", "/v1/children/db", {"command": ["/bin/true"]}, status=409)
     expect_equal(
         (problem["code"], problem["field"]), ("exists", "/name"), "a child under a registered name"
     )
-    problem = cluster.ask(
+    problem = cluster.api(
         "POST", "/v1/apply", {"children": [{"name": "db", "command": ["/bin/true"]}]}, status=409
     )
     expect_equal(problem["code"], "exists", "a manifest with a registered name")
     cluster.put({"name": "web", "command": ["/bin/sleep", "100000"]})
-    problem = cluster.ask("PUT", "/v1/names/web", body, status=409)
+    problem = cluster.api("PUT", "/v1/names/web", body, status=409)
     expect_equal(
         (problem["code"], problem["child"]["spec"]["name"]),
         ("exists", "web"),
@@ -402,6 +402,6 @@ def a_name_is_registered_and_given_up_by_the_command_line(cluster):
     expect_equal(cluster.run("unregister", "mail").returncode, 3, "unregister of what has gone")
     cluster.put({"name": "web", "command": ["/bin/sleep", "100000"]})
     expect_equal(cluster.run("unregister", "web").returncode, 4, "unregister of a child")
-    check = cluster.ask("PUT", "/v1/names/mail?dry_run", {"address": "10.0.0.8"})
+    check = cluster.api("PUT", "/v1/names/mail?dry_run", {"address": "10.0.0.8"})
     expect_equal(check["action"], "create", "a dry run")
     expect_equal(whereis(cluster, "mail").status, 404, "after a dry run")

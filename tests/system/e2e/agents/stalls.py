@@ -11,7 +11,7 @@ import struct
 import subprocess
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 
 STILL_SECONDS = int(os.environ.get("BROOD_STILL_SECONDS", 10))  # how long a stall lasts, at least
 
@@ -57,7 +57,7 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
         while time.monotonic() < began + max(
             STILL_SECONDS, 4 * cluster.lease_ms / 1000
         ):  # the lease would have ended long since
-            expect(process_lives(child["pid"]), "the child was ended, for its agent hangs")
+            expect(process_alive(child["pid"]), "the child was ended, for its agent hangs")
             time.sleep(0.1)
         expect_equal(cluster.node(name)["state"], "ready", "the node's state")
         expect("brood_nodes_set_aside 1\n" in cluster.get("/metrics").text, "no metric says so")
@@ -132,9 +132,9 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
     pids = {name: cluster.child(name)["pid"] for name in ("stopped", "crashed", "quiet")}
     with frozen(disk):
         os.kill(pids["crashed"], 9)
-        cluster.ask("POST", "/v1/children/stopped/stop", {}, status=(200, 202))
-        wait_until("it is stopped", lambda: not process_lives(pids["stopped"]), 20 * cluster.slow)
-        cluster.ask("POST", "/v1/children/listener/signal", {"signal": "SIGUSR1"})
+        cluster.api("POST", "/v1/children/stopped/stop", {}, status=(200, 202))
+        wait_until("it is stopped", lambda: not process_alive(pids["stopped"]), 20 * cluster.slow)
+        cluster.api("POST", "/v1/children/listener/signal", {"signal": "SIGUSR1"})
         wait_until("the signal has come", lambda: os.path.exists(note), 20 * cluster.slow)
         wait_until(
             "an alarm says what is waited for",
@@ -146,7 +146,7 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
             0.1,
         )
         expect("its agent hangs" not in cluster.node("n1")["reason"], cluster.node("n1"))
-        expect(process_lives(pids["quiet"]), "a child was ended that has nothing to do with it")
+        expect(process_alive(pids["quiet"]), "a child was ended that has nothing to do with it")
     cluster.wait_state("stopped", "stopped", seconds=30 * cluster.slow)
     wait_until(
         "what had crashed runs again",
@@ -268,7 +268,7 @@ def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(clus
             )
             time.sleep(max(0, end - time.monotonic()))
             expect_equal(cluster.node("n1")["state"], "ready", "the node's state")
-    expect(all(process_lives(pid) for pid in pids), "a child was ended")
+    expect(all(process_alive(pid) for pid in pids), "a child was ended")
     expect_equal(cluster.pid("agent-n1"), agent, "the agent's process")
     grown_mib = peak_memory_mib(agent) - before_mib
     remark(f"the agent grew by {grown_mib:.0f} MiB")
@@ -348,7 +348,7 @@ def a_program_that_cannot_be_opened_holds_up_its_own_start_and_check_alone(clust
         )
         expect(not cluster.node("n1")["set_aside"], cluster.node("n1"))
     cluster.wait_all_running(4)
-    expect(process_lives(steady), "a child was ended that has nothing to do with it")
+    expect(process_alive(steady), "a child was ended that has nothing to do with it")
 
 
 AWAY = """
@@ -418,7 +418,7 @@ def a_silent_directory_server_holds_up_the_starts_that_need_it_alone(cluster):
         seconds,
         0.1,
     )
-    cluster.ask("POST", "/v1/children/given-up/stop?wait=stopped", {}, status=(200, 202))
+    cluster.api("POST", "/v1/children/given-up/stop?wait=stopped", {}, status=(200, 202))
     expect_equal(
         cluster.child("late")["state"],
         "starting",

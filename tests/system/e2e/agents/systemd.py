@@ -5,7 +5,7 @@ import signal
 import socket
 import subprocess
 
-from harness import expect, expect_equal, free_port, process_lives, scenario, wait_until
+from harness import expect, expect_equal, free_port, process_alive, scenario, wait_until
 
 
 class Service:
@@ -69,7 +69,7 @@ def systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(clu
             worker = int(file.read())
         agent.process.send_signal(signal.SIGUSR1)
         agent.hears("READY=1")
-        expect(not process_lives(worker), "the former agent lives")
+        expect(not process_alive(worker), "the former agent lives")
         wait_until("the next one has registered", lambda: cluster.node("s1")["session"] != session)
         expect_equal(
             {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(3)},

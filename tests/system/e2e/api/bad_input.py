@@ -607,7 +607,7 @@ def check_problem(answer, what):
 def snapshot(cluster):
     return (
         cluster.children(),
-        cluster.ask("GET", "/v1/supervisors"),
+        cluster.api("GET", "/v1/supervisors"),
         [
             {key: node[key] for key in ("name", "labels", "eligible", "state")}
             for node in cluster.nodes()
@@ -761,4 +761,4 @@ def clients_that_wait_or_stall_hold_up_nobody(cluster):
     finally:
         for connection in stalled:
             connection.close()
-    cluster.ask("DELETE", "/v1/children/quick?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/quick?wait=stopped", status=204)

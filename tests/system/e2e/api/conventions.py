@@ -80,12 +80,12 @@ def unknown_and_unfit_fields_are_named_by_routes_with_a_body_of_their_own(cluste
     fence = cluster.put({"name": "c", "command": SLEEP})["fence"]
     for server in both(cluster):
         expect_equal(
-            cluster.ask("POST", "/v1/names/c/check", {"fence": fence}, server=server),
+            cluster.api("POST", "/v1/names/c/check", {"fence": fence}, server=server),
             {"current": True, "fence": fence},
             "check",
         )
         expect_equal(
-            cluster.ask("POST", "/v1/names/c/check", {"fence": fence - 1}, server=server)[
+            cluster.api("POST", "/v1/names/c/check", {"fence": fence - 1}, server=server)[
                 "current"
             ],
             False,
@@ -100,13 +100,13 @@ def unknown_and_unfit_fields_are_named_by_routes_with_a_body_of_their_own(cluste
             ({"fence": fence, "x": 1}, "/x"),
             ([], ""),
         ):
-            problem = cluster.ask("POST", "/v1/names/c/check", body, status=400, server=server)
+            problem = cluster.api("POST", "/v1/names/c/check", body, status=400, server=server)
             expect_equal(
                 (problem["code"], problem["field"]), ("invalid", field), f"check with {body}"
             )
-        cluster.ask("POST", "/v1/names/nobody/check", {"fence": 1}, status=404, server=server)
+        cluster.api("POST", "/v1/names/nobody/check", {"fence": 1}, status=404, server=server)
         expect_equal(
-            cluster.ask("POST", "/v1/cluster/transfer", {"to": 3}, status=400, server=server)[
+            cluster.api("POST", "/v1/cluster/transfer", {"to": 3}, status=400, server=server)[
                 "code"
             ],
             "invalid",
@@ -118,7 +118,7 @@ def unknown_and_unfit_fields_are_named_by_routes_with_a_body_of_their_own(cluste
             ({"a": "x" * 256}, "/labels/a"),
             ({f"l{i}": "" for i in range(65)}, "/labels"),
         ):
-            problem = cluster.ask(
+            problem = cluster.api(
                 "PATCH", "/v1/nodes/n1", {"labels": labels}, status=400, server=server
             )
             expect_equal(
@@ -180,23 +180,23 @@ def an_answer_to_head_is_its_headers_alone(cluster):
 def a_manifest_makes_the_supervisor_that_it_names(cluster):
     manifest = {"supervisor": "shop", "children": [{"name": "web", "count": 2, "command": SLEEP}]}
     for server in both(cluster):
-        cluster.ask("GET", "/v1/supervisors/shop", status=404, server=server)
-        plan = cluster.ask("POST", "/v1/apply?dry_run", manifest, server=server)["plan"]
+        cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
+        plan = cluster.api("POST", "/v1/apply?dry_run", manifest, server=server)["plan"]
         expect_equal(
             [(step["name"], step["action"]) for step in plan],
             [("web-0", "create"), ("web-1", "create")],
             "the plan",
         )
-        cluster.ask("GET", "/v1/supervisors/shop", status=404, server=server)
-        cluster.ask("POST", "/v1/apply", manifest, server=server)
-        cluster.ask("PUT", "/v1/supervisors/shop", {"max_children": 3}, server=server)
-        cluster.ask("POST", "/v1/apply", manifest, server=server)
+        cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
+        cluster.api("POST", "/v1/apply", manifest, server=server)
+        cluster.api("PUT", "/v1/supervisors/shop", {"max_children": 3}, server=server)
+        cluster.api("POST", "/v1/apply", manifest, server=server)
         expect_equal(
-            cluster.ask("GET", "/v1/supervisors/shop", server=server)["max_children"],
+            cluster.api("GET", "/v1/supervisors/shop", server=server)["max_children"],
             3,
             "a manifest without settings leaves those that are there",
         )
-        problem = cluster.ask(
+        problem = cluster.api(
             "POST",
             "/v1/apply",
             dict(manifest, children=[{"name": "web", "count": 4, "command": SLEEP}]),
@@ -205,14 +205,14 @@ def a_manifest_makes_the_supervisor_that_it_names(cluster):
         )
         expect_equal(problem["code"], "limit", "past max_children")
         cluster.wait_all_running(2, query="supervisor=shop")
-        cluster.ask("DELETE", "/v1/supervisors/shop", status=202, server=server)
+        cluster.api("DELETE", "/v1/supervisors/shop", status=202, server=server)
         wait_until(
             "it is gone with its children",
             lambda s=server: cluster.get("/v1/supervisors/shop", server=s).status == 404
             and not cluster.children(),
         )
     once = {"Idempotency-Key": "release-7"}
-    first, again = (cluster.ask("POST", "/v1/apply", manifest, headers=once) for _ in range(2))
+    first, again = (cluster.api("POST", "/v1/apply", manifest, headers=once) for _ in range(2))
     expect_equal(
         [(step["name"], step["action"]) for step in first["plan"]],
         [("web-0", "create"), ("web-1", "create")],
@@ -223,7 +223,7 @@ def a_manifest_makes_the_supervisor_that_it_names(cluster):
         [("web-0", "none"), ("web-1", "none")],
         "the plan of the same request again",
     )
-    problem = cluster.ask(
+    problem = cluster.api(
         "PUT", "/v1/children/x", {"command": SLEEP, "supervisor": "nobody"}, status=404
     )
     expect_equal(problem["field"], "/supervisor", "a child alone makes no supervisor")
@@ -233,12 +233,12 @@ def a_manifest_makes_the_supervisor_that_it_names(cluster):
 def waiting_for_the_end_of_what_ends_by_itself(cluster):
     job = {"name": "job", "restart": "transient", "command": ["/bin/sh", "-c", "sleep 0.5"]}
     for server in both(cluster):
-        ended = cluster.ask(
+        ended = cluster.api(
             "PUT", "/v1/children/job?wait=stopped&timeout_ms=10000", job, status=201, server=server
         )
         expect_equal(ended["state"], "completed", "state after ?wait=stopped")
-        cluster.ask("DELETE", "/v1/children/job?wait=stopped", status=204, server=server)
-    for_ever = cluster.ask(
+        cluster.api("DELETE", "/v1/children/job?wait=stopped", status=204, server=server)
+    for_ever = cluster.api(
         "PUT", "/v1/children/job?wait=stopped&timeout_ms=10000", {"command": SLEEP}, status=409
     )
     expect_equal(for_ever["code"], "conflict", "what runs for ever does not stop by itself")
@@ -296,7 +296,7 @@ def a_child_that_is_moved_during_its_back_off_is_waited_for(cluster):
             f"after the move: {after}",
         )
         os.remove(good)
-        cluster.ask("DELETE", "/v1/children/c?wait", status=204)
+        cluster.api("DELETE", "/v1/children/c?wait", status=204)
 
 
 @scenario(servers=1, agents=1, seconds=90)
@@ -314,7 +314,7 @@ def without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
     cluster.put({"name": "c", "command": SLEEP})
     leader = cluster.leader()
     left = 1 + leader % 3
-    cluster.ask(
+    cluster.api(
         "GET", f"/v1/children/c?stale&min_index={cluster.get('/v1/children/c').index}", server=left
     )  # it knows the child, too
     for server in (leader, 1 + left % 3):

@@ -8,7 +8,7 @@ import malformed
 from cluster import Cluster
 from harness import ROOT, expect, expect_equal, remark, scenario, wait_until
 from openapi import JSON, Api, mismatches
-from programs import exchange
+from programs import send_request
 from agents.stalls import has_sanitizer
 
 SLEEP = {"command": ["/bin/sleep", "100000"]}
@@ -70,7 +70,7 @@ def furnish(api, cluster):
     )
     wait_until(
         "each server has reported its release",
-        lambda: all(server["version"] for server in cluster.ask("GET", "/v1/cluster")["servers"]),
+        lambda: all(server["version"] for server in cluster.api("GET", "/v1/cluster")["servers"]),
     )
     wait_until(
         "the leader has found no node", lambda: "zone" in cluster.child("unplaced")["reason"]
@@ -453,7 +453,7 @@ def malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluste
     for _ in range(int(os.environ.get("BROOD_MALFORMED_ROUNDS", "1"))):
         for _, request, statuses, _ in cases:
             expect(
-                exchange(api.connection, *request).status in statuses,
+                send_request(api.connection, *request).status in statuses,
                 f"another answer to {request.target}",
             )
         resident_kib.append(server.rss_kib())

@@ -6,7 +6,7 @@ import re
 import threading
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 
 SLEEP = ["/bin/sleep", "100000"]
 
@@ -136,9 +136,9 @@ def a_blocking_query_answers_when_its_own_result_changes(cluster):
     took = time.monotonic() - began
     expect_equal(idle.status, 200, "at the time limit")
     expect(0.9 < took < 3 * cluster.slow, f"the time limit of 1 s took {took:.2f} s")
-    cluster.ask("GET", "/v1/names/later?wait=running&timeout_ms=10000", status=404)  # at once
+    cluster.api("GET", "/v1/names/later?wait=running&timeout_ms=10000", status=404)  # at once
     cluster.put({"name": "later", "command": SLEEP}, wait=None)
-    place = cluster.ask("GET", "/v1/names/later?wait=running&timeout_ms=10000")
+    place = cluster.api("GET", "/v1/names/later?wait=running&timeout_ms=10000")
     expect_equal(place["state"], "running", "whereis with ?wait")
 
 
@@ -146,7 +146,7 @@ def a_blocking_query_answers_when_its_own_result_changes(cluster):
 def events_are_the_same_on_every_server_and_resume(cluster):
     for i in range(5):
         cluster.put({"name": f"e-{i}", "command": SLEEP})
-    cluster.ask("DELETE", "/v1/children/e-0?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/e-0?wait=stopped", status=204)
     index = cluster.get("/v1/children").index
     for server in (1, 2, 3):
         wait_until(
@@ -191,7 +191,7 @@ def events_are_the_same_on_every_server_and_resume(cluster):
     remark(f"live after {(time.monotonic() - began) * 1000:.0f} ms")
     expect_equal((data["name"], data["index"]), ("live", event_id), "the first live event")
     connection.close()
-    timeline = cluster.ask("GET", f"/v1/children/live/events?min_index={event_id}")["items"]
+    timeline = cluster.api("GET", f"/v1/children/live/events?min_index={event_id}")["items"]
     expect(
         timeline and all(event["name"] == "live" for event in timeline), "a child's own timeline"
     )
@@ -313,9 +313,9 @@ def logs_are_told_and_followed_through_any_server(cluster):
         connection.close()
         numbers = [int(line.split()[1]) for line in lines]
         expect_equal(numbers, list(range(numbers[0], numbers[0] + 5)), "followed lines")
-    cluster.ask("GET", "/v1/children/nobody/logs", status=404)
+    cluster.api("GET", "/v1/children/nobody/logs", status=404)
     # What was written by an earlier process of the name is still there after a restart.
-    cluster.ask("POST", "/v1/children/talker/restart?wait=running&timeout_ms=10000")
+    cluster.api("POST", "/v1/children/talker/restart?wait=running&timeout_ms=10000")
     wait_until(
         "output of the new process",
         lambda: "first" in cluster.get("/v1/children/talker/logs?stream=stdout").text,
@@ -326,12 +326,12 @@ def logs_are_told_and_followed_through_any_server(cluster):
 def whereis_tells_the_place_and_whether_a_fence_is_current(cluster):
     child = cluster.put(cluster.witness_spec("name", "beat=100", ports={"http": 0}))
     for server in (1, 2, 3):
-        place = cluster.ask("GET", "/v1/names/name", server=server)
+        place = cluster.api("GET", "/v1/names/name", server=server)
         for field in ("node", "epoch", "fence", "pid", "state", "ports"):
             expect_equal(place[field], child[field], f"{field} on server {server}")
         expect(place["address"] and place["ready"], f"no address, or not ready: {place}")
-    expect(process_lives(child["pid"]), "the pid that was told does not live")
-    problem = cluster.ask("GET", "/v1/names/nobody", status=404)
+    expect(process_alive(child["pid"]), "the pid that was told does not live")
+    problem = cluster.api("GET", "/v1/names/nobody", status=404)
     expect_equal(problem["code"], "not_found", "code")
 
 

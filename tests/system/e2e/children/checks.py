@@ -11,7 +11,7 @@ from harness import (
     expect,
     expect_equal,
     free_port,
-    process_lives,
+    process_alive,
     remark,
     scenario,
     wait_until,
@@ -126,7 +126,7 @@ def a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
         20 * cluster.slow,
     )
     expect("serving" in cluster.run("show", "web").stdout, "brood show does not say what it says")
-    cluster.ask("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=15000")
     stopped = cluster.child("web")
     expect_equal((stopped["ready"], stopped["status_text"]), (False, ""), "once it is stopped")
 
@@ -323,7 +323,7 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
             30 * cluster.slow,
         )
     expect(
-        not process_lives(before["status"]["pid"]),
+        not process_alive(before["status"]["pid"]),
         "the process that was not healthy is still there",
     )
     # Without the check nothing more is asked of it, and its process stays.
@@ -511,10 +511,10 @@ def a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
             ),
             f"the reason of '{name}'",
         )
-        cluster.ask("DELETE", f"/v1/children/{name}?wait=stopped&timeout_ms=15000", status=(204,))
+        cluster.api("DELETE", f"/v1/children/{name}?wait=stopped&timeout_ms=15000", status=(204,))
     wait_until(
         "nothing of a check is left",
-        lambda: not any(process_lives(pid) for pid in started()),
+        lambda: not any(process_alive(pid) for pid in started()),
         20 * cluster.slow,
     )
 
@@ -625,7 +625,7 @@ def a_hundred_checked_children_write_nothing_while_nothing_changes(cluster):
             },
         }
     )
-    cluster.ask(
+    cluster.api(
         "POST", "/v1/apply?wait=running", {"children": children}, timeout=60
     )  # its deployment writes until it has ended
     cluster.wait_all_running(101, seconds=60)

@@ -124,7 +124,7 @@ def what_a_spec_says_of_its_environment_wins(cluster):
         lambda: cluster.get("/v1/children/web/logs").text == "/srv de_DE.UTF-8 /bin/false\n",
         20,
     )
-    refused = cluster.ask(
+    refused = cluster.api(
         "PUT",
         "/v1/children/other",
         {"name": "other", "command": ["/bin/true"], "user": "a:b:c"},

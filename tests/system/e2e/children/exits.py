@@ -6,7 +6,7 @@ import shutil
 import signal
 import subprocess
 
-from harness import expect, expect_equal, process_lives, scenario, wait_until
+from harness import expect, expect_equal, process_alive, scenario, wait_until
 
 
 def write_program(cluster, name, text):
@@ -42,7 +42,7 @@ def what_has_run_waits_for_its_program_and_its_directory(cluster):
     for path in (program, place):
         os.rename(path, path + ".away")
     os.kill(cluster.child("by-program")["pid"], signal.SIGKILL)  # its agent tries it again
-    cluster.ask(
+    cluster.api(
         "POST", "/v1/children/by-directory/restart"
     )  # a new epoch: the servers know that it has run
     for name in specs:
@@ -228,7 +228,7 @@ def a_good_end_by_a_signal_is_a_success(cluster):
             {"name": name, "command": ["/bin/sleep", "100000"], "restart": "transient", **fields}
         )
         pid = cluster.child(name)["pid"]
-        cluster.ask("POST", f"/v1/children/{name}/signal", {"signal": "SIGTERM"})
+        cluster.api("POST", f"/v1/children/{name}/signal", {"signal": "SIGTERM"})
         wait_until(
             f"the end of {name} is known",
             lambda: cluster.child(name)["last_exit"],
@@ -236,7 +236,7 @@ def a_good_end_by_a_signal_is_a_success(cluster):
         )
         child = cluster.wait_state(name, state)
         expect_equal(child["last_exit"]["signal"], "SIGTERM", f"last exit of {name}")
-        expect(not process_lives(pid), f"the first process of {name} lives on")
+        expect(not process_alive(pid), f"the first process of {name} lives on")
     refused = cluster.run("run", "wrong", "--success-signal", "TERM", "--", "/bin/true")
     expect("/success_signals/0" in refused.stderr, f"a signal that is none: {refused.stderr}")
 

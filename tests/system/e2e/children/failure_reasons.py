@@ -5,7 +5,7 @@ import signal
 import socket
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, table, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, table, wait_until
 
 EATER = ["python3", "-c", "x = []\nwhile True: x.append(bytearray(1 << 20))"]
 LATER = {"initial_ms": 60000, "max_ms": 60000}  # what has crashed twice stays so, to be looked at
@@ -195,7 +195,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
         os.kill(pid, signal.SIGSTOP)
     wait_until(
         "their wardens have fenced both",
-        lambda: not process_lives(fence_me["pid"]) and not process_lives(lose_me["pid"]),
+        lambda: not process_alive(fence_me["pid"]) and not process_alive(lose_me["pid"]),
         20 * cluster.slow,
     )
     for pid in servers:
@@ -207,7 +207,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
         lambda: cluster.child("lost")["failure"] == "fenced",
         20 * cluster.slow,
     )
-    cluster.ask("POST", "/v1/children/lost/start", status=(200, 202))
+    cluster.api("POST", "/v1/children/lost/start", status=(200, 202))
     lose_me = cluster.wait_state("lost", "running", seconds=20 * cluster.slow)
     node = lose_me["node"]
     cluster.kill_node(node)
@@ -310,7 +310,7 @@ def limits_are_in_force_and_the_child_says_by_what(cluster):
     )
     told = cluster.run("show", "bounded")
     expect(words[0] in told.stdout, f"`brood show` does not say what is in force: {told.stdout}")
-    cluster.ask("POST", "/v1/children/bounded/stop?wait=stopped&timeout_ms=10000")
+    cluster.api("POST", "/v1/children/bounded/stop?wait=stopped&timeout_ms=10000")
     expect_equal(cluster.child("bounded")["limits_in_force"], [], "limits of one that is stopped")
 
 
@@ -326,7 +326,7 @@ def a_program_that_is_only_on_another_node_is_found_there(cluster):
         "after its only node has tried",
     )
     os.symlink("/bin/sleep", path)
-    started = cluster.ask("POST", "/v1/children/web/start?wait=running&timeout_ms=10000")
+    started = cluster.api("POST", "/v1/children/web/start?wait=running&timeout_ms=10000")
     expect_equal(
         (started["state"], started["failure"], started["tried_nodes"]),
         ("running", None, []),
@@ -369,5 +369,5 @@ def the_names_of_a_warden_that_stays_halted_run_again_without_it(cluster):
     after = wait_until("it runs again", again, 30 * cluster.slow, 0.05)
     remark(f"{time.monotonic() - began:.1f} s after the halt")
     expect_equal(after["node"], node, "its node")
-    expect(not process_lives(halted), "the halted warden is still there")
-    expect(not process_lives(before["pid"]), "the fenced process is still there")
+    expect(not process_alive(halted), "the halted warden is still there")
+    expect(not process_alive(before["pid"]), "the fenced process is still there")

@@ -20,8 +20,8 @@ def a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
         ]
     )
     cluster.wait_all_running(3)
-    cluster.ask("PUT", "/v1/groups/night/members/w-1", status=(201,), server=2)
-    cluster.ask("PUT", "/v1/groups/night/members/alone", status=(201,), server=3)
+    cluster.api("PUT", "/v1/groups/night/members/w-1", status=(201,), server=2)
+    cluster.api("PUT", "/v1/groups/night/members/alone", status=(201,), server=3)
 
     def check(when):
         for server in (1, 2, 3):
@@ -37,7 +37,7 @@ def a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
         "the next process of w-1", lambda: len(cluster.starts("w-1")) == 2, 10 * cluster.slow
     )
     check("after a crash")
-    cluster.ask("POST", "/v1/children/alone/move?wait=running&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/alone/move?wait=running&timeout_ms=15000")
     check("after a move")
     cluster.stop()
     cluster.start()
@@ -52,7 +52,7 @@ def a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
             (child["node"], child["pid"], "running"),
             "a member's place",
         )
-    cluster.ask("POST", "/v1/children/alone/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/alone/stop?wait=stopped&timeout_ms=15000")
     expect_equal(members(cluster, "night", "?state=running"), ["w-1"], "those of 'night' that run")
     expect_equal(
         cluster.run("groups", "-o", "name", "night").stdout.split(),

@@ -4,13 +4,13 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
-from handoffs import event_types, handoff_spec, timeline, told
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
+from handoffs import event_types, handoff_spec, timeline, handoff_records
 
 
 def move(cluster, name, to, wait=True):
     query = f"?wait=running&timeout_ms={int(30000 * cluster.slow)}" if wait else ""
-    return cluster.ask(
+    return cluster.api(
         "POST", f"/v1/children/{name}/move{query}", {"node": to}, timeout=40 * cluster.slow
     )
 
@@ -22,7 +22,9 @@ def wait_heir(cluster, name, seconds=30):
         child = cluster.child(name)
         if child["state"] != "running" or child["handoff"] is not None:
             return None
-        handed, given = told(cluster, name, "handed"), told(cluster, name, "given")
+        handed, given = handoff_records(cluster, name, "handed"), handoff_records(
+            cluster, name, "given"
+        )
         return child if given and given[-1] == (child["fence"], handed[-1][1]) else None
 
     return wait_until(f"{name} runs with what was handed over", there, seconds * cluster.slow, 0.05)
@@ -43,7 +45,7 @@ def a_moved_child_has_its_state_again(cluster):
         ["handoff_begun", "handoff_exported", "handoff_delivered"],
         "its timeline",
     )
-    given = told(cluster, "heir", "given")
+    given = handoff_records(cluster, "heir", "given")
     expect_equal(len(given), 1, "how often it was given its state")
     # A crash after that starts it anew, without the state of then.
     os.kill(moved["pid"], signal.SIGKILL)
@@ -53,7 +55,9 @@ def a_moved_child_has_its_state_again(cluster):
         and cluster.child("heir")["state"] == "running",
         20 * cluster.slow,
     )
-    expect_equal(told(cluster, "heir", "given"), given, "what it was given after a crash")
+    expect_equal(
+        handoff_records(cluster, "heir", "given"), given, "what it was given after a crash"
+    )
     # As large as is allowed, and each byte of it two on the wire.
     cluster.put(handoff_spec(cluster, "large", "size=32000"))
     move(cluster, "large", other(cluster.child("large")["node"]))
@@ -71,7 +75,7 @@ def a_drained_node_hands_the_state_of_its_children_over(cluster):
     cluster.put(handoff_spec(cluster, "stays", "answer=ignore"))
     if cluster.child("stays")["node"] != "n1":
         move(cluster, "stays", "n2" if cluster.child("stays")["node"] != "n2" else "n3")
-    cluster.ask("POST", "/v1/nodes/n1/drain", {"deadline_ms": 10000}, status=(200, 202))
+    cluster.api("POST", "/v1/nodes/n1/drain", {"deadline_ms": 10000}, status=(200, 202))
     wait_until(
         "the node is drained", lambda: cluster.node("n1")["state"] == "drained", 40 * cluster.slow
     )
@@ -110,7 +114,7 @@ def a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
             wait_heir(cluster, name)
         else:
             expect(
-                not told(cluster, name, "given") if name != "unasked" else True,
+                not handoff_records(cluster, name, "given") if name != "unasked" else True,
                 f"{name} was given a state",
             )
     # One that takes its time to read: that is said, and it is given its state when it does.
@@ -148,7 +152,7 @@ def a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
 def wait_rebalanced(cluster):
     wait_until(
         "the rebalance is done",
-        lambda: not cluster.ask("GET", "/v1/cluster")["rebalancing"],
+        lambda: not cluster.api("GET", "/v1/cluster")["rebalancing"],
         60 * cluster.slow,
         0.1,
     )
@@ -157,14 +161,14 @@ def wait_rebalanced(cluster):
 
 @scenario(seconds=120)
 def a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(cluster):
-    cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.put(
         handoff_spec(cluster, "aloof", "answer=ignore")
     )  # the first on its node, and so the first of it to be asked
     cluster.apply([handoff_spec(cluster, "heir", count=5)])
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(6)}
-    cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": True})
-    plan = cluster.ask("POST", "/v1/rebalance", status=202)["moves"]
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
+    plan = cluster.api("POST", "/v1/rebalance", status=202)["moves"]
     expect_equal(
         {(move["from"], move["to"]) for move in plan},
         {("n1", "n3"), ("n2", "n3")},
@@ -192,7 +196,7 @@ def a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(
         if name in moved:
             wait_heir(cluster, name)
             expect_equal(
-                [fence for fence, _ in told(cluster, name, "handed")],
+                [fence for fence, _ in handoff_records(cluster, name, "handed")],
                 [before[name]["fence"]],
                 f"who handed {name} over",
             )
@@ -218,24 +222,26 @@ def a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(
 
 @scenario(seconds=120)
 def a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_place(cluster):
-    cluster.ask("PATCH", "/v1/nodes/n2", {"eligible": False})
-    cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n2", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.apply(
         [handoff_spec(cluster, "heir", "answer-after=7000", count=2, handoff_timeout_ms=60000)]
     )
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(2)}
-    cluster.ask("PATCH", "/v1/nodes/n3", {"eligible": True})
-    plan = cluster.ask("POST", "/v1/rebalance", status=202)["moves"]
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
+    plan = cluster.api("POST", "/v1/rebalance", status=202)["moves"]
     expect_equal([move["to"] for move in plan], ["n3"], "where to")
     goes, stays = plan[0]["name"], next(name for name in before if name != plan[0]["name"])
-    wait_until("it was asked", lambda: told(cluster, goes, "asked"), 20 * cluster.slow)
+    wait_until("it was asked", lambda: handoff_records(cluster, goes, "asked"), 20 * cluster.slow)
     expect_equal(
-        cluster.ask("POST", "/v1/rebalance?dry_run")["moves"],
+        cluster.api("POST", "/v1/rebalance?dry_run")["moves"],
         [],
         "what is left to move while it is asked",
     )
-    wait_until("it has answered", lambda: told(cluster, goes, "handed"), 20 * cluster.slow)
-    rebalancing, mover = cluster.ask("GET", "/v1/cluster")["rebalancing"], cluster.child(goes)
+    wait_until(
+        "it has answered", lambda: handoff_records(cluster, goes, "handed"), 20 * cluster.slow
+    )
+    rebalancing, mover = cluster.api("GET", "/v1/cluster")["rebalancing"], cluster.child(goes)
     expect(
         rebalancing or (mover["node"], mover["state"]) == ("n3", "running"),
         "the rebalance is said to be done before its only move is",
@@ -292,7 +298,9 @@ def die_at_each_step(cluster):
         step(cluster, name, child, to)
         found = wait_heir(cluster, name, 40)
         expect_equal(
-            len(told(cluster, name, "handed")), 1, f"{name}: how often it handed its state over"
+            len(handoff_records(cluster, name, "handed")),
+            1,
+            f"{name}: how often it handed its state over",
         )
         remark(f"{name}: now on {'the same node' if found['node'] == to else 'another node'}")
         yield to
@@ -343,7 +351,9 @@ def agents_that_die_alone_ask_and_give_again(cluster):
     """Their wardens, and the children, live on."""
     child = cluster.put(handoff_spec(cluster, "asked", "answer-after=600"))
     move(cluster, "asked", other(child["node"]), wait=False)
-    wait_until("it was asked", lambda: told(cluster, "asked", "asked"), 10 * cluster.slow)
+    wait_until(
+        "it was asked", lambda: handoff_records(cluster, "asked", "asked"), 10 * cluster.slow
+    )
     cluster.kill(f"agent-{child['node']}")
     wait_heir(cluster, "asked")
     child = cluster.put(handoff_spec(cluster, "given", "read-after=1500"))
@@ -413,20 +423,22 @@ def with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(clust
         )(cluster.child("twice")),
         20 * cluster.slow,
     )
-    expect(process_lives(child["pid"]), "the older one was stopped")
+    expect(process_alive(child["pid"]), "the older one was stopped")
     expect(
         child["node"] in newer["reason"],
         f"the reason does not say where the older one is: {newer['reason']!r}",
     )
     os.kill(agent, signal.SIGCONT)
-    wait_until("the older one is gone", lambda: not process_lives(child["pid"]), 20 * cluster.slow)
-    handed = told(cluster, "twice", "handed")
+    wait_until("the older one is gone", lambda: not process_alive(child["pid"]), 20 * cluster.slow)
+    handed = handoff_records(cluster, "twice", "handed")
     expect_equal([fence for fence, _ in handed], [child["fence"]], "who has handed a state over")
     wait_until(
-        "the newer one has its state", lambda: told(cluster, "twice", "resolved"), 20 * cluster.slow
+        "the newer one has its state",
+        lambda: handoff_records(cluster, "twice", "resolved"),
+        20 * cluster.slow,
     )
     expect_equal(
-        told(cluster, "twice", "resolved"),
+        handoff_records(cluster, "twice", "resolved"),
         [(newer["fence"], handed[0][1])],
         "who was given which state",
     )
@@ -472,7 +484,7 @@ def with_overlap_an_older_one_without_an_answer_goes_all_the_same(cluster):
         )
         os.kill(agent, signal.SIGCONT)
         wait_until(
-            "the older one is gone", lambda c=child: not process_lives(c["pid"]), 20 * cluster.slow
+            "the older one is gone", lambda c=child: not process_alive(c["pid"]), 20 * cluster.slow
         )
         expect_equal(cluster.child(name)["pid"], newer["pid"], f"the pid of the newer {name}")
         wait_until(

@@ -113,7 +113,7 @@ def followed_output_goes_with_its_child_until_that_is_removed(cluster):
         all_hear(fences[0])
         for step in ("move", "move", "restart"):
             before = cluster.child("talker")
-            after = cluster.ask(
+            after = cluster.api(
                 "POST", f"/v1/children/talker/{step}?wait=running&timeout_ms=15000", timeout=20
             )
             expect_equal(
@@ -121,7 +121,7 @@ def followed_output_goes_with_its_child_until_that_is_removed(cluster):
             )
             fences.append(after["fence"])
             all_hear(fences[-1])
-        cluster.ask("POST", "/v1/children/talker/stop?wait=stopped&timeout_ms=15000", timeout=20)
+        cluster.api("POST", "/v1/children/talker/stop?wait=stopped&timeout_ms=15000", timeout=20)
         wait_until(
             "the last words are heard",
             lambda: all(follower.lines[-1] == f"{fences[-1]} ends" for follower in followers),
@@ -132,12 +132,12 @@ def followed_output_goes_with_its_child_until_that_is_removed(cluster):
             "a follower of a stopped child was left",
         )
         fences.append(
-            cluster.ask(
+            cluster.api(
                 "POST", "/v1/children/talker/start?wait=running&timeout_ms=15000", timeout=20
             )["fence"]
         )
         all_hear(fences[-1])
-        cluster.ask(
+        cluster.api(
             "DELETE", "/v1/children/talker?wait&timeout_ms=15000", status=(200, 204), timeout=20
         )
         wait_until(
@@ -266,7 +266,7 @@ def the_output_of_an_epoch_is_found_on_the_node_that_ran_it(cluster):
     wait_until(
         "it has output", lambda: f"{old['fence']} 2" in cluster.get("/v1/children/talker/logs").text
     )
-    new = cluster.ask("POST", "/v1/children/talker/move?wait=running&timeout_ms=15000", timeout=20)
+    new = cluster.api("POST", "/v1/children/talker/move?wait=running&timeout_ms=15000", timeout=20)
     expect(new["node"] != old["node"], "it has not moved")
     for server in (1, 2, 3):
         wait_until(
@@ -299,7 +299,7 @@ def output_has_times_and_none_of_a_removed_child(cluster):
         wait_until(f"{text} is told", lambda: text in cluster.get("/v1/children/job/logs").text)
 
     run("first")
-    cluster.ask("DELETE", "/v1/children/job?wait&timeout_ms=15000", status=(200, 204), timeout=20)
+    cluster.api("DELETE", "/v1/children/job?wait&timeout_ms=15000", status=(200, 204), timeout=20)
     run("second")
     expect_equal(
         cluster.get("/v1/children/job/logs").text, "second\n", "the output of the second one"

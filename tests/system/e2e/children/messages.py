@@ -8,7 +8,7 @@ import signal
 import sys
 import time
 
-from harness import ROOT, expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import ROOT, expect, expect_equal, process_alive, remark, scenario, wait_until
 
 SPEAKER = str(ROOT / "tests/system/e2e/speaker.py")
 EXAMPLES = ("hello-c", "hello-python", "hello-sh")
@@ -21,7 +21,7 @@ def speaker(name, *arguments, **fields):
 
 
 def call(cluster, name, body, status=(200,), timeout_ms=5000, server=1):
-    return cluster.ask(
+    return cluster.api(
         "POST",
         f"/v1/names/{name}/call?timeout_ms={int(timeout_ms * cluster.slow)}",
         json.dumps(body),
@@ -31,7 +31,7 @@ def call(cluster, name, body, status=(200,), timeout_ms=5000, server=1):
 
 
 def call_group(cluster, group, body, timeout_ms, server=1):
-    answer = cluster.ask(
+    answer = cluster.api(
         "POST", f"/v1/groups/{group}/call?timeout_ms={timeout_ms}", json.dumps(body), server=server
     )
     return {reply["name"]: reply for reply in answer["replies"]}
@@ -52,7 +52,7 @@ def answers_again(cluster, name, seconds=10):
 @scenario(seconds=60)
 def a_call_reaches_a_child_through_every_server_and_after_every_restart(cluster):
     cluster.put(speaker("web", groups=["team"]))
-    cluster.ask("PUT", "/v1/groups/night/members/web", status=(201,))
+    cluster.api("PUT", "/v1/groups/night/members/web", status=(201,))
     first = cluster.child("web")
     for server in (1, 2, 3):
         answer = call(cluster, "web", {"n": server}, server=server)
@@ -114,7 +114,7 @@ def a_call_reaches_a_child_through_every_server_and_after_every_restart(cluster)
         )
 
     # Moved: the same name on another node answers.
-    moved = cluster.ask("POST", "/v1/children/web/move?wait=running&timeout_ms=15000")
+    moved = cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=15000")
     expect(moved["node"] != first["node"], "it was not moved")
     expect_equal(
         answers_again(cluster, "web")["pid"],
@@ -128,7 +128,7 @@ def what_cannot_be_delivered_says_why_at_once(cluster):
     cluster.put(speaker("web"))
     cluster.put(speaker("off"))
     cluster.put({"name": "plain", "command": ["/bin/sleep", "100000"]})
-    cluster.ask("POST", "/v1/children/off/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/off/stop?wait=stopped&timeout_ms=15000")
     large = json.dumps("x" * 65536)
     for server in (1, 2, 3):
         for action in ("messages", "call"):
@@ -171,12 +171,12 @@ def what_cannot_be_delivered_says_why_at_once(cluster):
     index = cluster.get("/v1/names/web").index
     call(cluster, "web", "hello")
     expect_equal(
-        cluster.ask("POST", "/v1/groups/nobody/messages", "1", 202),
+        cluster.api("POST", "/v1/groups/nobody/messages", "1", 202),
         {"count": 0, "failed": []},
         "a message to an empty group",
     )
     expect_equal(
-        cluster.ask("POST", "/v1/groups/nobody/call", "1"),
+        cluster.api("POST", "/v1/groups/nobody/call", "1"),
         {"replies": []},
         "a call to an empty group",
     )
@@ -232,7 +232,7 @@ def each_member_of_a_group_answers_for_itself(cluster):
         ]
     )
     cluster.wait_all_running(9)
-    cluster.ask("POST", "/v1/children/off/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/off/stop?wait=stopped&timeout_ms=15000")
     for number in range(6):
         answers_again(cluster, f"w-{number}")
     limit_ms = int(1500 * cluster.slow)
@@ -263,7 +263,7 @@ def each_member_of_a_group_answers_for_itself(cluster):
             limit_ms * 0.9 < took_ms < limit_ms + 1000 * cluster.slow,
             f"the whole took {took_ms:.0f} ms",
         )
-    published = cluster.ask("POST", "/v1/groups/team/messages", json.dumps("news"), 202, server=3)
+    published = cluster.api("POST", "/v1/groups/team/messages", json.dumps("news"), 202, server=3)
     expect_equal(
         (published["count"], [failed["name"] for failed in published["failed"]]),
         (7, ["off", "plain"]),
@@ -424,7 +424,7 @@ def the_examples_greet_answer_and_crash_when_told_to(cluster):
         )
         wait_until(
             f"{name} has crashed",
-            lambda pid=crashing["pid"]: not process_lives(pid),
+            lambda pid=crashing["pid"]: not process_alive(pid),
             10 * cluster.slow,
         )
         answer = wait_until(

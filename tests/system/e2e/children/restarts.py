@@ -4,7 +4,7 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 
 
 @scenario(agents=3, timed=True, seconds=90)
@@ -22,7 +22,7 @@ def a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
     for number in range(100):
         before = cluster.child("web")
         time.sleep(0.05)
-        # Killed sooner, it would leave no testimony: it runs as soon as its program is executed.
+        # Killed sooner, it would write no log: it runs as soon as its program is executed.
         wait_until(
             "the process's own word",
             lambda: len(cluster.starts("web")) > number,
@@ -46,7 +46,7 @@ def a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
         expect_equal(after["epoch"], before["epoch"], "epoch")
         expect_equal(after["fence"], after["epoch"] * 65536 + after["incarnation"], "fence")
         expect_equal(after["last_exit"]["signal"], "SIGKILL", "last exit's signal")
-        expect(not process_lives(before["pid"]), "the killed process is still there")
+        expect(not process_alive(before["pid"]), "the killed process is still there")
     took.sort()
     remark(f"p50 {took[50]:.1f} ms, p99 {took[98]:.1f} ms, max {took[99]:.1f} ms")
     expect(took[50] <= 100 * cluster.slow, f"the median restart took {took[50]:.0f} ms")
@@ -126,7 +126,7 @@ def a_crash_looper_backs_off_with_a_reason_and_disturbs_nobody(cluster):
     time.sleep(3)
     expect(cluster.child("looper")["restarts"] - restarts < 30, "it spins")
     expect_equal(cluster.child("steady")["pid"], steady["pid"], "the pid of the steady one")
-    cluster.ask("DELETE", "/v1/children/looper?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/looper?wait=stopped", status=204)
 
 
 @scenario(servers=1, agents=1)
@@ -180,7 +180,7 @@ def what_may_be_asked_of_a_child_does_what_it_says(cluster):
         ("running", 1, "running"),
         "after PUT",
     )
-    expect(process_lives(first["pid"]), "PUT ?wait=running answered before it ran")
+    expect(process_alive(first["pid"]), "PUT ?wait=running answered before it ran")
 
     again = cluster.put(cluster.witness_spec("web", "beat=50"), status=200)
     expect_equal(
@@ -202,30 +202,30 @@ def what_may_be_asked_of_a_child_does_what_it_says(cluster):
         updated["pid"] != first["pid"] and updated["epoch"] > first["epoch"],
         "another command needs another process",
     )
-    expect(not process_lives(first["pid"]), "the old process lives on")
+    expect(not process_alive(first["pid"]), "the old process lives on")
 
-    stopped = cluster.ask("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000")
+    stopped = cluster.api("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000")
     expect_equal((stopped["state"], stopped["desired"]), ("stopped", "stopped"), "after stop")
-    expect(not process_lives(updated["pid"]), "stopped, but its process lives")
-    cluster.ask("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000")
+    expect(not process_alive(updated["pid"]), "stopped, but its process lives")
+    cluster.api("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000")
 
-    started = cluster.ask("POST", "/v1/children/web/start?wait=running&timeout_ms=10000")
+    started = cluster.api("POST", "/v1/children/web/start?wait=running&timeout_ms=10000")
     expect_equal((started["state"], started["generation"]), ("running", 3), "after start")
     expect(started["fence"] > updated["fence"], "the fence did not grow")
 
-    restarted = cluster.ask("POST", "/v1/children/web/restart?wait=running&timeout_ms=10000")
+    restarted = cluster.api("POST", "/v1/children/web/restart?wait=running&timeout_ms=10000")
     expect(
         restarted["pid"] != started["pid"] and restarted["fence"] > started["fence"],
         "restart made no new process",
     )
 
     target = next(node["name"] for node in cluster.nodes() if node["name"] != restarted["node"])
-    moved = cluster.ask(
+    moved = cluster.api(
         "POST", "/v1/children/web/move?wait=running&timeout_ms=10000", {"node": target}
     )
     expect_equal((moved["node"], moved["state"]), (target, "running"), "after move")
-    expect(not process_lives(restarted["pid"]), "moved, but the old process lives")
-    elsewhere = cluster.ask("POST", "/v1/children/web/move?wait=running&timeout_ms=10000")
+    expect(not process_alive(restarted["pid"]), "moved, but the old process lives")
+    elsewhere = cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=10000")
     expect(elsewhere["node"] != target, "move without a node left it where it was")
 
     cluster.put(
@@ -244,16 +244,16 @@ def what_may_be_asked_of_a_child_does_what_it_says(cluster):
         lambda: "it listens" in cluster.get("/v1/children/ear/logs").text,
         10 * cluster.slow,
     )
-    cluster.ask("POST", "/v1/children/ear/signal", {"signal": "SIGUSR1"}, status=(200, 202))
+    cluster.api("POST", "/v1/children/ear/signal", {"signal": "SIGUSR1"}, status=(200, 202))
     expect_equal(
         cluster.wait_state("ear", "failed")["last_exit"]["code"], 7, "exit code after SIGUSR1"
     )
 
     pid = cluster.child("web")["pid"]
-    cluster.ask("DELETE", "/v1/children/web?wait=stopped&timeout_ms=10000", status=204)
-    expect(not process_lives(pid), "deleted, but its process lives")
-    cluster.ask("GET", "/v1/children/web", status=404)
-    cluster.ask("GET", "/v1/names/web", status=404)
+    cluster.api("DELETE", "/v1/children/web?wait=stopped&timeout_ms=10000", status=204)
+    expect(not process_alive(pid), "deleted, but its process lives")
+    cluster.api("GET", "/v1/children/web", status=404)
+    cluster.api("GET", "/v1/names/web", status=404)
 
 
 @scenario(servers=1, agents=1)
@@ -275,7 +275,7 @@ def nothing_of_a_stubborn_child_with_grandchildren_is_left(cluster):
                 )(cluster.child("stubborn")),
             )
         else:
-            child = cluster.ask(
+            child = cluster.api(
                 "POST", "/v1/children/stubborn/restart?wait=running&timeout_ms=10000"
             )
     # It runs as soon as exec has happened; it takes a moment more until it ignores anything.
@@ -284,12 +284,14 @@ def nothing_of_a_stubborn_child_with_grandchildren_is_left(cluster):
         lambda: any(line[1] == child["fence"] for line in cluster.starts("stubborn")),
     )
     began = time.monotonic()
-    cluster.ask("DELETE", "/v1/children/stubborn?wait=stopped&timeout_ms=10000", status=204)
+    cluster.api("DELETE", "/v1/children/stubborn?wait=stopped&timeout_ms=10000", status=204)
     took = time.monotonic() - began
     expect(0.4 < took < 3 * cluster.slow, f"it took {took:.1f} s to end, with shutdown_ms 500")
     if child["containment"] == "cgroup":
         left = [
-            pid for pid in os.listdir("/proc") if pid.isdigit() and _belongs(pid, cluster.testimony)
+            pid
+            for pid in os.listdir("/proc")
+            if pid.isdigit() and _belongs(pid, cluster.witness_dir)
         ]
         expect(not left, f"grandchildren are left: {left}")
 
@@ -297,7 +299,7 @@ def nothing_of_a_stubborn_child_with_grandchildren_is_left(cluster):
 def _belongs(pid, directory):
     try:
         with open(f"/proc/{pid}/cmdline", "rb") as file:
-            return b"witness\0" + directory.encode() in file.read() and process_lives(int(pid))
+            return b"witness\0" + directory.encode() in file.read() and process_alive(int(pid))
     except OSError:
         return False
 
@@ -441,7 +443,7 @@ def a_port_of_0_is_chosen_told_and_can_be_reached(cluster):
     cluster.put(spec)
     import urllib.request
 
-    place = cluster.ask("GET", "/v1/names/web?wait=running&timeout_ms=5000")
+    place = cluster.api("GET", "/v1/names/web?wait=running&timeout_ms=5000")
     expect(place["ports"]["http"] > 0, f"no port was chosen: {place}")
 
     def served():

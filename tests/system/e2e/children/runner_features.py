@@ -8,7 +8,7 @@ import resource
 import signal
 import subprocess
 
-from harness import expect, expect_equal, process_lives, remark, scenario, wait_until
+from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 
 SLEEP = ["/bin/sleep", "1000"]
 # Notes each signal in the file "diary", and ends by SIGTERM once the file "end" is there.
@@ -56,7 +56,7 @@ class Child:
         return self.cluster.child(self.name)[field]
 
     def ask(self, action, body=None, **options):
-        return self.cluster.ask("POST", f"/v1/children/{self.name}/{action}", body, **options)
+        return self.cluster.api("POST", f"/v1/children/{self.name}/{action}", body, **options)
 
     def becomes(self, state, words=""):
         child = self.cluster.wait_state(self.name, state)
@@ -311,10 +311,10 @@ def a_rollout_reloads_one_replica_at_a_time_and_ends_at_a_reload_that_fails(clus
         path = "/v1/deployments/" + cluster.apply([spec], update={"stable_ms": 0})["deployment"]
         wait_until(
             "the rollout ends",
-            lambda: cluster.ask("GET", path)["state"] != "running",
+            lambda: cluster.api("GET", path)["state"] != "running",
             20 * cluster.slow,
         )
-        return cluster.ask("GET", path)
+        return cluster.api("GET", path)
 
     roll("1")
     pids = [child["pid"] for child in cluster.wait_all_running(2)]
@@ -399,16 +399,16 @@ def the_fence_kills_hooks_of_every_kind(cluster):
         wait_until(f"{name} runs", lambda n=name: cluster.starts(n), 10 * cluster.slow)[0][2]
         for name in children
     ]
-    expect(all(map(process_lives, pids)), "the hooks live while there is a lease")
+    expect(all(map(process_alive, pids)), "the hooks live while there is a lease")
     for child in children.values():
-        cluster.ask("DELETE", f"/v1/children/{child.name}", status=(202,))
+        cluster.api("DELETE", f"/v1/children/{child.name}", status=(202,))
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
         wait_until(
             "the node is lost", lambda: cluster.node("n1")["state"] == "lost", 20 * cluster.slow
         )
         expect_equal(
-            [pid for pid in pids if process_lives(pid)],
+            [pid for pid in pids if process_alive(pid)],
             [],
             "hooks that live when their names are free",
         )
@@ -567,7 +567,7 @@ def a_runner_gives_files_directories_attributes_and_a_sandbox_to_program_hooks_a
 
         (cache / "web/kept").touch()
         (run / "web/one/link").symlink_to("/var/cache/web")
-        cluster.ask("POST", "/v1/children/web/stop?wait=stopped")
+        cluster.api("POST", "/v1/children/web/stop?wait=stopped")
         expect_equal(
             (os.listdir(run / "web"), os.listdir(cache / "web")), ([], ["kept"]), "what is left"
         )
@@ -601,7 +601,7 @@ def the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
         expect_equal(
             seen["env"]["RUNTIME_DIRECTORY"], f"{data}/run/web/one", "its runtime directory"
         )
-        cluster.ask("POST", "/v1/children/web/stop?wait=stopped")
+        cluster.api("POST", "/v1/children/web/stop?wait=stopped")
         expect_equal(os.listdir(data / "run/web"), [], "what is left")
         if cluster.node("own")["containment"] == "weak":
             Child(cluster, "forking").put(process={"forking": True}).becomes(
@@ -643,7 +643,7 @@ def artifacts_secrets_and_the_channel_pass_through_a_runner_whose_death_is_a_cra
     os.kill(int(pathlib.Path(f"/proc/{pid}/stat").read_text().split()[3]), signal.SIGKILL)
     wait_until("it runs again", lambda: web["restarts"] == 1 and web["ready"], 20 * cluster.slow)
     expect(
-        not process_lives(pid) and not process_lives(int(worker)),
+        not process_alive(pid) and not process_alive(int(worker)),
         "a process has outlived its runner",
     )
     web.ask("stop")

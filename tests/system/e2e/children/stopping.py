@@ -5,7 +5,7 @@ import os
 import sys
 import time
 
-from harness import expect, expect_equal, process_lives, scenario, wait_until
+from harness import expect, expect_equal, process_alive, scenario, wait_until
 
 # A worker that needs `seconds` to save its work, and leaves a note of it.
 WORKER = """trap 'sleep {seconds}; echo saved >{note}; exit 0' TERM; echo working; while :; do sleep 0.05; done"""
@@ -35,7 +35,7 @@ def a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
         put_working(
             cluster, name, f"{before}bash {note}.sh; echo the worker has ended", shutdown_ms=8000
         )
-        cluster.ask("POST", f"/v1/children/{name}/stop?wait=stopped", {})
+        cluster.api("POST", f"/v1/children/{name}/stop?wait=stopped", {})
         expect(os.path.exists(note), f"{name}: the work was not saved")
         expect_equal(cluster.child(name)["reason"], "it was asked to stop", "reason")
 
@@ -90,7 +90,7 @@ def a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
             10 * cluster.slow,
         )[-1]
     )
-    expect(not process_lives(pid), "it lives on")
+    expect(not process_alive(pid), "it lives on")
 
 
 @scenario(servers=1, agents=1, seconds=120)
@@ -151,7 +151,7 @@ def a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
     pid = cluster.child("left")["pid"]
     began = time.monotonic()
     cluster.kill("warden-n1", 15)
-    wait_until("the child has ended", lambda: not process_lives(pid), 60)
+    wait_until("the child has ended", lambda: not process_alive(pid), 60)
     expect(os.path.exists(left_note), f"it was killed after {time.monotonic() - began:.0f} s")
 
 

@@ -16,7 +16,7 @@ def words_since(cluster, names, since_ns):
     return sorted(
         (ns, word, name)
         for name in names
-        for word, _, _, ns, _ in cluster.testimonies().get(name, [])
+        for word, _, _, ns, _ in cluster.witness_logs().get(name, [])
         if ns >= since_ns and word in ("start", "end")
     )
 
@@ -36,14 +36,14 @@ def restart_of(cluster, names, since_ns):
 def put_three(cluster, strategy, web_stop_ms=600, **limits):
     """db, cache and web of the supervisor 'shop', each on a node of its own; they take a while to end. None is ready before it
     has written that it has started: the order of these lines is the order of the starts."""
-    cluster.ask("PUT", "/v1/supervisors/shop", dict(limits, strategy=strategy), status=201)
+    cluster.api("PUT", "/v1/supervisors/shop", dict(limits, strategy=strategy), status=201)
     names = ("db", "cache", "web")
     ready = {
         "type": "command",
         "command": [
             "/bin/sh",
             "-c",
-            f'grep -q "^start $BROOD_FENCE " {cluster.testimony}/$BROOD_NAME',
+            f'grep -q "^start $BROOD_FENCE " {cluster.witness_dir}/$BROOD_NAME',
         ],
     }
     for number, (name, stop_ms) in enumerate(zip(names, (600, 600, web_stop_ms)), 1):
@@ -67,7 +67,7 @@ def put_three(cluster, strategy, web_stop_ms=600, **limits):
 def all_run_again(cluster, names, fences, slow_seconds=30):
     def again():
         children = [cluster.child(name) for name in names]
-        plan = cluster.ask("GET", "/v1/supervisors/shop")["plan"]
+        plan = cluster.api("GET", "/v1/supervisors/shop")["plan"]
         done = plan is None and all(
             child["state"] == "running" and child["fence"] > fences[child["spec"]["name"]]
             for child in children
@@ -94,7 +94,7 @@ def one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the_midd
         10 * cluster.slow,
         0.005,
     )
-    shown = cluster.ask("GET", "/v1/supervisors/shop", server=other)["plan"]
+    shown = cluster.api("GET", "/v1/supervisors/shop", server=other)["plan"]
     expect(
         shown and shown["step"] == "stopping" and "'db' has ended" in shown["reason"],
         f"the plan is not shown: {shown}",
@@ -139,17 +139,17 @@ def rest_for_one_restarts_those_that_were_created_later(cluster):
 
     # What is asked of one child leaves its siblings alone.
     before = fences_of(cluster, names)
-    cluster.ask("POST", "/v1/children/db/restart?wait=running&timeout_ms=15000")
-    cluster.ask("POST", "/v1/children/cache/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/db/restart?wait=running&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/cache/stop?wait=stopped&timeout_ms=15000")
     expect_equal(
         cluster.child("web")["fence"],
         before["web"],
         "the fence of 'web' after its siblings were asked to restart and stop",
     )
-    cluster.ask("POST", "/v1/children/cache/start?wait=running&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/cache/start?wait=running&timeout_ms=15000")
     before["db"] = cluster.child("db")["fence"]
     # A supervisor may change its mind.
-    cluster.ask("PUT", "/v1/supervisors/shop", {"strategy": "one_for_one"})
+    cluster.api("PUT", "/v1/supervisors/shop", {"strategy": "one_for_one"})
     os.kill(cluster.child("db")["pid"], signal.SIGKILL)
     # Its agent may not have heard of that yet: then the servers place it anew, after two seconds.
     wait_until(
@@ -171,7 +171,7 @@ def a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
     }
 
     def supervisor(name, on_limit):
-        cluster.ask(
+        cluster.api(
             "PUT",
             f"/v1/supervisors/{name}",
             {"max_restarts": 3, "max_seconds": 60, "on_limit": on_limit},
@@ -200,7 +200,7 @@ def a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
     expect(
         "'all-bad': exit code 3" in good["reason"], f"the sibling's reason is '{good['reason']}'"
     )
-    shown = cluster.ask("GET", "/v1/supervisors/all")
+    shown = cluster.api("GET", "/v1/supervisors/all")
     expect_equal(
         (shown["counts"]["failed"], shown["counts"]["by_state"], shown["counts"]["by_node"]),
         (2, {"failed": 2}, {}),
@@ -216,12 +216,12 @@ def a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
     time.sleep(1)
     expect_equal(cluster.child("all-good")["state"], "failed", "it stays so")
     # By hand all of it begins anew, with another count.
-    cluster.ask("POST", "/v1/children/all-good/start?wait=running&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/all-good/start?wait=running&timeout_ms=15000")
     expect_equal(
-        cluster.ask("GET", "/v1/supervisors/all")["reason"], "", "its reason after a start by hand"
+        cluster.api("GET", "/v1/supervisors/all")["reason"], "", "its reason after a start by hand"
     )
     before = cluster.child("one-bad")["restarts"]
-    cluster.ask("POST", "/v1/children/one-bad/start")
+    cluster.api("POST", "/v1/children/one-bad/start")
     wait_until(
         "it was tried again",
         lambda: cluster.child("one-bad")["restarts"] >= before + 3,
@@ -233,7 +233,7 @@ def a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
 @scenario(agents=3, seconds=60 + 2 * LOOPER_SECONDS)
 def one_that_crashes_among_99_disturbs_none_of_them(cluster):
     """BROOD_LOOPER_SECONDS: how long it is watched."""
-    cluster.ask("PUT", "/v1/supervisors/crowd", {"max_restarts": 6, "max_seconds": 600}, status=201)
+    cluster.api("PUT", "/v1/supervisors/crowd", {"max_restarts": 6, "max_seconds": 600}, status=201)
     cluster.apply([cluster.witness_spec("good", "beat=0", count=99)], supervisor="crowd")
     cluster.wait_all_running(99, seconds=60)
     pids = {child["spec"]["name"]: child["pid"] for child in cluster.children("supervisor=crowd")}
@@ -282,7 +282,7 @@ def one_that_crashes_among_99_disturbs_none_of_them(cluster):
         len(cluster.starts("limited")) <= 8, "it was started more often than its supervisor allows"
     )
     expect(len(waits) >= 4, f"it was started only {len(starts)} times")
-    counts = cluster.ask("GET", "/v1/supervisors/crowd")["counts"]
+    counts = cluster.api("GET", "/v1/supervisors/crowd")["counts"]
     expect_equal(
         (counts["by_state"], sum(counts["by_node"].values())),
         ({"failed": 1, "running": 99}, 99),

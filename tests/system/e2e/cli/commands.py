@@ -157,7 +157,7 @@ def exit_codes_say_what_went_wrong(cluster):
         write_json(cluster, "bad.json", {"name": "bad", "command": []}),
     )
     check(cluster, DONE, "run", "small", "--", "/bin/sleep", "100000")
-    cluster.ask("PUT", "/v1/supervisors/full", {"name": "full", "max_children": 1}, status=201)
+    cluster.api("PUT", "/v1/supervisors/full", {"name": "full", "max_children": 1}, status=201)
     full = write_json(
         cluster,
         "full.json",
@@ -255,7 +255,7 @@ def of_several_manifests_all_are_tried_before_one_is_applied(cluster):
     )
     refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json: child 'bad'")
     expect_equal(
-        (cluster.children(), len(cluster.ask("GET", "/v1/supervisors")["items"])),
+        (cluster.children(), len(cluster.api("GET", "/v1/supervisors")["items"])),
         ([], 1),
         "what there is after manifests that were refused",
     )

@@ -43,7 +43,7 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
         "status beside a child that crashes",
     )
     expect("brood logs crash" in status["problems"][0]["advice"], f"its advice: {status}")
-    cluster.ask("DELETE", "/v1/children/crash?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/crash?wait=stopped", status=204)
 
     refused = cluster.run("nodes", "rm", "n2")
     expect_equal(refused.returncode, CONFLICT, f"removing a node that lives: {refused.stderr}")
@@ -175,15 +175,15 @@ def what_was_printed_can_be_applied_again(cluster):
     )
 
     whole = cluster.run("export").stdout
-    settings = cluster.ask("GET", "/v1/supervisors/shop")
-    cluster.ask("DELETE", "/v1/supervisors/shop", status=(202, 204))
+    settings = cluster.api("GET", "/v1/supervisors/shop")
+    cluster.api("DELETE", "/v1/supervisors/shop", status=(202, 204))
     wait_until(
         "the supervisor is gone",
         lambda: cluster.get("/v1/supervisors/shop").status == 404,
         30 * cluster.slow,
     )
     apply(whole, ".yaml")
-    made = cluster.ask("GET", "/v1/supervisors/shop")
+    made = cluster.api("GET", "/v1/supervisors/shop")
     expect_equal(
         [made[key] for key in ("strategy", "max_restarts")],
         [settings[key] for key in ("strategy", "max_restarts")],
@@ -208,7 +208,7 @@ def logs_of_a_child_that_moved_name_what_it_wrote_before(cluster):
     expect_equal(
         cluster.run("logs", "web").stderr, "", "what is said of one that has always been here"
     )
-    cluster.ask("POST", "/v1/children/web/move?wait=running&timeout_ms=20000")
+    cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=20000")
     said = cluster.run("logs", "web").stderr
     hint = f"brood logs web --epoch {before['epoch']}"
     expect(f"it ran on {before['node']}: {hint}\n" in said, f"'{hint}' is not in: {said}")

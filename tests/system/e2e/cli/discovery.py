@@ -44,7 +44,7 @@ class Resolver:
         self.program = reader(
             cluster, f"dns-{port}", "dns", "--listen", f"127.0.0.1:{port}", *options, scope=scope
         )
-        wait_until("it listens", lambda: "serving" in self.program.said(), 10 * cluster.slow)
+        wait_until("it listens", lambda: "serving" in self.program.log_text(), 10 * cluster.slow)
 
     def dig(self, question):
         said = call(
@@ -116,7 +116,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
         ("outside", "db.example.com"),
         ("a.b", "192.0.2.1"),
     ):
-        cluster.ask(
+        cluster.api(
             "PUT",
             f"/v1/names/{name}",
             {"address": address, "ports": {"sql": 5432}, "ttl_ms": 600000},
@@ -174,7 +174,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     cluster.server(1).end()  # the only one that it was told of
     wait_until(
         "web-1 is stopped",
-        lambda: cluster.ask("POST", "/v1/children/web-1/stop", server=2),
+        lambda: cluster.api("POST", "/v1/children/web-1/stop", server=2),
         15 * cluster.slow,
     )
     wait_until(
@@ -188,7 +188,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     resolver.expect("never-asked.brood", "SERVFAIL")
     expect_equal(resolver.records("web.brood SRV"), left, "without servers")
     cluster.start()
-    cluster.ask("POST", "/v1/children/web-1/start")
+    cluster.api("POST", "/v1/children/web-1/start")
     wait_until(
         "DNS follows again",
         lambda: len(resolver.records("web.brood SRV")) == 2,
@@ -250,7 +250,7 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
         done = cluster.run("template", str(source))
         expect(done.returncode == 2 and sentence in done.stderr, f"{text}: {done.stderr}")
     source.write_text(TEMPLATE)
-    cluster.ask(
+    cluster.api(
         "PUT",
         "/v1/names/six",
         {"address": "2001:db8::1", "ports": {"sql": 5432}, "ttl_ms": 600000},
@@ -295,7 +295,7 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
         "-c",
         f"test -e {gate} && cp {file} {copy}",
     )
-    wait_until("the command fails", lambda: "trying again" in writer.said(), 10 * cluster.slow)
+    wait_until("the command fails", lambda: "trying again" in writer.log_text(), 10 * cluster.slow)
     gate.touch()
     told("nobody")
     with file.open() as opened:
@@ -310,11 +310,13 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
             opened.read(), text_with("nobody"), "who had the old file open reads all of it"
         )
     wait_until(
-        "the odd member is named", lambda: "'odd-0' is left out" in writer.said(), 10 * cluster.slow
+        "the odd member is named",
+        lambda: "'odd-0' is left out" in writer.log_text(),
+        10 * cluster.slow,
     )
     expect_equal(file.stat().st_mode & 0o777, 0o640, "the mode")
 
-    writes = writer.said().count("wrote")
+    writes = writer.log_text().count("wrote")
     cluster.server(1).end()
     expect_equal(
         cluster.run("template", str(source), str(file), "--once", "--timeout", "300ms").returncode,
@@ -322,9 +324,9 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
         "--once without servers",
     )
     cluster.start()
-    cluster.ask("DELETE", "/v1/children/web-0", status=202)
+    cluster.api("DELETE", "/v1/children/web-0", status=202)
     told("web-1@n1 5")
-    expect_equal(writer.said().count("wrote"), writes + 1, "the outage itself changed nothing")
+    expect_equal(writer.log_text().count("wrote"), writes + 1, "the outage itself changed nothing")
     cluster.put(
         {key: value for key, value in replicas("web-1", 1, groups=[]).items() if key != "count"}
     )

@@ -238,7 +238,7 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         ],
     }
     os.chmod(cluster.directory, 0o711)
-    paused = cluster.ask("POST", "/v1/apply?wait=running", manifest, status=409)["deployment"]
+    paused = cluster.api("POST", "/v1/apply?wait=running", manifest, status=409)["deployment"]
     expect(
         paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"],
         f"a rollout: {paused}",
@@ -248,10 +248,10 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         "brood status names it",
     )
     origin.files = files
-    cluster.ask("POST", f"/v1/deployments/{paused['id']}/resume")
+    cluster.api("POST", f"/v1/deployments/{paused['id']}/resume")
     wait_until(
         "it succeeds",
-        lambda: cluster.ask("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded",
+        lambda: cluster.api("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded",
         10 * cluster.slow,
     )
 
@@ -362,7 +362,7 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
             {"blob": sum_of(program(8)), "to": "run"}, origin.offer(b"settings", "moved", to="etc")
         )
     )  # with its token, then without
-    cluster.ask(
+    cluster.api(
         "GET",
         f"/v1/agents/n2/blobs/{sum_of(program(8))}",
         status=404,
@@ -416,14 +416,14 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
         cluster.put(spec, status=404)["field"], "/artifacts/0/blob", "a blob that was not pushed"
     )
     expect_equal(
-        cluster.ask("PUT", path, two, status=400, server=follower)["field"],
+        cluster.api("PUT", path, two, status=400, server=follower)["field"],
         "/sha256",
         "another content",
     )
     expect_equal(
-        cluster.ask("PUT", path + "?dry_run", one, server=follower)["action"], "create", "a dry run"
+        cluster.api("PUT", path + "?dry_run", one, server=follower)["action"], "create", "a dry run"
     )
-    cluster.ask("PUT", path, b"", status=413, headers={"Content-Length": str(5 << 30)})
+    cluster.api("PUT", path, b"", status=413, headers={"Content-Length": str(5 << 30)})
 
     def push_half():
         connection = connect(cluster.address(follower))
@@ -447,7 +447,7 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
         lambda: not list(blob_file(cluster, follower).iterdir()),
         10 * cluster.slow,
     )
-    cluster.ask(
+    cluster.api(
         "PUT", path, one, status=403, server=follower, headers=holder(cluster, "reader", "read all")
     )
     connection = push_half()
@@ -466,7 +466,7 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     )
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        watched = pool.submit(cluster.ask, "GET", f"/v1/blobs?index={empty.index}&wait_ms=600000")
+        watched = pool.submit(cluster.api, "GET", f"/v1/blobs?index={empty.index}&wait_ms=600000")
         push(cluster, one, server=follower)
         expect(
             all(
@@ -503,9 +503,9 @@ def blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     wait_copy(cluster, leader, one)
 
     cluster.server(third).freeze()
-    refusal = cluster.ask("PUT", f"/v1/blobs/{sum_of(two)}", two, status=503, server=follower)
+    refusal = cluster.api("PUT", f"/v1/blobs/{sum_of(two)}", two, status=503, server=follower)
     expect(f"server {third} " in refusal["detail"], f"a server that is away: {refusal}")
-    cluster.ask("GET", f"/v1/blobs/{sum_of(two)}", status=404, server=follower)
+    cluster.api("GET", f"/v1/blobs/{sum_of(two)}", status=404, server=follower)
     cluster.server(third).end()
     push(cluster, two, "--majority", server=follower)
     cluster.start()
@@ -537,7 +537,7 @@ def blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
             ),
             "all have it",
         )
-        cluster.ask("GET", f"/v1/blobs/{sum_of(content)}")
+        cluster.api("GET", f"/v1/blobs/{sum_of(content)}")
 
 
 @scenario(closed=True, servers=1, agents=0)
@@ -560,7 +560,7 @@ def blobs_outlive_the_replacement_of_their_server(cluster):
     blob_file(cluster, 2).touch()  # now it cannot copy
     cluster.server_count = 2
     cluster.start()
-    refusal = cluster.ask("DELETE", "/v1/cluster/servers/1", status=409)
+    refusal = cluster.api("DELETE", "/v1/cluster/servers/1", status=409)
     expect(
         refusal["retryable"] and "server 2 has not copied" in refusal["detail"],
         f"the removal of the last copy: {refusal}",
@@ -593,7 +593,7 @@ def blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster)
     wait_until(
         "all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16, 10 * cluster.slow
     )
-    cluster.ask("PUT", path, b"more", status=429, headers=slow)
+    cluster.api("PUT", path, b"more", status=429, headers=slow)
     push(cluster, content)
     for connection in connections:
         connection.close()
@@ -629,7 +629,7 @@ def blobs_give_way_to_a_busy_log(cluster):
     )
     wait_until("the log is busy", lambda: cluster.get("/v1/cluster").index > 100, 10 * cluster.slow)
     began = time.monotonic()
-    cluster.ask("PUT", path, content, status=201)
+    cluster.api("PUT", path, content, status=201)
     pushed = time.monotonic()
     expect(cluster.get(path + "/content").body == content, "the bytes")
     seconds = (pushed - began, time.monotonic() - pushed)
@@ -647,7 +647,7 @@ def blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
     for content in contents[:3]:
         push(cluster, content)
     expect_equal(
-        cluster.ask("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"],
+        cluster.api("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"],
         "limit",
         "beyond the bound",
     )
@@ -688,7 +688,7 @@ def blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
     )
 
     other = {"name": "other", "command": ["sleep", "100000"]}
-    pruning = cluster.ask(
+    pruning = cluster.api(
         "POST",
         "/v1/apply?wait=running&stable_ms=0",
         {"supervisor": "default", "prune": True, "children": [other]},

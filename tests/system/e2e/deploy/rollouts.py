@@ -20,7 +20,7 @@ def web(cluster, release, bad="none", count=3, **fields):
         "name": "web",
         "count": count,
         "groups": ["web"],
-        "command": ["/bin/sh", "-c", SCRIPT, cluster.witness, cluster.testimony],
+        "command": ["/bin/sh", "-c", SCRIPT, cluster.witness, cluster.witness_dir],
         "env": {"RELEASE": release, "BAD": bad, "CURE": os.path.join(cluster.directory, "cure")},
         **fields,
     }
@@ -35,7 +35,7 @@ def manifest(cluster, *children, **update):
 
 
 def begin(cluster, document, **options):
-    return cluster.ask("POST", "/v1/apply", document, **options)["deployment"]
+    return cluster.api("POST", "/v1/apply", document, **options)["deployment"]
 
 
 def outcome(cluster, deployment, state):
@@ -85,7 +85,7 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
     second = dict(
         manifest(cluster, web(cluster, "2")), message="faster", git_sha="0a1b2c", by="ann"
     )
-    trial = cluster.ask("POST", "/v1/apply?dry_run", second)
+    trial = cluster.api("POST", "/v1/apply?dry_run", second)
     expect_equal(
         (trial["deployment"], trial["changed"], trial["plan"][0]["diff"]),
         (None, True, [{"field": "/env/RELEASE", "from": "1", "to": "2"}]),
@@ -94,7 +94,7 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
     with concurrent.futures.ThreadPoolExecutor(20) as pool:
         answers = list(
             pool.map(
-                lambda i: cluster.ask("POST", "/v1/apply?wait=running", second, server=1 + i % 3),
+                lambda i: cluster.api("POST", "/v1/apply?wait=running", second, server=1 + i % 3),
                 range(20),
             )
         )
@@ -109,10 +109,10 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
     )
     wait_starts(cluster, 2)
     expect_equal([len(cluster.starts(f"web-{i}")) for i in range(3)], [2, 2, 2], "starts")
-    cluster.ask("POST", f"/v1/apply?if_plan={trial['plan_id']}", second, status=412)
+    cluster.api("POST", f"/v1/apply?if_plan={trial['plan_id']}", second, status=412)
 
     third = manifest(cluster, web(cluster, "3", bad="web-1"), stable_ms=BROKEN_STABLE_MS)
-    broken = cluster.ask("POST", "/v1/apply?wait=running", third, status=409)["deployment"]
+    broken = cluster.api("POST", "/v1/apply?wait=running", third, status=409)["deployment"]
     failing = broken["failing"][0]
     expect_equal(
         (broken["state"], failing["name"], releases(cluster)),
@@ -130,16 +130,16 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
         (2, 2),
         "starts of web-2, and fewest ready",
     )
-    kept = cluster.ask("GET", "/v1/children/web-0/generations")["items"]
+    kept = cluster.api("GET", "/v1/children/web-0/generations")["items"]
     expect_equal(
         [item["spec"]["env"]["RELEASE"] for item in kept], ["2", "3", "2", "1"], "generations"
     )
     expect_equal(
-        cluster.ask("GET", "/v1/children/web-0/generations?generation=2")["deployment"],
+        cluster.api("GET", "/v1/children/web-0/generations?generation=2")["deployment"],
         good["id"],
         "who made the second",
     )
-    cluster.ask("GET", "/v1/children/web-0/generations?generation=5", status=404)
+    cluster.api("GET", "/v1/children/web-0/generations?generation=5", status=404)
 
     paused = begin(
         cluster,
@@ -156,14 +156,14 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
         20 * cluster.slow,
     )
     expect_equal(releases(cluster), ["4", "2", "2"], "while it is paused")
-    cluster.ask("POST", f"/v1/deployments/{paused}/resume")
+    cluster.api("POST", f"/v1/deployments/{paused}/resume")
     outcome(cluster, paused, "succeeded")
 
-    cluster.ask("POST", f"/v1/deployments/{good['id']}/rollback", status=409)
-    outcome(cluster, cluster.ask("POST", f"/v1/deployments/{paused}/rollback")["id"], "succeeded")
+    cluster.api("POST", f"/v1/deployments/{good['id']}/rollback", status=409)
+    outcome(cluster, cluster.api("POST", f"/v1/deployments/{paused}/rollback")["id"], "succeeded")
     expect_equal(releases(cluster), ["2"] * 3, "after a rollback by hand")
-    page = cluster.ask("GET", "/v1/deployments?state=rolled_back&limit=1")
-    rest = cluster.ask("GET", f"/v1/deployments?state=rolled_back&cursor={page['next_cursor']}")
+    page = cluster.api("GET", "/v1/deployments?state=rolled_back&limit=1")
+    rest = cluster.api("GET", f"/v1/deployments?state=rolled_back&cursor={page['next_cursor']}")
     expect_equal(
         [item["id"] for item in page["items"] + rest["items"]], [paused, broken["id"]], "the list"
     )
@@ -285,7 +285,7 @@ def a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
         pipeline.kill()
     expect_equal(pipeline.returncode, 0, f"the exit code after {output}")
     cluster.wait_ready()
-    last = cluster.ask("GET", "/v1/deployments")["items"][0]
+    last = cluster.api("GET", "/v1/deployments")["items"][0]
     expect_equal(
         (last["state"], last["done"], releases(cluster)),
         ("succeeded", count, ["2"] * count),

@@ -6,7 +6,7 @@ import pwd
 import re
 
 from harness import expect, expect_equal, remark, scenario, table
-from programs import connect, exchange
+from programs import connect, send_request
 
 USER = "nobody" if os.geteuid() == 0 else pwd.getpwuid(os.geteuid()).pw_name
 SPEC = {
@@ -58,7 +58,7 @@ def new_token(cluster, name, *rules, users=(USER,), by=None, status=201, **field
         }
         for right, scope in map(str.split, rules)
     ]
-    return cluster.ask(
+    return cluster.api(
         "POST", "/v1/tokens", {"name": name, "rules": rules, **fields}, status, headers=by
     )
 
@@ -69,7 +69,7 @@ def holder(cluster, name, *rules, **options):
 
 def node_holder(cluster, node):
     return bearer(
-        cluster.ask(
+        cluster.api(
             "POST",
             f"/v1/agents/{node}/join",
             status=201,
@@ -139,13 +139,13 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
     }
     routes = {
         f"{route['method']} {route['path'].removeprefix('/v1/')}": route
-        for route in cluster.ask("GET", "/v1/routes")["items"]
+        for route in cluster.api("GET", "/v1/routes")["items"]
     }
     expect_equal(
         set(routes) ^ set(allowed), set(), "routes that only the server or only ALLOWED has"
     )
     paths, leader, before = (
-        cluster.ask("GET", "/openapi.json")["paths"],
+        cluster.api("GET", "/openapi.json")["paths"],
         cluster.wait_leader(),
         cluster.get("/v1/cluster").index,
     )
@@ -156,7 +156,7 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
         operation = paths[route["path"]][route["method"].lower()]
         path, body = example(route, operation, names)
         tried = caller in allowed[key] and "parameters/dry_run" in json.dumps(operation)
-        answer = exchange(
+        answer = send_request(
             connection, route["method"], path + "?dry_run" * tried, body, callers[caller]
         )
         if caller in allowed[key]:
@@ -271,25 +271,25 @@ def check_writes(cluster, shop):
     ledger = {"supervisor": "bank", "children": [dict(SPEC, name="ledger")]}
     refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, prune=True), "the child 'teller'")
     refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, strategy="one_for_all"))
-    cluster.ask("POST", "/v1/apply?dry_run", ledger, headers=prefix)
-    cluster.ask("PUT", "/v1/children/more?dry_run", dict(SPEC, groups=["front"]), headers=group)
+    cluster.api("POST", "/v1/apply?dry_run", ledger, headers=prefix)
+    cluster.api("PUT", "/v1/children/more?dry_run", dict(SPEC, groups=["front"]), headers=group)
 
 
 def check_reads(cluster, shop):
     def listed(path, key="items"):
-        return [item["name"] for item in cluster.ask("GET", path, headers=shop)[key]]
+        return [item["name"] for item in cluster.api("GET", path, headers=shop)[key]]
 
     expect_equal(listed("/v1/children"), ["web"], "its children")
     expect_equal(
-        cluster.ask("GET", "/v1/children?limit=1", headers=shop)["next_cursor"],
+        cluster.api("GET", "/v1/children?limit=1", headers=shop)["next_cursor"],
         None,
         "a cursor past what it may see",
     )
     expect_equal(listed("/v1/supervisors"), ["shop"], "its supervisors")
     expect_equal(listed("/v1/groups"), ["both", "front"], "its groups")
     expect_equal(listed("/v1/groups/both", "members"), ["web"], "its members of a shared group")
-    cluster.ask("DELETE", "/v1/children/teller?wait", status=204)
-    cluster.ask("GET", "/v1/children/teller/events", status=404, headers=shop)
+    cluster.api("DELETE", "/v1/children/teller?wait", status=204)
+    cluster.api("GET", "/v1/children/teller/events", status=404, headers=shop)
     events = cluster.get("/v1/events?follow=false", headers=shop).text
     expect(
         '"web"' in events and not re.search('ledger|teller|bank|mainframe|"topic":"token"', events),
@@ -298,7 +298,7 @@ def check_reads(cluster, shop):
 
 
 def check_deployments(cluster, shop):
-    (own,) = cluster.ask("GET", "/v1/deployments", headers=shop)["items"]
+    (own,) = cluster.api("GET", "/v1/deployments", headers=shop)["items"]
     expect_equal((own["supervisor"], own["caller"]), ("shop", "token:ci"), "its deployments")
     cluster.apply(
         [dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})],
@@ -345,7 +345,7 @@ def check_deployments(cluster, shop):
     )
     tamed = cluster.apply([dict(SPEC, name="mighty")], supervisor="shop")["deployment"]
     refused(cluster, shop, "POST", f"/v1/deployments/{tamed}/rollback", words="as the user 'root'")
-    cluster.ask("POST", f"/v1/deployments/{tamed}/abort", headers=shop)
+    cluster.api("POST", f"/v1/deployments/{tamed}/abort", headers=shop)
     doomed = {
         "supervisor": "shop",
         "children": [dict(SPEC, name="mighty", command=["/bin/false"])],
@@ -355,7 +355,7 @@ def check_deployments(cluster, shop):
         refused(
             cluster, who, "POST", "/v1/apply", doomed, "as the user 'root'", "/update/on_failure"
         )
-    cluster.ask("POST", "/v1/apply", dict(doomed, update={"on_failure": "pause"}), headers=shop)
+    cluster.api("POST", "/v1/apply", dict(doomed, update={"on_failure": "pause"}), headers=shop)
 
 
 def check_idle_manifests(cluster, shop):
@@ -363,7 +363,7 @@ def check_idle_manifests(cluster, shop):
     probe = {"supervisor": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
     expect_equal(
         [
-            cluster.ask("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
+            cluster.api("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
             for who in ({}, shop)
         ],
         [["first"], []],
@@ -382,11 +382,11 @@ def check_idle_manifests(cluster, shop):
         cluster,
         shop,
         "GET",
-        f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle)['deployment']}",
+        f"/v1/deployments/{cluster.api('POST', '/v1/apply', idle)['deployment']}",
     )
-    cluster.ask(
+    cluster.api(
         "GET",
-        f"/v1/deployments/{cluster.ask('POST', '/v1/apply', idle, headers=shop)['deployment']}",
+        f"/v1/deployments/{cluster.api('POST', '/v1/apply', idle, headers=shop)['deployment']}",
         headers=shop,
     )
 
@@ -394,10 +394,10 @@ def check_idle_manifests(cluster, shop):
 def check_keys(cluster, shop):
     """A key that another token has used is neither taken nor answered."""
     key = {"Idempotency-Key": "release-1"}
-    cluster.ask("POST", "/v1/children/ledger/stop", headers=key)
+    cluster.api("POST", "/v1/children/ledger/stop", headers=key)
     refused(cluster, shop, "POST", "/v1/children/ledger/stop", **key)
     for _ in range(2):
-        cluster.ask(
+        cluster.api(
             "POST",
             "/v1/supervisors/shop/children",
             dict(SPEC, name="once"),
@@ -422,23 +422,23 @@ def check_delegation(cluster):
     new_token(cluster, "mightier", "deploy prefix:shop-", users=["root"], by=lead, status=403)
     new_token(cluster, "shop-node", kind="join", by=lead, status=403)
     expect_equal(
-        {token["name"] for token in cluster.ask("GET", "/v1/tokens", headers=lead)["items"]},
+        {token["name"] for token in cluster.api("GET", "/v1/tokens", headers=lead)["items"]},
         {"lead", "given"},
         "its tokens",
     )
-    cluster.ask(
+    cluster.api(
         "DELETE",
-        f"/v1/tokens/{cluster.ask('GET', '/v1/tokens/self')['id']}",
+        f"/v1/tokens/{cluster.api('GET', '/v1/tokens/self')['id']}",
         status=404,
         headers=lead,
     )
-    cluster.ask("DELETE", f"/v1/tokens/{given['id']}", status=204, headers=lead)
+    cluster.api("DELETE", f"/v1/tokens/{given['id']}", status=204, headers=lead)
 
 
 @scenario(closed=True, servers=1, agents=0)
 def a_token_for_one_scope_finds_no_way_out_of_it(cluster):
     shop = holder(cluster, "ci", "deploy supervisor:shop")
-    cluster.ask(
+    cluster.api(
         "POST",
         "/v1/apply",
         {"supervisor": "shop", "children": [dict(SPEC, name="web", groups=["front", "both"])]},
@@ -451,7 +451,7 @@ def a_token_for_one_scope_finds_no_way_out_of_it(cluster):
         ],
         supervisor="bank",
     )
-    cluster.ask("PUT", "/v1/names/mainframe", {"address": "confidential", "ttl_ms": 3600000}, 201)
+    cluster.api("PUT", "/v1/names/mainframe", {"address": "confidential", "ttl_ms": 3600000}, 201)
     check_writes(cluster, shop)
     check_reads(cluster, shop)
     check_deployments(cluster, shop)

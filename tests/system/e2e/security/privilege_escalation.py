@@ -4,7 +4,7 @@ import os
 import pathlib
 
 from harness import expect, expect_equal, remark, scenario, wait_until
-from programs import exchange
+from programs import send_request
 from security.authorization import SPEC, bearer, holder, node_holder
 from security.secrets import all_answers
 from security.tls import https
@@ -59,18 +59,18 @@ def a_stolen_node_attracts_no_secret_and_harms_no_server(cluster):
         return "confidential" in cluster.get("/v1/agents/n1/assignments", headers=stolen).text
 
     check_claims(
-        cluster, "n1", lambda body: cluster.ask("PUT", "/v1/agents/n1", body, headers=stolen)
+        cluster, "n1", lambda body: cluster.api("PUT", "/v1/agents/n1", body, headers=stolen)
     )
     check_claims(
         cluster,
         "n2",
         lambda body: expect_equal(
-            exchange(connection, "PUT", "/v1/agents/n2", body).status, 200, "by certificate"
+            send_request(connection, "PUT", "/v1/agents/n2", body).status, 200, "by certificate"
         ),
     )
     expect(not has_secret(), "it has the secret")
     expect_equal(
-        cluster.ask("PATCH", "/v1/nodes/n1", {"weight": 0}, 400)["field"],
+        cluster.api("PATCH", "/v1/nodes/n1", {"weight": 0}, 400)["field"],
         "/weight",
         "no weight at all",
     )
@@ -89,20 +89,20 @@ def a_stolen_node_attracts_no_secret_and_harms_no_server(cluster):
         "incarnation": 1,
         "state": "running",
     }
-    cluster.ask(
+    cluster.api(
         "POST",
         "/v1/agents/n1/reports",
         {"session": node["session"], "children": [status]},
         headers=stolen,
     )
-    cluster.ask("POST", "/v1/agents/n1/lease", {"session": node["session"]}, headers=stolen)
-    cluster.ask("POST", "/v1/children/ledger/stop", status=(200, 202))
+    cluster.api("POST", "/v1/agents/n1/lease", {"session": node["session"]}, headers=stolen)
+    cluster.api("POST", "/v1/children/ledger/stop", status=(200, 202))
     wait_until(
-        "a later write is in the journal", lambda: "/ledger/stop" in cluster.server(1).said()
+        "a later write is in the journal", lambda: "/ledger/stop" in cluster.server(1).log_text()
     )
     expect(
-        "/v1/agents/n1/reports" not in cluster.server(1).said()
-        and "/lease" not in cluster.server(1).said(),
+        "/v1/agents/n1/reports" not in cluster.server(1).log_text()
+        and "/lease" not in cluster.server(1).log_text(),
         "agents fill the journal",
     )
 
@@ -132,7 +132,7 @@ def no_user_inherits_the_data_directory_of_another(cluster):
             wanted in f"{child['state']} {child['reason']}",
             f"'{script}' as {user}: {child['state']}, {child['reason']}",
         )
-        cluster.ask("DELETE", f"/v1/children/{name}?wait", status=204, headers=shop)
+        cluster.api("DELETE", f"/v1/children/{name}?wait", status=204, headers=shop)
 
     job("db", None, "echo confidential >rows")
     job("db", "nobody", "cat rows", "files of another user")
@@ -157,13 +157,14 @@ def check_leaderless_journal(cluster):
         cluster.server(number).end()
     wait_until("it has no leader", lambda: cluster.get("/readyz").status == 503, 30 * cluster.slow)
     expect_equal(
-        exchange(certified(cluster, "agent", "n1"), "PUT", "/v1/agents/n1", BARE).status,
+        send_request(certified(cluster, "agent", "n1"), "PUT", "/v1/agents/n1", BARE).status,
         503,
         "a registration",
     )
     cluster.server(1).stop()
     expect(
-        "/v1/agents/n1" not in cluster.server(1).said(), "agents that try again fill the journal"
+        "/v1/agents/n1" not in cluster.server(1).log_text(),
+        "agents that try again fill the journal",
     )
 
 
@@ -191,7 +192,7 @@ def a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
     }
     for number in (1, 2, 3):
         expect_equal(
-            exchange(
+            send_request(
                 certified(cluster, "agent", "n1", number),
                 "POST",
                 "/v1/tokens/bootstrap",
@@ -200,14 +201,16 @@ def a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
             403,
             "a node",
         )
-    leader = exchange(certified(cluster, "server", 9), "GET", "/v1/cluster").json["leader"]["id"]
+    leader = send_request(certified(cluster, "server", 9), "GET", "/v1/cluster").json["leader"][
+        "id"
+    ]
     ann = certified(cluster, "client", "ann", 1 + leader % 3)
-    made = exchange(
+    made = send_request(
         ann, "POST", "/v1/tokens/bootstrap", headers=posing
     )  # a follower that believed them would not forward it
     expect_equal((made.status, made.json.get("created_by")), (201, "client:ann"), "the first token")
     cluster.use_token(made.json["secret"])
-    cluster.ask("GET", "/v1/tokens")
+    cluster.api("GET", "/v1/tokens")
     for method, path, status in (
         ("POST", "tokens/bootstrap", 409),
         ("POST", "tokens/recover", 401),
@@ -215,7 +218,9 @@ def a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
         ("GET", "agents/ann/assignments", 401),
     ):
         expect_equal(
-            exchange(ann, method, f"/v1/{path}").status, status, f"{path} by the certificate alone"
+            send_request(ann, method, f"/v1/{path}").status,
+            status,
+            f"{path} by the certificate alone",
         )
 
 
@@ -233,5 +238,5 @@ def no_local_user_comes_before_the_admin_token_file(cluster):
         409,
         "a request that has waited for the first leader",
     )
-    cluster.ask("GET", "/v1/tokens")
+    cluster.api("GET", "/v1/tokens")
     check_leaderless_journal(cluster)

@@ -95,7 +95,7 @@ def all_answers(cluster, names):
     paths = {
         re.sub(r"{\w+}", name, path)
         for name in names
-        for path, methods in cluster.ask("GET", "/openapi.json")["paths"].items()
+        for path, methods in cluster.api("GET", "/openapi.json")["paths"].items()
         if "get" in methods and not path.endswith("/assignments")
     }
     return {
@@ -153,7 +153,7 @@ def a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
     expect_equal(variables_of(cluster, "talks")["PASSWORD"], value, "the process's variable")
     cluster.wait_state("expands", "running")
     for _ in range(64):  # so that the servers write snapshots
-        cluster.ask("PUT", "/v1/names/filler", {"address": "192.0.2.1"}, (200, 201))
+        cluster.api("PUT", "/v1/names/filler", {"address": "192.0.2.1"}, (200, 201))
     for name, text in (
         ("talks/logs", "PASSWORD=***"),
         ("crashes", "bad password ***"),
@@ -178,14 +178,14 @@ def a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
     shown.update(
         {
             "apply": json.dumps(applied),
-            "plan": json.dumps(cluster.ask("POST", "/v1/apply?dry_run", {"children": [changed]})),
+            "plan": json.dumps(cluster.api("POST", "/v1/apply?dry_run", {"children": [changed]})),
             "412": json.dumps(
-                cluster.ask("PUT", "/v1/children/talks", changed, 412, headers={"If-Match": '"1"'})
+                cluster.api("PUT", "/v1/children/talks", changed, 412, headers={"If-Match": '"1"'})
             ),
             "400": json.dumps(
-                cluster.ask("PUT", "/v1/children/talks", json.dumps(changed)[:-1], 400)
+                cluster.api("PUT", "/v1/children/talks", json.dumps(changed)[:-1], 400)
             ),
-            "n2": json.dumps(cluster.ask("GET", "/v1/agents/n2/assignments")),
+            "n2": json.dumps(cluster.api("GET", "/v1/agents/n2/assignments")),
             "command lines": command_lines(cluster),
         }
     )
@@ -269,7 +269,7 @@ def a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(cluster)
     keys.write_text(new, "ascii")
     cluster.start()
     key = cluster.child("db")["spec"]["secrets"]["PASSWORD"]["sealed_with"]
-    cluster.ask("POST", "/v1/children/db/restart")
+    cluster.api("POST", "/v1/children/db/restart")
     wait_until(
         "the reason names the key",
         lambda: f"put the key {key} back" in cluster.child("db")["reason"],
@@ -278,7 +278,7 @@ def a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(cluster)
     server.stop()
     keys.write_text(new + old, "ascii")
     cluster.start()
-    cluster.ask("POST", "/v1/children/db/restart")
+    cluster.api("POST", "/v1/children/db/restart")
     expect_equal(
         variables_of(cluster, "db")["PASSWORD"], second, "with the old key in the second line"
     )

@@ -24,7 +24,7 @@ from harness import (
     scenario,
     wait_until,
 )
-from programs import Program, Server, connect, exchange
+from programs import Program, Server, connect, send_request
 from writer import NOWHERE
 
 YEAR_S = 366 * 86400
@@ -41,7 +41,7 @@ def https(address, context):
 
 
 def expect_answer(connection, path, status, words="", method="GET", **headers):
-    answer = exchange(
+    answer = send_request(
         connection,
         method,
         path,
@@ -97,11 +97,11 @@ def issue_shifted(cluster, seconds, name):
 
 
 def agent_address(cluster, node):
-    return re.findall(r" http=(\S+)", cluster.programs[f"agent-{node}"].said())[-1]
+    return re.findall(r" http=(\S+)", cluster.programs[f"agent-{node}"].log_text())[-1]
 
 
 def alarms(cluster):
-    return {alarm["code"]: alarm["detail"] for alarm in cluster.ask("GET", "/v1/cluster")["alarms"]}
+    return {alarm["code"]: alarm["detail"] for alarm in cluster.api("GET", "/v1/cluster")["alarms"]}
 
 
 def cpu_s(program):
@@ -113,7 +113,7 @@ def cpu_s(program):
 
 def check_protocol(cluster):
     for address in (cluster.address(), agent_address(cluster, "n1")):
-        answer = exchange(
+        answer = send_request(
             http.client.HTTPConnection(address, timeout=60),
             "PUT",
             "/v1/children/plain",
@@ -169,7 +169,7 @@ def check_abandoned_write(cluster):
     cluster.server(1).thaw()
     connection.sock.settimeout(60)
     connection.sock.recv(1)  # the server has dealt with it
-    cluster.ask("GET", "/v1/children/abandoned?consistent", status=404)
+    cluster.api("GET", "/v1/children/abandoned?consistent", status=404)
 
 
 def check_client_certificates(cluster, foreign):
@@ -285,10 +285,10 @@ def check_other_node(cluster):
         "http": agent_address(cluster, "n1"),
         "http_key": "A" * 43 + "=",
     }
-    session = exchange(other, "PUT", "/v1/agents/n2", registration).json["session"]
+    session = send_request(other, "PUT", "/v1/agents/n2", registration).json["session"]
     wait_until(
         "the server refuses a port that lacks the registered key",
-        lambda: exchange(other, "POST", "/v1/agents/n2/lease", {"session": session})
+        lambda: send_request(other, "POST", "/v1/agents/n2/lease", {"session": session})
         and "pinned" in cluster.get("/v1/children/lure/logs").text,
         10 * cluster.slow,
         0.1,
@@ -330,7 +330,7 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     cluster.authority.issue("server", 1, "--days", "10")
     wait_until(
         "a certificate expires on an open connection",
-        lambda: exchange(kept, "GET", "/livez").status == 401,
+        lambda: send_request(kept, "GET", "/livez").status == 401,
         10 * cluster.slow,
         0.2,
     )
@@ -358,7 +358,7 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     wait_until(
         "a cut file is refused",
         lambda: "holds no certificate" in alarms(cluster).get("credentials_refused", "")
-        and re.search("HTTPS keeps.*holds no certificate", cluster.server(1).said()),
+        and re.search("HTTPS keeps.*holds no certificate", cluster.server(1).log_text()),
         10 * cluster.slow,
         0.1,
     )
@@ -464,9 +464,9 @@ def nothing_in_the_clear(cluster, words):
         cluster, "tcpdump", ["tcpdump", "-i", "lo", "-Z", "root", "-B", "65536", "-U", "-w", file]
     ).start()
     try:
-        wait_until("tcpdump listens", lambda: "listening" in dump.said(), 10 * cluster.slow)
+        wait_until("tcpdump listens", lambda: "listening" in dump.log_text(), 10 * cluster.slow)
         yield
-        exchange(http.client.HTTPConnection(cluster.address()), "GET", "/last-of-all")
+        send_request(http.client.HTTPConnection(cluster.address()), "GET", "/last-of-all")
         wait_until(
             "the last packet is recorded",
             lambda: b"last-of-all" in file.read_bytes(),
@@ -475,7 +475,7 @@ def nothing_in_the_clear(cluster, words):
         )
     finally:
         dump.end(signal.SIGINT)
-    expect("\n0 packets dropped" in dump.said(), dump.said())
+    expect("\n0 packets dropped" in dump.log_text(), dump.log_text())
     packets = file.read_bytes()
     expect_equal([word for word in words if word.encode() in packets], [], "words in the clear")
     remark(f"nothing in the clear in {len(packets) / 2 ** 20:.1f} MiB of packets")
@@ -502,7 +502,7 @@ class SteadyWriter(threading.Thread):
             if self.count % 10 == 0:
                 connection.close()
             try:
-                answer = exchange(
+                answer = send_request(
                     connection,
                     "PUT",
                     f"/v1/children/{self.name}",
@@ -562,7 +562,7 @@ def replace_all_certificates(cluster, new):
 
     def change(programs, action):
         def changes():
-            return [program.said().count("HTTPS uses the new") for program in programs]
+            return [program.log_text().count("HTTPS uses the new") for program in programs]
 
         before = changes()
         action()
@@ -702,4 +702,4 @@ def a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(cluste
         expect_refused(cluster, "not for its address", *server.arguments[1:], *server.flags, *more)
     server.start()
     wait_until("it takes a plain write", lambda: server.put("web"), 10 * cluster.slow)
-    expect("protects Raft alone" in server.said(), "it gives no warning")
+    expect("protects Raft alone" in server.log_text(), "it gives no warning")

@@ -12,7 +12,7 @@ import time
 
 import programs
 from harness import expect, expect_equal, remark, scenario, wait_until
-from programs import Agent, Server, connect, exchange
+from programs import Agent, Server, connect, send_request
 from servers.disk_failures import lose_vote
 from security.authorization import SPEC, USER, bearer, holder, new_token
 from security.tls import https, shifted
@@ -38,7 +38,7 @@ def begin(cluster, path, headers, server):
     """A GET that the server has admitted, and not yet answered: it reads a later request later."""
     connection = connect(cluster.address(server), 20 * cluster.slow)
     connection.request("GET", path, headers=headers)
-    cluster.ask("GET", "/v1/cluster?consistent", server=server, headers=headers)
+    cluster.api("GET", "/v1/cluster?consistent", server=server, headers=headers)
     return connection
 
 
@@ -106,7 +106,7 @@ def check_slow_body(cluster):
         body[:5],
         {**bearer(made["secret"]), "Content-Length": str(len(body))},
     )
-    cluster.ask("DELETE", f"/v1/tokens/{made['id']}", status=204)
+    cluster.api("DELETE", f"/v1/tokens/{made['id']}", status=204)
     connection.send(body[5:])
     expect_equal(
         (connection.getresponse().status, cluster.get("/v1/children/slow").status),
@@ -131,8 +131,8 @@ def check_audit(cluster, leader, follower):
     connection = connect(cluster.address(follower))
     connection.source_address = ("127.0.0.77", 0)
     headers = {**bearer(secret), "X-Request-Id": "build-4711", "X-Brood-From": "10.9.9.9"}
-    answer = exchange(connection, "PUT", "/v1/children/web", SPEC, headers)
-    event = cluster.ask("GET", "/v1/children/web/events")["items"][0]
+    answer = send_request(connection, "PUT", "/v1/children/web", SPEC, headers)
+    event = cluster.api("GET", "/v1/children/web/events")["items"][0]
     expect_equal(
         (event["by"], event["from"], event["request_id"]),
         ("token:ci", "127.0.0.77", "build-4711"),
@@ -147,7 +147,8 @@ def check_audit(cluster, leader, follower):
     line = rf'audit: by=token:ci token=t-\d+ from=127.0.0.77 request_id=build-4711 outcome=done method=PUT path="/v1/children/web" index={answer.index}\n'
     wait_until(
         "one server has one line",
-        lambda: len(re.findall(line, "".join(server.said() for server in cluster.running()))) == 1,
+        lambda: len(re.findall(line, "".join(server.log_text() for server in cluster.running())))
+        == 1,
     )
     expect(
         "'admin'" in output(cluster, "--token", secret, "token", code=9),
@@ -159,13 +160,13 @@ def check_audit(cluster, leader, follower):
         "brood token self",
     )
     expect_equal(
-        exchange(connection, "POST", "/v1/tokens/bootstrap").status,
+        send_request(connection, "POST", "/v1/tokens/bootstrap").status,
         403,
         "bootstrap from another address",
     )
     local = pathlib.Path(cluster.server(follower).directory, "local-token").read_text().split()[0]
     unauthorized(
-        exchange(connection, "POST", "/v1/tokens/recover", headers=bearer(local)), "not known"
+        send_request(connection, "POST", "/v1/tokens/recover", headers=bearer(local)), "not known"
     )
     return secret
 
@@ -183,10 +184,10 @@ def check_refusals(cluster, number):
     connection.source_address = ("127.0.0.88", 0)
     for _ in range(30):
         unauthorized(
-            exchange(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)), "not known"
+            send_request(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)), "not known"
         )
     seconds = time.monotonic() - began
-    lines = cluster.server(number).said().count("from=127.0.0.88")
+    lines = cluster.server(number).log_text().count("from=127.0.0.88")
     expect(
         seconds > 0.9 and 1 <= lines <= seconds + 1,
         f"30 refusals took {seconds:.2f} s, and {lines} lines",
@@ -200,12 +201,12 @@ def check_lost_leader(cluster, leader):
         number for number in cluster.numbers() if number != leader
     ]
     connection = connect(cluster.address(leader))
-    exchange(connection, "GET", "/livez")
+    send_request(connection, "GET", "/livez")
     for number in others:
         cluster.server(number).freeze()
         os.waitid(os.P_PID, cluster.server(number).process.pid, os.WSTOPPED)
     connection.request("DELETE", f"/v1/tokens/{made['id']}", headers=bearer(cluster.token))
-    cluster.ask("GET", "/v1/tokens/self", server=leader, headers=bearer(made["secret"]))
+    cluster.api("GET", "/v1/tokens/self", server=leader, headers=bearer(made["secret"]))
     cluster.server(leader).end()
     for number in others:
         cluster.server(number).thaw()
@@ -227,14 +228,14 @@ def check_lost_leader(cluster, leader):
 
 @scenario(closed=True, agents=0, seconds=120)
 def bad_revoked_and_lost_tokens_are_answered_and_every_write_says_who(cluster):
-    cluster.ask("GET", "/v1/tokens/self")
+    cluster.api("GET", "/v1/tokens/self")
     leader = cluster.wait_leader()
     follower = 1 + leader % 3
     for server in (leader, follower):
         check_bad_tokens(cluster, server)
         check_waiting(cluster, server)
     for _ in range(20):  # a follower asks the leader about a token that it does not have yet
-        cluster.ask(
+        cluster.api(
             "GET", "/v1/tokens/self", server=follower, headers=holder(cluster, "fresh", "read all")
         )
     check_slow_body(cluster)
@@ -256,7 +257,7 @@ def bad_revoked_and_lost_tokens_are_answered_and_every_write_says_who(cluster):
         ).strip()
     )
     expect_equal(
-        cluster.ask("GET", "/v1/tokens/self")["created_by"],
+        cluster.api("GET", "/v1/tokens/self")["created_by"],
         f"server:{follower}",
         "who has made the new admin token",
     )
@@ -295,7 +296,7 @@ def the_first_token_is_given_once_and_a_wrong_clock_destroys_none(cluster):
     admin = bearer(pathlib.Path(file).read_text().strip())
     wait_until(
         "it has reported its release to itself",
-        lambda: cluster.ask("GET", "/v1/cluster", headers=admin)["servers"][0]["version"],
+        lambda: cluster.api("GET", "/v1/cluster", headers=admin)["servers"][0]["version"],
     )
     brief = bearer(
         output(
@@ -322,7 +323,7 @@ def the_first_token_is_given_once_and_a_wrong_clock_destroys_none(cluster):
     unauthorized(cluster.get("/v1/children", headers=brief), "clock is wrong")
     shifted(cluster, 0)
     for headers in (brief, holder(cluster, "after", "read all", by=admin, ttl_ms=3600000)):
-        cluster.ask("GET", "/v1/children", headers=headers)
+        cluster.api("GET", "/v1/children", headers=headers)
 
 
 def joining_agent(cluster, node, token, folder=None):
@@ -340,8 +341,8 @@ def joining_agent(cluster, node, token, folder=None):
 def expect_no_join(cluster, node, token, words):
     agent = joining_agent(cluster, node, token, f"impostor-{len(cluster.programs)}")
     expect(
-        agent.process.wait(20 * cluster.slow) == 9 and words in agent.said(),
-        f"{node} without a right to join: {agent.said()}",
+        agent.process.wait(20 * cluster.slow) == 9 and words in agent.log_text(),
+        f"{node} without a right to join: {agent.log_text()}",
     )
 
 
@@ -360,16 +361,16 @@ def check_stolen(cluster, stolen):
             }
         ],
     }
-    cluster.ask("POST", "/v1/agents/n1/reports", ended, 403, headers=stolen)
-    cluster.ask("POST", "/v1/agents/n2/reports", ended, headers=stolen)
+    cluster.api("POST", "/v1/agents/n1/reports", ended, 403, headers=stolen)
+    cluster.api("POST", "/v1/agents/n2/reports", ended, headers=stolen)
     expect_equal(cluster.child("on-n1"), child, "the child of another node")
     expect(
-        "on-n1" not in json.dumps(cluster.ask("GET", "/v1/agents/n2/assignments", headers=stolen)),
+        "on-n1" not in json.dumps(cluster.api("GET", "/v1/agents/n2/assignments", headers=stolen)),
         "it reads another's spec",
     )
     astray = {"id": "x", "boot_id": "x", "http": f"{cluster.address(1)}/v1/cluster?x=:1"}
     expect_equal(
-        cluster.ask("PUT", "/v1/agents/n2", astray, 400, headers=stolen)["field"],
+        cluster.api("PUT", "/v1/agents/n2", astray, 400, headers=stolen)["field"],
         "/http",
         "a path as a node's address",
     )
@@ -415,7 +416,7 @@ def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
     )
     expect_equal(
         [
-            exchange(certified, "GET", f"/v1/agents/{node}/assignments").status
+            send_request(certified, "GET", f"/v1/agents/{node}/assignments").status
             for node in ("n1", "n2")
         ],
         [200, 403],
@@ -434,9 +435,9 @@ def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
         {child["node"] for child in cluster.wait_all_running(2)}, {"n2"}, "where the children run"
     )
     unauthorized(cluster.get("/v1/agents/n2/assignments", headers=stolen), "not known")
-    cluster.ask("DELETE", "/v1/nodes/n1", status=204)
+    cluster.api("DELETE", "/v1/nodes/n1", status=204)
     unauthorized(
-        exchange(certified, "PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}), "was revoked"
+        send_request(certified, "PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}), "was revoked"
     )
 
 
@@ -447,7 +448,7 @@ def servers_join_return_and_leave_where_tokens_are_required(cluster):
             f"{numbers} vote",
             lambda: [
                 (server["id"], server["role"], bool(server["version"]))
-                for server in cluster.ask("GET", "/v1/cluster")["servers"]
+                for server in cluster.api("GET", "/v1/cluster")["servers"]
             ]
             == [(n, "voter", True) for n in numbers],
             40 * cluster.slow,
@@ -461,7 +462,7 @@ def servers_join_return_and_leave_where_tokens_are_required(cluster):
     damaged.start()
     wait_until(
         "it asks for a certificate of its new id",
-        lambda: "server-4.brood" in damaged.said(),
+        lambda: "server-4.brood" in damaged.log_text(),
         30 * cluster.slow,
     )
     for new, old in zip(cluster.authority.issue("server", 4), cluster.authority.files("server", 3)):

@@ -47,7 +47,7 @@ class FirstServers:
 
 def view_of(server):
     server.expect_alive()
-    status, answer = server.ask("GET", "/v1/cluster")
+    status, answer = server.api("GET", "/v1/cluster")
     if (
         status != 200
         or not answer["cluster_id"]
@@ -96,13 +96,13 @@ def the_first_servers_may_be_killed_at_any_time_while_they_find_each_other(clust
         with FirstServers(cluster, f"seed-{seed}", dice.choice((3, 3, 5))) as servers:
             for _ in range(dice.randint(5, 20)):
                 server = dice.choice(servers)
-                if not server.lives():
+                if not server.alive():
                     server.start()
                 elif dice.random() < 0.6:
                     server.end()
                 time.sleep(dice.random() * 0.2 * cluster.slow)
             for server in servers:
-                if not server.lives():
+                if not server.alive():
                     server.start()
             wait_one_cluster(servers, 20 * cluster.slow)
 
@@ -120,7 +120,7 @@ def a_server_that_lost_its_disk_is_refused_and_the_others_go_on(cluster):
         expect_equal(
             lost.process.wait(20 * cluster.slow), 1, "exit code of the server without its disk"
         )
-        expect("it was lost" in lost.said(), f"it does not say why: {lost.said()[-500:]}")
+        expect("it was lost" in lost.log_text(), f"it does not say why: {lost.log_text()[-500:]}")
         wait_until("the others take writes", lambda: servers[0].put("after"), 10 * cluster.slow)
         expect_equal(view_of(servers[0])[0], view[0], "the cluster's id")
 
@@ -132,7 +132,7 @@ def a_leader_that_is_stopped_hands_over_at_once(cluster):
             server.start()
         leader = wait_one_cluster(servers, 15 * cluster.slow)[1]
         expect_equal(
-            servers[leader % 3].ask("POST", "/v1/cluster/transfer")[0], 202, "status of a transfer"
+            servers[leader % 3].api("POST", "/v1/cluster/transfer")[0], 202, "status of a transfer"
         )
         wait_until(
             "another server leads",

@@ -158,7 +158,7 @@ def what_a_follower_passes_on_when_its_key_is_forgotten_is_refused(cluster):
     taken = cluster.get("/v1/children/idle?consistent").index
     passed_on = {"X-Brood-Forwarded": "9", "X-Brood-Taken-Index": str(taken)}
     expect_equal(create_late(cluster, leader).status, 201, "the request that was not held up")
-    cluster.ask("DELETE", "/v1/children/late", status=(200, 202, 204))
+    cluster.api("DELETE", "/v1/children/late", status=(200, 202, 204))
     expect_equal(
         create_late(cluster, leader, **passed_on).status,
         404,
@@ -197,7 +197,7 @@ def what_a_follower_passes_on_again_is_as_old_as_when_it_came(cluster):
     wait_until("there is another leader", lambda: cluster.leader() != leader, 10 * cluster.slow)
     next_leader = cluster.leader()
     expect_equal(create_late(cluster, next_leader, 10).status, 201, "the repeated request")
-    cluster.ask("DELETE", "/v1/children/late", server=next_leader, status=(200, 202, 204))
+    cluster.api("DELETE", "/v1/children/late", server=next_leader, status=(200, 202, 204))
     use_keys(cluster, next_leader, 10000)
     cluster.kill(f"server-{leader}", signal.SIGCONT)
     client.join(30)
@@ -314,8 +314,8 @@ def all_servers_may_be_killed_for_less_than_a_lease(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=9)])
     cluster.wait_all_running(9)
     wait_until("w-3 has begun", lambda: cluster.starts("w-3"), 10 * cluster.slow)
-    cluster.ask("POST", "/v1/children/w-3/stop?wait=stopped&timeout_ms=10000")
-    cluster.ask(
+    cluster.api("POST", "/v1/children/w-3/stop?wait=stopped&timeout_ms=10000")
+    cluster.api(
         "PUT", "/v1/supervisors/shop", {"name": "shop", "max_children": 7}, status=(200, 201)
     )
     writer = Writer(cluster, "write", 100)
@@ -327,7 +327,7 @@ def all_servers_may_be_killed_for_less_than_a_lease(cluster):
     time.sleep(0.5)
     wait_until(
         "a server answers again",
-        lambda: cluster.ask("GET", "/v1/cluster", timeout=2)["leader"]["id"],
+        lambda: cluster.api("GET", "/v1/cluster", timeout=2)["leader"]["id"],
         30 * cluster.slow,
         0.05,
     )
@@ -358,7 +358,7 @@ def all_servers_may_be_killed_for_less_than_a_lease(cluster):
             expect_equal(now[field], child[field], f"{field} of {name}")
         expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
     expect_equal(
-        cluster.ask("GET", "/v1/supervisors/shop")["max_children"], 7, "max_children of shop"
+        cluster.api("GET", "/v1/supervisors/shop")["max_children"], 7, "max_children of shop"
     )
 
 
@@ -459,7 +459,7 @@ def a_cluster_that_was_ended_remembers_everything(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=4)])
     cluster.wait_all_running(4)
     wait_until("w-1 has begun", lambda: cluster.starts("w-1"), 10 * cluster.slow)
-    cluster.ask("POST", "/v1/children/w-1/stop?wait=stopped&timeout_ms=10000")
+    cluster.api("POST", "/v1/children/w-1/stop?wait=stopped&timeout_ms=10000")
     epochs = {child["spec"]["name"]: child["epoch"] for child in cluster.children()}
     cluster.stop()
     cluster.start()

@@ -87,7 +87,7 @@ def damaged_servers_come_back_under_new_ids_while_others_write(cluster):
         for damage in (damage_segment, cut_segment, lose_vote, lose_vote):
             number = max(present)  # the second time it is the one that has just come back
             if wait_leader(first) == number:
-                first.ask("POST", "/v1/cluster/transfer")
+                first.api("POST", "/v1/cluster/transfer")
                 wait_until(
                     "another one leads", lambda n=number: wait_leader(first) != n, 20 * cluster.slow
                 )
@@ -104,7 +104,8 @@ def damaged_servers_come_back_under_new_ids_while_others_write(cluster):
             present = (present - {number}) | {fresh}
             wait_voters(first, present, 40)
             expect(
-                f"as server {fresh}" in server.said(), "it did not say under which id it came back"
+                f"as server {fresh}" in server.log_text(),
+                "it did not say under which id it came back",
             )
             fresh += 1
         aside = glob.glob(os.path.join(server.directory, "damaged-*"))
@@ -145,15 +146,16 @@ def damaged_servers_without_a_quorum_stay_as_they_are(cluster):
             )
         time.sleep(3)
         for server, files in zip((second, third), before):
-            expect(server.lives(), f"server {server.number} has ended: {server.said()[-500:]}")
+            expect(server.alive(), f"server {server.number} has ended: {server.log_text()[-500:]}")
             expect_equal(listing(server), files, f"files of server {server.number}")
             expect(
                 not glob.glob(os.path.join(server.directory, "damaged-*")), "files were moved aside"
             )
             expect(
-                "no quorum" in server.said() or "no leader" in server.said(), "it does not say why"
+                "no quorum" in server.log_text() or "no leader" in server.log_text(),
+                "it does not say why",
             )
-        expect(first.lives() and not first.put("after"), "a server alone took a write")
+        expect(first.alive() and not first.put("after"), "a server alone took a write")
         for server in (second, third):
             expect_equal(server.end(signal.SIGTERM), 0, "exit code after SIGTERM")
             expect(
@@ -174,7 +176,7 @@ def a_damaged_server_without_others_says_what_to_do(cluster):
         server.start()
         expect_equal(server.process.wait(20 * cluster.slow), 1, "exit code")
         expect(
-            "brood server recover" in server.said().splitlines()[-1],
+            "brood server recover" in server.log_text().splitlines()[-1],
             "its last line does not say what to do",
         )
         expect_equal(listing(server), before, "its files")
@@ -265,7 +267,9 @@ def a_server_that_waits_for_the_others_stops_cleanly(cluster):
         server = servers[0]
         server.start()
         wait_until(
-            "it waits", lambda: "waiting for the first servers" in server.said(), 10 * cluster.slow
+            "it waits",
+            lambda: "waiting for the first servers" in server.log_text(),
+            10 * cluster.slow,
         )
         expect_equal(server.end(signal.SIGTERM), 0, "exit code")
         expect(
@@ -329,7 +333,7 @@ class OnSmallDisks(Grown):
 
     def restart_ended(self):
         for server in self.servers:
-            if not server.lives():
+            if not server.alive():
                 server.start()
 
 
@@ -353,12 +357,12 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
             "version": "test",
             "containment": "weak",
         }
-        status, registered = leader.ask("PUT", "/v1/agents/n9", agent)
+        status, registered = leader.api("PUT", "/v1/agents/n9", agent)
         expect_equal(status, 200, "a registration")
         grown.disks[leader].fill(leave=13 * 1024 * 1024)  # of 96 MiB a quarter is kept: 24
         wait_until(
             "writes are refused",
-            lambda: leader.ask("PUT", "/v1/children/x", spec("x"))[0] == 503,
+            lambda: leader.api("PUT", "/v1/children/x", spec("x"))[0] == 503,
             5,
         )
         status, reason = problem_of(leader, "PUT", "/v1/children/x", spec("x"))
@@ -368,9 +372,9 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         expect("kept free" in reason["detail"], f"it does not say why: {reason}")
         for _ in range(10):
             expect_equal(
-                leader.ask("GET", "/v1/children?consistent&limit=1")[0], 200, "a consistent read"
+                leader.api("GET", "/v1/children?consistent&limit=1")[0], 200, "a consistent read"
             )
-            lease = leader.ask("POST", "/v1/agents/n9/lease", {"session": registered["session"]})
+            lease = leader.api("POST", "/v1/agents/n9/lease", {"session": registered["session"]})
             expect_equal(lease[0], 200, f"a lease: {lease}")
             time.sleep(0.1)
         expect_equal(ready_text(leader)[0], 200, "/readyz")
@@ -425,7 +429,7 @@ def a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
                     30 * cluster.slow,
                 )
             time.sleep(2)
-            expect(all(server.lives() for server in others), "another server ended")
+            expect(all(server.alive() for server in others), "another server ended")
             # Started again while it is full, it touches nothing, and waits for room.
             victim.end()
             victim.start()

@@ -21,14 +21,14 @@ def a_follower_answers_consistent_reads_itself_with_the_rights_of_now(cluster):
     follower, path = 1 + leader % 3, "/v1/children/web?consistent"
     for number in range(20):
         token = new_token(cluster, f"reader-{number}", "read all")
-        cluster.ask("GET", "/v1/tokens/self", server=follower, headers=bearer(token["secret"]))
+        cluster.api("GET", "/v1/tokens/self", server=follower, headers=bearer(token["secret"]))
         spec = {"name": "web", "command": ["/bin/echo", str(number)], **NOWHERE}
-        cluster.ask("PUT", "/v1/children/web", spec, (200, 201), server=leader)
-        shown = cluster.ask("GET", path, server=follower, headers=bearer(token["secret"]))
+        cluster.api("PUT", "/v1/children/web", spec, (200, 201), server=leader)
+        shown = cluster.api("GET", path, server=follower, headers=bearer(token["secret"]))
         expect_equal(shown["spec"]["command"], spec["command"], "a read after a write")
-        cluster.ask("DELETE", f"/v1/tokens/{token['id']}", status=204, server=leader)
+        cluster.api("DELETE", f"/v1/tokens/{token['id']}", status=204, server=leader)
         if number % 5 == 4:  # many refusals are slowed down
-            cluster.ask("GET", path, status=401, server=follower, headers=bearer(token["secret"]))
+            cluster.api("GET", path, status=401, server=follower, headers=bearer(token["secret"]))
 
     def not_forwarded():
         before = reads_served(cluster, leader)
@@ -41,7 +41,7 @@ def a_follower_answers_consistent_reads_itself_with_the_rights_of_now(cluster):
         return reads_served(cluster, leader) == before and reads_served(cluster, follower) > 0
 
     wait_until("a read is not forwarded", not_forwarded, 10 * cluster.slow)
-    view = cluster.ask("GET", "/v1/cluster?consistent", server=follower)
+    view = cluster.api("GET", "/v1/cluster?consistent", server=follower)
     expect_equal(view["answered_by"], view["leader"]["id"], "who tells what only the leader knows")
 
 
@@ -56,7 +56,7 @@ def connections_to(address):
 @scenario(agents=0)
 def followers_connect_to_each_other_before_an_election_needs_it(cluster):
     name = f"server-{1 + cluster.leader() % 3}"
-    addresses = [server["raft"] for server in cluster.ask("GET", "/v1/cluster")["servers"]]
+    addresses = [server["raft"] for server in cluster.api("GET", "/v1/cluster")["servers"]]
     wait_until(
         "all are connected",
         lambda: list(map(connections_to, addresses)) == [2, 2, 2],

@@ -39,7 +39,7 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     )
     leader, term, begun = (
         cluster.leader(),
-        cluster.ask("GET", "/v1/cluster")["term"],
+        cluster.api("GET", "/v1/cluster")["term"],
         time.monotonic(),
     )
     cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
@@ -53,7 +53,7 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     )
     placed_s = time.monotonic() - begun
     expect_equal(
-        (cluster.leader(), cluster.ask("GET", "/v1/cluster")["term"]),
+        (cluster.leader(), cluster.api("GET", "/v1/cluster")["term"]),
         (leader, term),
         "the leader and its term after the manifests",
     )

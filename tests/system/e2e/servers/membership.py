@@ -64,7 +64,7 @@ class Writers:
 def names_at(server):
     found, cursor = set(), ""
     while True:
-        status, page = server.ask("GET", f"/v1/children?stale&limit=1000{cursor}")
+        status, page = server.api("GET", f"/v1/children?stale&limit=1000{cursor}")
         if status != 200:
             return found
         found.update(child["spec"]["name"] for child in page["items"])
@@ -74,7 +74,7 @@ def names_at(server):
 
 
 def cluster_of(server):
-    status, answer = server.ask("GET", "/v1/cluster")
+    status, answer = server.api("GET", "/v1/cluster")
     return answer if status == 200 and answer["leader"] else None
 
 
@@ -106,7 +106,8 @@ def wait_removed(server):
     code = server.process.wait(20 * server.cluster.slow)
     expect_equal(code, REMOVED, f"exit code of server {server.number}")
     expect(
-        "has been removed from the cluster" in server.said(), "it did not say that it was removed"
+        "has been removed from the cluster" in server.log_text(),
+        "it did not say that it was removed",
     )
 
 
@@ -123,7 +124,7 @@ def remove(server, number):
     """Asks `server` until the removal of `number` is taken up."""
 
     def taken():
-        return server.ask("DELETE", f"/v1/cluster/servers/{number}")[0] == 202
+        return server.api("DELETE", f"/v1/cluster/servers/{number}")[0] == 202
 
     wait_until(f"the removal of server {number} is begun", taken, 20 * server.cluster.slow, 0.1)
 
@@ -140,7 +141,7 @@ class Grown(FirstServers):
 
     def join(self, number):
         server = extra_server(
-            self.cluster, self.place, number, [each.number for each in self.servers if each.lives()]
+            self.cluster, self.place, number, [each.number for each in self.servers if each.alive()]
         )
         self.servers.append(server)
         server.start()
@@ -199,13 +200,13 @@ def a_dead_server_is_replaced_in_one_command(cluster):
             0.05,
         )
         expect_equal(
-            living[0].ask("DELETE", "/v1/cluster/servers/2")[0],
+            living[0].api("DELETE", "/v1/cluster/servers/2")[0],
             409,
             "removing one of two that live",
         )
         expect_equal(
             [
-                living[0].ask("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0]
+                living[0].api("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0]
                 for number in (2, 3)
             ],
             [409, 204],
@@ -254,14 +255,14 @@ def a_used_id_is_refused(cluster):
             1,
             "exit code of a server that lost its directory",
         )
-        expect("a new id" in fourth.said(), "it did not say that it needs a new id")
+        expect("a new id" in fourth.log_text(), "it did not say that it needs a new id")
         remove(first, 4)
         wait_voters(first, (1, 2, 3))
         fourth.start()
         expect_equal(
             fourth.process.wait(20 * cluster.slow), 1, "exit code of a server with a used id"
         )
-        expect("never used twice" in fourth.said(), "it did not say that the id was used")
+        expect("never used twice" in fourth.log_text(), "it did not say that the id was used")
         fifth = grown.join(5)
         wait_voters(fifth, (1, 2, 3, 5))
 

@@ -11,7 +11,7 @@ from harness import (
     expect,
     expect_equal,
     isolate_mounts,
-    process_lives,
+    process_alive,
     remark,
     scenario,
     wait_until,
@@ -55,7 +55,7 @@ def restore(cluster, file, server, *more):
 
 
 def children_of(server):
-    status, page = server.ask("GET", "/v1/children?limit=1000&prefix=w-")
+    status, page = server.api("GET", "/v1/children?limit=1000&prefix=w-")
     return {child["spec"]["name"]: child for child in page["items"]} if status == 200 else {}
 
 
@@ -144,7 +144,7 @@ def keep_moving(server, names, seconds):
         ):
             wait_until(
                 f"{method} {path}",
-                lambda: server.ask(method, path, body)[0] in (200, 201),
+                lambda: server.api(method, path, body)[0] in (200, 201),
                 20 * cluster.slow,
             )
         wait_until(
@@ -165,10 +165,10 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         witness = dict(cluster.witness_spec("w", "beat=0" if AGE_S else "beat=50"), count=CHILDREN)
         wait_until(
             "nodes are there",
-            lambda: len((server.ask("GET", "/v1/nodes")[1] or {"items": []})["items"]) == 3,
+            lambda: len((server.api("GET", "/v1/nodes")[1] or {"items": []})["items"]) == 3,
             30 * cluster.slow,
         )
-        expect_equal(server.ask("POST", "/v1/apply", {"children": [witness]})[0], 200, "apply")
+        expect_equal(server.api("POST", "/v1/apply", {"children": [witness]})[0], 200, "apply")
         before = wait_until("all run", lambda: running(server, CHILDREN), 60 * cluster.slow, 0.1)
         wait_until(
             "they have recorded their start",
@@ -184,13 +184,13 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         expect_equal(saved.returncode, 0, f"save: {saved.stderr}")
 
         # Life goes on after it: the servers are lost in the middle of writes and of a move.
-        expect_equal(server.ask("POST", f"/v1/children/{restarted}/restart")[0], 200, "a restart")
-        expect_equal(server.ask("DELETE", f"/v1/children/{removed}")[0], 202, "a removal")
+        expect_equal(server.api("POST", f"/v1/children/{restarted}/restart")[0], 200, "a restart")
+        expect_equal(server.api("DELETE", f"/v1/children/{removed}")[0], 202, "a removal")
         moves = keep_moving(server, moved, AGE_S)
         writer = Writer(lost.first.servers, "since")
         since = dict(cluster.witness_spec("later", "beat=50"), count=3)
         expect_equal(
-            server.ask("POST", "/v1/apply", {"children": [since]})[0],
+            server.api("POST", "/v1/apply", {"children": [since]})[0],
             200,
             "apply after the snapshot",
         )
@@ -203,8 +203,8 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
             60 * cluster.slow,
         )
         fences = {name: cluster.starts(name)[-1][1] for name in changed}
-        index = server.ask("GET", "/v1/cluster")[1]["index"]
-        expect_equal(server.ask("POST", f"/v1/children/{moving}/move")[0], 200, "the last move")
+        index = server.api("GET", "/v1/cluster")[1]["index"]
+        expect_equal(server.api("POST", f"/v1/children/{moving}/move")[0], 200, "the last move")
         lost.lose()
         writer.finish()
 
@@ -216,7 +216,7 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         lost.next.start()
         lost.point_name_at(NEXT_HOST)
         wait_voters(lost.next, {7})
-        restored_index = lost.next.ask("GET", "/v1/cluster")[1]["index"]
+        restored_index = lost.next.api("GET", "/v1/cluster")[1]["index"]
         expect(
             restored_index > index + 1000 * (AGE_S or MONTH_S),
             f"the index went from {index} to {restored_index} only",
@@ -251,7 +251,7 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
             pid = cluster.starts(f"later-{number}")[-1][2]
             wait_until(
                 f"later-{number}, which it does not know, has ended",
-                lambda gone=pid: not process_lives(gone),
+                lambda gone=pid: not process_alive(gone),
                 60 * cluster.slow,
             )
         remark(
@@ -334,7 +334,7 @@ def an_interrupted_restore_is_finished_by_recover_at_the_address_that_it_was_giv
     try:
         wait_voters(server, {1})
         expect_equal(
-            server.ask("GET", "/v1/cluster")[1]["servers"][0]["http"], server.http, "its address"
+            server.api("GET", "/v1/cluster")[1]["servers"][0]["http"], server.http, "its address"
         )
     finally:
         server.end()

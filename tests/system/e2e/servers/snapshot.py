@@ -84,7 +84,7 @@ def a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
     held = save(cluster, "kept")
     file = path_of(cluster, "kept")
     expect_equal((held["children"], held["nodes"], held["supervisors"]), (3, 1, 1), "what it holds")
-    expect_equal(held["cluster_id"], cluster.ask("GET", "/v1/cluster")["cluster_id"], "whose it is")
+    expect_equal(held["cluster_id"], cluster.api("GET", "/v1/cluster")["cluster_id"], "whose it is")
     expect_equal(stat.S_IMODE(os.stat(file).st_mode), 0o600, "who may read it")
     shown = cluster.run("snapshot", "inspect", file)
     expect(shown.returncode == 0 and "children     3\n" in shown.stdout, f"inspect: {shown}")
@@ -116,7 +116,7 @@ def a_save_that_fails_leaves_the_older_file_and_nothing_else(cluster):
         nowhere.returncode == 1 and "missing/kept" in nowhere.stderr,
         f"save into a folder that is not there: {nowhere}",
     )
-    folder = cluster.run("snapshot", "save", cluster.testimony)
+    folder = cluster.run("snapshot", "save", cluster.witness_dir)
     expect_equal(
         (folder.returncode, folder.stdout), (1, ""), f"save in the place of a folder: {folder}"
     )
@@ -168,7 +168,7 @@ def copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
             server.start()
         wait_one_cluster(servers, 20 * cluster.slow)
         for turn in range(2):
-            leader = wait_leader(next(server for server in servers if server.lives()))
+            leader = wait_leader(next(server for server in servers if server.alive()))
             teller = next(server for server in servers if server.number == leader)
             wait_until("a write", lambda name=f"c-{turn}": teller.put(name), 10 * cluster.slow)
             count = turn + 1

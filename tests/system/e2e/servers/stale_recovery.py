@@ -5,7 +5,7 @@ import shutil
 import signal
 import subprocess
 
-from harness import expect, expect_equal, process_lives, scenario, wait_until
+from harness import expect, expect_equal, process_alive, scenario, wait_until
 
 
 def flags_of(pid):
@@ -17,7 +17,7 @@ def lose_all_servers(cluster):
     pids = [cluster.kill(f"server-{number}") for number in range(1, cluster.server_count + 1)]
     wait_until(
         "all servers are gone",
-        lambda: not any(process_lives(pid) for pid in pids),
+        lambda: not any(process_alive(pid) for pid in pids),
         10 * cluster.slow,
     )
 
@@ -47,7 +47,7 @@ def a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
     for name in ("stays", "moves", "goes"):
         cluster.put(cluster.witness_spec(name))
     index = cluster.get("/v1/children").index
-    cluster.ask("GET", f"/v1/children?stale&min_index={index}", server=1)  # it has stored them, too
+    cluster.api("GET", f"/v1/children?stale&min_index={index}", server=1)  # it has stored them, too
     copy = os.path.join(cluster.directory, "copy")
     shutil.copytree(os.path.join(cluster.data, "server-1"), copy)
     cluster.put(cluster.witness_spec("comes"))
@@ -79,7 +79,7 @@ def a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
         cluster.wait_all_running(4)
         expect_equal(cluster.child("stays")["pid"], kept, "pid of the one that nothing had changed")
         expect_equal(len(cluster.starts("stays")), 1, "starts of it")
-        cluster.check_testimonies()
+        cluster.check_witness_logs()
     finally:
         server.send_signal(signal.SIGTERM)
         server.wait(30 * cluster.slow)

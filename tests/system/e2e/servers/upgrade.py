@@ -219,7 +219,7 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
 def an_agent_gets_no_spec_of_which_it_would_ignore_a_part(cluster):
     def register(**level):
         agent = {"id": "a", "boot_id": "b", "address": "127.0.0.1", "http": "127.0.0.1:9", **level}
-        return cluster.ask("PUT", "/v1/agents/old", agent, status=(200, 201))["session"]
+        return cluster.api("PUT", "/v1/agents/old", agent, status=(200, 201))["session"]
 
     def spec(name, **fields):
         return {"name": name, "command": ["/bin/sleep", "1000"], **fields}
@@ -235,10 +235,10 @@ def an_agent_gets_no_spec_of_which_it_would_ignore_a_part(cluster):
     session = register()
     expect(
         too_old
-        in cluster.ask("POST", "/v1/children/settled/move", {"node": "old"}, status=409)["detail"],
+        in cluster.api("POST", "/v1/children/settled/move", {"node": "old"}, status=409)["detail"],
         "a move there",
     )
-    cluster.ask("PATCH", "/v1/nodes/n1", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n1", {"eligible": False})
     for field, value in newer.items():
         cluster.put(spec(field, **{field: value}), wait=None)
         wait_until(
@@ -254,10 +254,10 @@ def an_agent_gets_no_spec_of_which_it_would_ignore_a_part(cluster):
         "state": "running",
         "pid": 7,
     }
-    cluster.ask("POST", "/v1/agents/old/reports", {"session": session, "children": [status]})
+    cluster.api("POST", "/v1/agents/old/reports", {"session": session, "children": [status]})
     cluster.put(spec("plain", reload=newer["reload"]), wait=None)
     expect(
-        too_old in cluster.ask("POST", "/v1/children/plain/reload", status=409)["detail"],
+        too_old in cluster.api("POST", "/v1/children/plain/reload", status=409)["detail"],
         "a reload that nobody would do",
     )
     expect(
